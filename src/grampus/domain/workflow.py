@@ -654,7 +654,7 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: The version of Airflow whose scheduler's rules it follows. DAGs that an earlier release has
     #: deployed have 0, like all other workflows.
     airflow_rules: Literal[0, 2, 3] = 0
-    #: Set by `grampus submit` and `note run`. A job is unpublished, like a trial, but it writes
+    #: Set by `submit` and `notebook run`. A job is unpublished, like a trial, but it writes
     #: the real datasets.
     is_job: bool = False
 

@@ -14,7 +14,7 @@ PartHash = Annotated[str, Field(pattern="^[0-9a-f]{64}$")]
 
 
 class DatasetTask(Answer):
-    """A task that has got a dataset."""
+    """A task that was given a dataset."""
 
     run: RunIdText
     workflow: str
@@ -72,7 +72,7 @@ class DatasetFileList(Answer):
 
 
 class DatasetUseAnswer(Answer):
-    """A version that a task of the run has got."""
+    """A version that a task of the run was given."""
 
     task: str = Field(description="Empty if some task has read it through the API.")
     name: str

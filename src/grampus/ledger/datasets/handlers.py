@@ -39,7 +39,7 @@ from grampus.ledger.runs.dataset_rows import (
 )
 from grampus.ledger.subject import Subject
 
-#: `put` creates no further dataset when there are so many.
+#: `put` refuses to create more datasets than this.
 MAX_DATASETS = 10_000
 #: The first reads of a run through the API that are recorded.
 MAX_READS = 200

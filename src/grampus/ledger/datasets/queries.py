@@ -76,7 +76,7 @@ class StoredVersion(Struct, frozen=True):
 
 
 class UseView(Struct, frozen=True):
-    """A version that a task of a run has got."""
+    """A version that a task of a run was given."""
 
     #: A task or an element; "" if some task has read it through the API.
     task: str

@@ -98,7 +98,7 @@ def reader_index(graph: Graph, index: int) -> int:
 
 
 def read_given(db: Database, run: str, index: int, name: str) -> VersionKey | None:
-    """Returns the version that a task has got at its last start."""
+    """Returns the version that a task was given at its last start."""
     row = db.one(
         "SELECT name, trial, version FROM dataset_use"
         " WHERE run = ? AND idx = ? AND name = ? AND wrote IS NULL",

@@ -84,7 +84,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
 
 
 class DatasetUse(Struct, frozen=True, kw_only=True):
-    """A version that a task of a run has got.
+    """A version that a task of a run was given.
 
     `task`: "" if some task has read it with the client.
     `version`: 0 if a writer began with an empty folder.
