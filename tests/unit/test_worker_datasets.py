@@ -366,6 +366,34 @@ async def test_another_path_gets_a_warning_where_it_matters(one, text, has_mount
     assert [advice in each for each in warnings] == ([True] if advice else [])
 
 
+DLT_STATE = '{"cursor":1.10,"_local":{"first_run":false%s},"_state_engine_version":4}'
+
+
+@pytest.mark.parametrize("is_deployed", [False, True])
+@pytest.mark.parametrize(
+    ("text", "is_kept"),
+    [
+        (DLT_STATE % ',"initial_cwd":"/home/anna/shop"', False),
+        (DLT_STATE % f',"initial_cwd":"{WORK_PATH}2"', False),
+        (DLT_STATE % f',"initial_cwd":"{WORK_PATH}"', True),
+        (DLT_STATE % f',"initial_cwd":"{WORK_PATH}/sub"', True),
+        (DLT_STATE % "", True),
+        ('{"_local":{"initial_cwd":"/of/another/tool"}}', True),
+        ("[]", True),
+        ("{", True),
+    ],
+)
+@in_loop
+async def test_dlt_forgets_a_folder_outside_the_attempt(one, text, is_kept, is_deployed):
+    files = {"state.json": text.encode()}
+    content = (await one.write(**{} if is_deployed else files)).content
+    one.deploy(files if is_deployed else {})
+    for option in ("reads", "writes"):
+        staged = await one.start(content, option)
+        assert (data(staged) / "state.json").read_text() == (text if is_kept else DLT_STATE % "")
+        assert (await one.finish(staged)).warnings == ()
+
+
 @pytest.mark.parametrize("leaves_log", [False, True])
 @pytest.mark.parametrize("closes", [False, True])
 @in_loop

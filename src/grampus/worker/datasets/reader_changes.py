@@ -35,7 +35,7 @@ def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
             continue
         if found is None or old is None or not _is_same(top, found, old, meter):
             changed.append(show_path(path))
-    return sorted(changed)
+    return sorted(set(changed) - opened.adapted)
 
 
 def _is_scratch(path: bytes, found: Found | None) -> bool:

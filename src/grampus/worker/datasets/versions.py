@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import stat
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from grampus.datasets.blobs import Fetch
@@ -24,6 +24,8 @@ class Opened:
     #: None for a dataset that doesn't exist yet.
     index: Index | None
     deployed: DeployedFiles
+    #: The files that the worker itself has changed for the attempt.
+    adapted: set[str] = field(default_factory=set)
 
     @property
     def files(self) -> list[Entry]:

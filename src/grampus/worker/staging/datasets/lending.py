@@ -26,6 +26,7 @@ from grampus.tasks.tracking.file_archive import name_files
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.datasets.copies import Copies, Copy, Loan
 from grampus.worker.datasets.copy_thread import CopyThread
+from grampus.worker.datasets.dlt_state import forget_other_folders
 from grampus.worker.datasets.versions import Opened, clone, open_version
 from grampus.worker.datasets.work_paths import (
     FIXED_FOLDERS,
@@ -231,7 +232,10 @@ class DatasetLending:
             moved = before if work_path_of(before) == state.shown else work_path_of(before)
             if file := await _find_mention(state, part, moved):
                 state.warnings[describe_move(given, file, path)] = None
-        if hidden := state.opened[given.dataset].deployed.surprises:
+        opened = state.opened[given.dataset]
+        adapt = partial(forget_other_folders, copy.files, opened, state.shown)
+        await CopyThread(copy, lambda _: None).run(adapt)
+        if hidden := opened.deployed.surprises:
             state.warnings[_describe_hidden(given, [f"{part.folder}/{x}" for x in hidden])] = None
         target = os.path.join(state.work, part.folder)
         if part.deployed:
