@@ -2,8 +2,12 @@
 
 `airflow_peer/examples.txt` lists the examples that need no network, person or virtualenv. They run
 in a network namespace all the same. Set AIRFLOW_RESULTS to a file to keep Airflow's slow results.
+
+For our own DAGs, `airflow_peer/results/` has what Airflow has answered. If you change those DAGs or
+the version of Airflow, the tests ask it again. To record its new answers, pass `--rewrite`.
 """
 
+import hashlib
 import json
 import os
 import shutil
@@ -62,12 +66,27 @@ def comparable(result):
     return found
 
 
+def recorded(ask_airflow, python, files, env, config):
+    """Returns the result of `ask_airflow`, from the record if that has the same inputs."""
+    packages = Path(python).parents[1].glob("lib/*/site-packages/apache_airflow*.dist-info")
+    inputs = {name: hashlib.sha256((HERE / name).read_bytes()).hexdigest() for name in files}
+    inputs |= {"limit": env["AIRFLOW_VAR_LIMIT"], "packages": sorted(x.stem for x in packages)}
+    path = (HERE / "results" / files[0]).with_suffix(".json")
+    if config.option.rewrite:
+        record = {"inputs": inputs, "runs": ask_airflow()}
+        path.write_text(json.dumps(record, indent=1, sort_keys=True) + "\n")
+    record = json.loads(path.read_text()) if path.exists() else {}
+    return record["runs"] if record.get("inputs") == inputs else ask_airflow()
+
+
 def test_every_request_and_argument_is_known_and_dates_are_equal(tmp_path):
     run(tmp_path, PYTHON, HERE / "check_tables.py")
 
 
 @pytest.mark.parametrize("examples", [False, pytest.param(True, marks=pytest.mark.peers)])
-def test_states_and_xcoms_are_equal_or_the_failure_names_what_is_missing(tmp_path, examples):
+def test_states_and_xcoms_are_equal_or_the_failure_names_what_is_missing(
+    tmp_path, pytestconfig, examples
+):
     names = (HERE / "examples.txt").read_text().split() if examples else []
     shop = {"conn_type": "sqlite", "host": str(tmp_path / "shop.db")}
     env = {"AIRFLOW_VAR_LIMIT": "7", "AIRFLOW_CONN_SHOP": json.dumps(shop)}
@@ -76,11 +95,18 @@ def test_states_and_xcoms_are_equal_or_the_failure_names_what_is_missing(tmp_pat
         root, sys.executable, "-m", "tests.acceptance.airflow_peer.on_grampus", root, tmp_path / "r"
     )
     ours = json.loads((tmp_path / "r").read_text())["runs"]
-    reference = Path(os.environ.get("AIRFLOW_RESULTS", tmp_path / "reference"))
-    if not reference.exists() or ours.keys() - json.loads(reference.read_text()):
-        run(root, PYTHON, "-m", "airflow", "db", "migrate")
-        run(root, PYTHON, HERE / "reference.py", reference, *ours, **env)
-    theirs = json.loads(reference.read_text())
+
+    def ask_airflow():
+        reference = Path(os.environ.get("AIRFLOW_RESULTS", tmp_path / "reference"))
+        if not reference.exists() or ours.keys() - json.loads(reference.read_text()):
+            run(root, PYTHON, "-m", "airflow", "db", "migrate")
+            run(root, PYTHON, HERE / "reference.py", reference, *ours, **env)
+        return json.loads(reference.read_text())
+
+    sources = OWN_FILES[0], "reference.py"
+    theirs = (
+        ask_airflow() if examples else recorded(ask_airflow, PYTHON, sources, env, pytestconfig)
+    )
 
     supported = [dag for dag in ours if "Grampus doesn't support" not in str(ours[dag])]
     for dag in supported:
