@@ -15,10 +15,12 @@ class Writer:
     """Sends one write after the other to one server. Records each outcome with its start and
     end."""
 
-    def __init__(self, cluster: SimCluster, server: SimServer, key: bytes, size: int = 8) -> None:
+    def __init__(
+        self, cluster: SimCluster, server: SimServer, key: bytes, size: int = 8, pause: float = 0.01
+    ) -> None:
         self._world = cluster.world
         self._server = server
-        self._key, self._size = key, size
+        self._key, self._size, self._pause = key, size, pause
         self.outcomes: list[tuple[float, float, object]] = []
         self.over = False
         server.loop.start_task(self._run())
@@ -29,7 +31,7 @@ class Writer:
             number, begun = number + 1, self._world.time
             outcome = await put(self._server, number, self._key, self._size)
             self.outcomes.append((begun, self._world.time, outcome))
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(self._pause)
 
     def since(self, begun: float) -> list[object]:
         return [outcome for at, _, outcome in self.outcomes if at >= begun]

@@ -4,6 +4,7 @@ status reports them, and the server continues by itself when its disk does.
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,8 @@ pytestmark = pytest.mark.raft
 #: Every sync runs on a thread, where it takes as long as the simulated disk.
 LIMITS = LogLimits(checkpoint_entries=50, checkpoint_idle=0.5, inline_sync=0.0)
 KEPT = Settings(LIMITS, automatic_membership=True)
+#: These faults last up to a minute, and each write takes processor time.
+calm_writer = partial(Writer, pause=0.1)
 
 
 def roll_of(cluster: SimCluster, server: SimServer) -> ClusterStatus:
@@ -55,12 +58,12 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another_and_comes_back(tmp_pat
     with three(tmp_path, KEPT) as cluster:
         world = cluster.world
         old, one, other = roles(cluster)
-        at_old, at_one = Writer(cluster, old, b"old"), Writer(cluster, one, b"one")
+        at_old, at_one = calm_writer(cluster, old, b"old"), calm_writer(cluster, one, b"one")
         world.run(world.time + 1.0)
         begun = world.time
         old.loop.threads_hang_until = begun + 30.0
         within(cluster, 2.0, lambda: cluster.leader() in (one, other))
-        later = Writer(cluster, one, b"later")
+        later = calm_writer(cluster, one, b"later")
         within(cluster, 1.0, lambda: Written in map(type, later.since(begun)))
         world.run(begun + HANGING_S + 0.5)
         assert old.replica is not None
@@ -113,9 +116,9 @@ def test_a_disk_that_never_answers_costs_nothing_that_was_acknowledged(tmp_path:
         old, one, other = roles(cluster)
         world.run(world.time + 1.0)
         old.loop.threads_hang_until = world.time + 1e6
-        first = Writer(cluster, old, b"old")
+        first = calm_writer(cluster, old, b"old")
         within(cluster, 2.0, lambda: cluster.leader() in (one, other))
-        writer = Writer(cluster, one, b"one")
+        writer = calm_writer(cluster, one, b"one")
         world.run(world.time + 60.0, lambda: cluster.check_invariants())
         assert isinstance(writer.outcomes[-1][2], Written)
         assert writer.longest() < 1.0
@@ -134,7 +137,7 @@ def test_a_leader_whose_disk_is_slow_lets_another_one_lead(
     with three(tmp_path, KEPT) as cluster:
         world = cluster.world
         old, one, other = roles(cluster)
-        writers = [Writer(cluster, server, server.name.encode()) for server in (old, one)]
+        writers = [calm_writer(cluster, server, server.name.encode()) for server in (old, one)]
         world.run(world.time + 1.0)
         begun = world.time
         old.loop.thread_delay = 0.5  # Raft alone would never replace it
@@ -169,7 +172,7 @@ def test_where_all_disks_are_slow_nobody_gives_the_lead_away(
     given = _watched(monkeypatch)
     with three(tmp_path, KEPT) as cluster:
         world = cluster.world
-        writers = [Writer(cluster, server, b"k") for server in cluster.running_servers()]
+        writers = [calm_writer(cluster, server, b"k") for server in cluster.running_servers()]
         for server in cluster.running_servers():
             server.loop.thread_delay = 0.5
         world.run(world.time + 60.0, lambda: cluster.check_invariants())
@@ -196,13 +199,13 @@ def test_a_leader_whose_ledger_hangs_while_its_log_does_not_lets_another_one_lea
     with three(tmp_path, KEPT) as cluster:
         world = cluster.world
         old, one, other = roles(cluster)
-        first = Writer(cluster, old, b"old")
+        first = calm_writer(cluster, old, b"old")
         world.run(world.time + 1.0)
         begun = world.time
         old.loop.threads_hang_until, old.loop.hanging_threads = begun + 40.0, "grampus-ledger"
         within(cluster, 20.0, lambda: cluster.leader() in (one, other))
         assert given == [old.name]
-        later = Writer(cluster, one, b"one")
+        later = calm_writer(cluster, one, b"one")
         world.run(begun + 39.0, lambda: cluster.check_invariants())
         assert set(map(type, later.since(begun))) == {Written}
         assert max(first.longest(), later.longest()) < 10.5
@@ -220,7 +223,7 @@ def test_a_server_that_is_alone_leads_again_when_its_disk_answers(tmp_path: Path
     with three(tmp_path, KEPT, size=1) as cluster:
         world = cluster.world
         (only,) = cluster.running_servers()
-        writer = Writer(cluster, only, b"k")
+        writer = calm_writer(cluster, only, b"k")
         world.run(world.time + 1.0)
         begun = world.time
         only.loop.threads_hang_until = begun + 12.0
@@ -243,7 +246,7 @@ def test_a_single_slow_moment_is_no_reason_to_give_the_lead_away(
     with three(tmp_path, KEPT) as cluster:
         world = cluster.world
         leader = roles(cluster)[0]
-        writer = Writer(cluster, leader, b"k")
+        writer = calm_writer(cluster, leader, b"k")
         leader.loop.thread_delay = 0.5
         world.run(world.time + 2.5)
         leader.loop.thread_delay = 0.0
@@ -264,7 +267,7 @@ def test_a_follower_whose_disk_hangs_holds_nobody_up_and_catches_up(
     with three(tmp_path, settings) as cluster:
         world = cluster.world
         leader, late, _ = roles(cluster)
-        writer = Writer(cluster, leader, b"k", 20_000)
+        writer = Writer(cluster, leader, b"k", 20_000, pause=0.03)
         world.run(world.time + 1.0)
         late.loop.threads_hang_until = world.time + 60.0
         waiting: list[int] = []

@@ -72,7 +72,9 @@ def test_readers_without_a_pause_do_not_keep_the_wal_from_beginning_anew(tmp_pat
     def read() -> None:
         queries = RunQueries(db := Database.open(tmp_path / "ledger.db", readonly=True), graphs)
         while not over.is_set():
-            queries.runs(200)
+            with db.transaction():
+                queries.runs(5)
+                over.wait(0.05)  # The read stays open, as that of a slow query does.
         db.close()
 
     graphs = ledger_module.GraphCache()
