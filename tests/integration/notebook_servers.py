@@ -16,6 +16,18 @@ import httpx
 from tests.ports import free_port
 
 TOKEN = "token-of-the-page"
+#: `python -m jupyter_server` would load all installed extensions, which takes seconds.
+PROGRAM = """
+import gc, sys
+gc.disable()
+from jupyter_server.serverapp import ServerApp
+
+server = ServerApp.instance()
+server.initialize(sys.argv[1:], find_extensions=False)
+gc.freeze()
+gc.enable()
+server.start()
+"""
 
 
 class Page:
@@ -57,9 +69,9 @@ def notebook_server(folder: Path, env: dict[str, str], plain: bool = False) -> I
     folder.mkdir()
     port = free_port()
     command = [
-        sys.executable, "-m", "jupyter_server", "--no-browser", "--allow-root",
+        sys.executable, "-c", PROGRAM, "--no-browser", "--allow-root",
         "--ServerApp.ip=127.0.0.1", f"--ServerApp.port={port}", "--ServerApp.port_retries=0",
-        f"--IdentityProvider.token={TOKEN}", "--ServerApp.jpserver_extensions={}",
+        f"--IdentityProvider.token={TOKEN}",
         "--ServerApp.contents_manager_class=grampus.workbench.notes.NoteContents",
         f"--ServerApp.root_dir={folder}", f"--NotebookNotary.data_dir={folder}",
         f"--NotebookNotary.secret_file={folder.parent / 'secret'}",
