@@ -14,7 +14,7 @@ import pytest
 from grampus.sdk.loading.load import load
 from grampus.tasks.dynamic.effects import ReplayEffects
 from grampus.tasks.effects import compiled_calls
-from grampus.worker.cache.file_contents import NotCacheable
+from grampus.worker.cache.file_contents import FileContents, NotCacheable
 from grampus.worker.warm_pool.import_watch import ImportWatch
 from tests.integration.test_cache_watcher import Task
 
@@ -236,10 +236,17 @@ def test_dynamic_runs(ground, code, objecting):
     assert bool(first) == ("r" in objecting), first
 
 
+@pytest.fixture(scope="module")
+def contents(tmp_path_factory):
+    """Hashes Python and its libraries once for all tasks, as a worker does."""
+    return FileContents(str(tmp_path_factory.mktemp("node") / "worker"))
+
+
 @cases(EFFECTS)
-def test_the_cache(ground, code, objecting):
+def test_the_cache(ground, contents, code, objecting):
     ground.write(f"VALUE = {code}")
     task = ground.task
+    task.contents = contents
     options = "-I" if "dateutil" in code else "-IS"
     assert task.run(f"{sys.executable} {options} -B {ground.file.name}").returncode == 0
     try:
