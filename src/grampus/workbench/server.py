@@ -25,7 +25,7 @@ if __name__ == "__main__":
 
 try:
     from jupyter_server.serverapp import ServerApp
-    from jupyterlab.commands import get_app_dir
+    from jupyterlab import commands
     from tornado.web import RequestHandler
     from traitlets.config import Config
 except ModuleNotFoundError as error:
@@ -146,7 +146,9 @@ def main() -> None:
     write_terminal_defaults(Path(os.environ["JUPYTER_CONFIG_DIR"]))
     write_menu_defaults(Path(os.environ["JUPYTER_CONFIG_DIR"]))
     templates = Path(tempfile.mkdtemp(prefix="page-", dir=".")).absolute()
-    write_template(Path(get_app_dir()) / "static", templates)
+    write_template(Path(commands.get_app_dir()) / "static", templates)
+    # Otherwise JupyterLab runs Yarn to find a registry for builds, which this server never makes.
+    commands._yarn_config = lambda logger: {"yarn config": {}, "npm config": {}}
     server = NotebookServer(
         config=_config(int(port), secret, templates), jpserver_extensions={"jupyterlab": True}
     )
