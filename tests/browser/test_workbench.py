@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, Page
+from playwright.sync_api import Browser, BrowserContext, Page
 
 from tests.acceptance.node import Ground, Node
 from tests.browser.conftest import PICTURES
@@ -27,7 +27,7 @@ PATIENCE = 120
 LOOP = """import os, time
 for i in range(5_000):
     print(f"<{{i}}>", end="", flush=True)
-    time.sleep(0.2)
+    time.sleep(0.5)
     if os.path.exists("{stop}"):
         break
 print(i + 1, "numbers, over")"""
@@ -168,7 +168,7 @@ def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -
         page.wait_for_selector("#grampus-status >> text=Files saved")
         shown.run(0)
         shown.run(1)
-        shell.run('for i in $(seq 150); do echo -n "<$i>"; sleep 0.1; done')
+        shell.run('for i in $(seq 40); do echo -n "<$i>"; sleep 0.5; done')
         shell.wait_for("<1>")
         shown.wait_for(1, "<3>")
         kill(ground, "grampus.workbench.server")
@@ -183,7 +183,7 @@ def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -
         assert shown.numbers(1) == list(range(count))
         shown.run(2)
         shown.wait_for(2, "x is 42")
-        assert re.findall(r"<(\d+)>", shell.wait_for("<150>")) == list(map(str, range(1, 151)))
+        assert re.findall(r"<(\d+)>", shell.wait_for("<40>")) == list(map(str, range(1, 41)))
         shell.run("ln -s made.txt link")
         page.locator("#grampus-status", has_text="1 file only on").click(timeout=PATIENCE * 1000)
         assert "link: it is a link" in page.locator("#grampus-status-details").inner_text()
@@ -197,11 +197,11 @@ def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -
         node.kill()
 
 
-def test_cells_that_are_run_at_once_wait_for_the_interpreter(
+def test_cells_wait_for_their_interpreter_which_the_page_of_a_service_cannot_use(
     ground: Ground, browser: Browser
 ) -> None:
     node = start(ground, free_port())
-    page = browser.new_page(viewport={"width": 1200, "height": 900})
+    page = browser.new_context(viewport={"width": 1200, "height": 900}).new_page()
     errors: list[str] = []
     page.on("console", lambda each: errors.append(each.text) if each.type == "error" else None)
     page.on("pageerror", lambda error: errors.append(str(error)))
@@ -227,6 +227,7 @@ def test_cells_that_are_run_at_once_wait_for_the_interpreter(
             worker = client.interpreters.list()[0].worker
         page.wait_for_selector(f"#jp-main-statusbar >> text=on {worker} | Idle")
         assert errors == []
+        check_that_a_service_cannot_use_the_workbench(ground, page.context)
 
         # The next cell starts another interpreter.
         with ground.client() as client:
@@ -286,37 +287,22 @@ TRIES = """async (kernel) => {
 }"""
 
 
-def test_the_page_of_a_service_cannot_use_the_workbench(ground: Ground, browser: Browser) -> None:
-    node = start(ground, free_port())
-    context = browser.new_context(viewport={"width": 1200, "height": 900})
-
-    def open_link(*command: str) -> Page:
-        opened = ground.cli(*command, "--no-browser", timeout=PATIENCE)
-        assert opened.returncode == 0, opened.stderr
-        page = context.new_page()
-        page.goto(opened.stdout.strip(), timeout=PATIENCE * 1000)
-        return page
-
-    try:
-        applied = ground.cli("service", "apply", str(ground.write("pages.yaml", PAGES)), "--wait")
-        assert applied.returncode == 0, applied.stderr
-        note = ground.write("a.ipynb", notebook("print(6 * 7)"))
-        assert ground.cli("note", "put", str(note)).returncode == 0
-        shown = Notebook(open_link("workbench", "a.ipynb"))
-        shown.wait_until_idle()
-        shown.run(0)
-        shown.wait_for(0, "42")
-        with ground.client() as client:
-            (interpreter,) = client.interpreters.list()
-        other = open_link("service", "open", "pages")
-        assert other.evaluate(TRIES, interpreter.id) == {
-            "socket": "error", "read": 403, "start": 403, "page": 403, "frame": False,
-        }  # fmt: skip
-        with context.expect_page() as popup:
-            other.evaluate("() => { window.opened = window.open('/workbench/lab') }")
-        popup.value.wait_for_selector("#jupyter-config-data", state="attached")
-        other.wait_for_function("window.opened.closed")
-        node.stop()
-    finally:
-        context.close()
-        node.kill()
+def check_that_a_service_cannot_use_the_workbench(ground: Ground, context: BrowserContext) -> None:
+    """`context` has a page of the Workbench that has run a cell."""
+    applied = ground.cli("service", "apply", str(ground.write("pages.yaml", PAGES)), "--wait")
+    assert applied.returncode == 0, applied.stderr
+    with ground.client() as client:
+        (interpreter,) = client.interpreters.list()
+    opened = ground.cli("service", "open", "pages", "--no-browser", timeout=PATIENCE)
+    assert opened.returncode == 0, opened.stderr
+    other = context.new_page()
+    other.goto(opened.stdout.strip(), timeout=PATIENCE * 1000)
+    assert other.evaluate(TRIES, interpreter.id) == {
+        "socket": "error", "read": 403, "start": 403, "page": 403, "frame": False,
+    }  # fmt: skip
+    with context.expect_page() as popup:
+        other.evaluate("() => { window.opened = window.open('/workbench/lab') }")
+    popup.value.wait_for_selector("#jupyter-config-data", state="attached")
+    other.wait_for_function("window.opened.closed")
+    popup.value.close()
+    other.close()
