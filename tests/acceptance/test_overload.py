@@ -91,4 +91,5 @@ def test_who_is_sent_away_gets_through_in_the_end(tmp_path: Path) -> None:
         assert len(expected) == CALLERS + 5 * POLITE
         until(lambda: not list(client.runs(state=RunState.QUEUED, limit=1)), 120, every=0.5)
         until(lambda: not list(client.runs(state=RunState.RUNNING, limit=1)), 60, every=0.2)
-        assert {run.id for run in client.runs(limit=2 * len(expected))} == expected
+        states = {run.id: run.state for run in client.runs(limit=2 * len(expected))}
+        assert states == dict.fromkeys(expected, RunState.SUCCEEDED)

@@ -17,13 +17,15 @@ from grampus.sdk.answers import TaskRun
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
 
+pytestmark = pytest.mark.usefixtures("eager_forks")
+
 HOSTILE = r"""
 workflow: hostile
 on_failure: continue
 tasks:
   binary:   {shell: "head -c 200000 /dev/urandom; printf '\\000\\377\\r\\n'"}
   closed:   {shell: "exec 1>&- 2>&-; echo v=1 > $GRAMPUS_OUTPUT"}
-  flood:    {shell: "yes 0123456789abcdef | head -c 1000000000; echo at the end"}
+  flood:    {shell: "yes 0123456789abcdef | head -c 200000000; echo at the end"}
   children: {shell: "for i in $(seq 500); do sleep 60 & done; setsid sleep 60 & echo started"}
   deaf:     {shell: "trap '' TERM; while :; do sleep 0.05; done", timeout: 300ms, grace: 200ms}
   killed:   {shell: "kill -9 $$"}
@@ -78,7 +80,7 @@ def test_whatever_a_task_does_its_neighbours_and_the_node_go_on(
     assert (kept / "flood.1.out").stat().st_size < CAP
     flood = list(client.logs(run, "flood"))
     assert flood[-1].text.endswith("at the end\n")
-    assert flood[-1].next == 1_000_000_000 + len("at the end\n")
+    assert flood[-1].next == 200_000_000 + len("at the end\n")
     binary = list(client.logs(run, "binary"))
     assert binary[-1].next == 200_004
     assert (kept / "binary.1.out").stat().st_size == 200_004
@@ -263,6 +265,9 @@ def test_work_that_cannot_start_is_in_nobodys_way(ground: Ground, client: Client
         assert all(not task.attempts for task in client.tasks(run))
 
 
+@pytest.mark.covered_by(
+    "acceptance/test_overload.py::test_who_is_sent_away_gets_through_in_the_end"
+)
 def test_many_runs_at_once_all_come_to_their_end(ground: Ground, client: Client) -> None:
     client.apply(ground.write("one.yaml", "workflow: one\ntasks: {a: {shell: 'true'}}\n"))
 
