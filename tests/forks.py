@@ -24,8 +24,8 @@ COMMAND = [sys.executable, "-m", "grampus.cli.main"]
 _SCRIPTS = [
     str(Path(__file__).parent / f"acceptance/{name}.py")
     for name in (
-        "aged buggy forged hanging_disk hurried next_grampus/__main__ short_log slow_office"
-        " without_rust wrong_machine"
+        "aged buggy forged hanging_disk hurried next_grampus/__main__ rewired short_log"
+        " slow_office without_rust wrong_machine"
     ).split()
 ]
 _CLI = "grampus.cli.app grampus.config grampus.cli.output grampus.sdk.client"

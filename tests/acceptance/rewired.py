@@ -15,13 +15,15 @@ from grampus.rpc import client
 
 
 def rewire(ports: dict[str, int]) -> None:
-    """Before whoever connects is imported."""
+    """Also reaches the modules that have imported `connect` already."""
     straight = client.connect
 
     async def connect(host: str, port: int, *rest: Any, **named: Any) -> Any:
         return await straight(host, ports.get(str(port), port), *rest, **named)
 
-    client.connect = connect
+    for name, module in list(sys.modules.items()):
+        if name.startswith("grampus.") and vars(module).get("connect") is straight:
+            module.connect = connect
 
 
 if __name__ == "__main__":
