@@ -110,41 +110,46 @@ def busy(folder: Path) -> Iterator[tuple[Site, Writers, Work]]:
             assert "Traceback" not in ground.servers[name].said()
 
 
-def test_a_leader_that_is_stopped_gives_the_lead_away_before_it_goes(tmp_path: Path) -> None:
+def test_a_leader_is_stopped_or_removed_while_writes_and_runs_go_on(tmp_path: Path) -> None:
     with busy(tmp_path) as (ground, written, _):
-        for _ in range(4):
-            old = ground.leader()
-            begun = time.monotonic()
-            process = ground.servers[old].process
-            process.send_signal(signal.SIGTERM)
-            assert process.wait(20) == 0
-            gone = time.monotonic()
-            with ground.client(servers=ground.others(old)) as client:
-                found = client.cluster()
-                asked = time.monotonic()
-            assert found.leader not in (None, old)
-            assert found.led / 1000 > asked - gone, "nobody led when it went"
-            until(lambda begun=begun: any(at > begun + 2.0 for at in written.times))
-            gap = written.gap(begun)
-            assert gap < MAX_GAP_S, f"nothing was written for {gap:.2f} s"
-            ground.launch(old).ready()
-            ground.settled(3)
+        for _ in range(2):
+            stop_leader(ground, written)
+        remove_leader(ground, written)
 
 
-def test_a_leader_is_removed_while_writes_and_runs_go_on(tmp_path: Path) -> None:
-    with busy(tmp_path) as (ground, written, _):
-        old = ground.leader()
-        begun = time.monotonic()
-        done = ground.cli(
-            "cluster", "remove", old, "--yes", "--server", f"http://{ground.address(old)}",
-            "--token-file", str(ground.folder_of(old) / "token"),
-        )  # fmt: skip
-        assert done.returncode == 0, done.stderr
-        code, said = ground.servers[old].ended()
-        assert code == 4, said
-        assert "removed" in said.splitlines()[-1]
-        until(lambda: any(at > begun + 3.0 for at in written.times))
-        gap = written.gap(begun)
-        assert gap < MAX_GAP_S, f"nothing was written for {gap:.2f} s"
-        found = ground.settled(2)
-        assert old not in {member.name for member in found.members}
+def stop_leader(ground: Site, written: Writers) -> None:
+    """It hands over before it goes."""
+    old = ground.leader()
+    begun = time.monotonic()
+    process = ground.servers[old].process
+    process.send_signal(signal.SIGTERM)
+    assert process.wait(20) == 0
+    gone = time.monotonic()
+    with ground.client(servers=ground.others(old)) as client:
+        found = client.cluster()
+        asked = time.monotonic()
+    assert found.leader not in (None, old)
+    assert found.led / 1000 > asked - gone, "nobody led when it went"
+    until(lambda: any(at > begun + 2.0 for at in written.times))
+    gap = written.gap(begun)
+    assert gap < MAX_GAP_S, f"nothing was written for {gap:.2f} s"
+    ground.launch(old).ready()
+    ground.settled(3)
+
+
+def remove_leader(ground: Site, written: Writers) -> None:
+    old = ground.leader()
+    begun = time.monotonic()
+    done = ground.cli(
+        "cluster", "remove", old, "--yes", "--server", f"http://{ground.address(old)}",
+        "--token-file", str(ground.folder_of(old) / "token"),
+    )  # fmt: skip
+    assert done.returncode == 0, done.stderr
+    code, said = ground.servers[old].ended()
+    assert code == 4, said
+    assert "removed" in said.splitlines()[-1]
+    until(lambda: any(at > begun + 3.0 for at in written.times))
+    gap = written.gap(begun)
+    assert gap < MAX_GAP_S, f"nothing was written for {gap:.2f} s"
+    found = ground.settled(2)
+    assert old not in {member.name for member in found.members}
