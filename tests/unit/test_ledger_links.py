@@ -784,3 +784,14 @@ def test_a_repair_right_after_the_upgrade_gets_the_links_of_its_source(monkeypat
     assert world.outdated() == set()
     world.run("balance", DAYS[0])
     assert world.outdated() == dates("balance", 2)
+
+
+def test_a_range_limits_the_dates_but_not_their_inputs_and_dependents(balance):
+    def planned(name, day, dependents=False):
+        return set(balance.plan(name, dependents, *[tick(DAYS[day - 1])] * 2)[0].dates)
+
+    balance.run("balance", DAYS[2])
+    assert planned("mail", 4) == dates("balance", 4) | dates("mail", 4)
+    assert planned("balance", 2, dependents=True) == planned("balance", 3) == set()
+    assert planned("balance", 3, dependents=True) == balance.outdated()
+    assert planned("balance", 4, dependents=True) == balance.outdated() - dates("mail", 3)
