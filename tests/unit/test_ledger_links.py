@@ -551,6 +551,7 @@ def test_retained_runs_get_their_links_after_the_upgrade(monkeypatch):
     world.add("balance", at(2), *waiting("balance", "previous"))
     world.add("mail", following("balance", per="day"))
     world.run("balance", *DAYS)
+    assert world.outdated() == set()
     world.do(DeleteRun(world.now, world.of("balance")[0].id))
     world.propose(RaiseVersion(world.now, 11))
     assert not is_filled(world.queries())
@@ -795,3 +796,23 @@ def test_a_range_limits_the_dates_but_not_their_inputs_and_dependents(balance):
     assert planned("balance", 2, dependents=True) == planned("balance", 3) == set()
     assert planned("balance", 3, dependents=True) == balance.outdated()
     assert planned("balance", 4, dependents=True) == balance.outdated() - dates("mail", 3)
+
+
+def test_the_plan_lists_indirect_followers_and_periods_without_a_run(balance):
+    balance.run("balance", DAYS[3])
+    balance.add("daily", following("balance", per="day"))
+    balance.add("copy", following("daily"))
+    balance.add("monthly", following("balance", per="month"))
+    new = balance.plan("balance", dependents=True)[0].drop_new()
+    assert [(each.schedule, each.tick) for each in new] == [
+        (name, tick("11-05 00:00")) for name in ("copy", "daily")
+    ]
+
+
+def test_a_retry_leaves_out_the_dates_that_were_accepted_meanwhile(balance):
+    balance.run("balance", DAYS[2])
+    backfill = balance.update("balance")
+    balance.fail(balance.of("balance")[-1].id)
+    balance.do(*balance.acceptance("balance"))
+    balance.do(SteerBackfill(balance.now, backfill, "retry", "ann"))
+    assert (balance.attempts, balance.backfill_states()) == ({}, {"balance": "SUCCEEDED"})
