@@ -109,7 +109,7 @@ async def accept_outdated(
     plan, commands = await backend.reads.query(plan_acceptance, wanted, rights.visible, now)
     check_plan(plan, rights, wanted)
     if commands and not body.dry_run:
-        for answer in await backend.propose(*commands):
-            unwrap_answer([answer])
+        for each in await backend.propose(*commands):
+            unwrap_answer([each])
     answer = await asyncio.to_thread(describe_plan, plan, view, (), rights, now)
     return answer.model_copy(update={"ticks": len(plan.dates), "runs": 0})
