@@ -96,7 +96,10 @@ LAUNCH = Launch(
         (
             Ended(1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True),
             # Earlier releases do not read the last items.
-            ["ended", 1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True, None, 0, 0, "", "", False],
+            [
+                *("ended", 1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True),
+                *(None, 0, 0, "", "", False, []),
+            ],
         ),
         (Stuck(1, [10]), ["stuck", 1, [10]]),
         (Trouble("why"), ["trouble", "why"]),
