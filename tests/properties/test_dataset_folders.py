@@ -6,7 +6,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from grampus.datasets.entries import link_problem
@@ -49,8 +49,17 @@ def apply(folder, kind, name, other, size):
                 os.link(folder / other, path)
             case "mode":
                 path.chmod(0o700 | size % 0o100)
+            case "touch":
+                os.utime(path, (size, size))
 
 
+def has_new_stamp(now, before):
+    """An empty file's time counts, to the millisecond."""
+    empty = (name for name, seen in now.items() if seen[-1] == b"")
+    return any(abs(now[name][1] - before[name][1]) >= 1_000_000 for name in empty)
+
+
+@example([([("write", "a", "a", 0)], None), ([("touch", "a", "a", 0)], None)])
 @settings(max_examples=examples(60))
 @given(st.lists(st.tuples(edits, st.integers(0, 5) | st.none()), min_size=1, max_size=6))
 def test_each_version_comes_back_from_any_state(attempts):
@@ -66,7 +75,7 @@ def test_each_version_comes_back_from_any_state(attempts):
             if back_to is None:
                 now = picture(data), picture(data, times=False)
                 is_changed = shelf.commit(data, scan=shelf.scan).content is not None
-                assert is_changed == (now[1] != latest[2])
+                assert is_changed == (now[1] != latest[2] or has_new_stamp(now[0], latest[1]))
                 if is_changed:
                     versions.append(latest := (shelf.index, *now))
             else:
