@@ -191,6 +191,7 @@ def test_an_unreadable_file_is_refused(shelf, data, monkeypatch):
         lambda data: patch(data / "db", 3 * CHUNK, b"late"),
         lambda data: os.truncate(data / "db", CHUNK),
         lambda data: (data / "sub/cursor").unlink(),
+        lambda data: (data / "sub/cursor").unlink() or (data / "sub/cursor").mkdir(),
         lambda data: write(data, {"db.wal": b"rows"}),
     ],
 )

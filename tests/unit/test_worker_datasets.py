@@ -269,6 +269,10 @@ async def test_deployed_files_enter_a_version_only_when_they_are_changed(one):
     assert [x.partition(" from")[0] for x in staged.datasets.warnings] == ["it got data/hidden"]
     assert (await one.finish(staged)).datasets[0].content is None
     assert (await one.finish(await one.start(uploaded, "reads"))).warnings == ()
+    reader = await one.start((await one.write(**{"raw/own": b"1"})).content, "reads")
+    assert files_in(data(reader) / "raw") == {"new": b"1", "own": b"1"}
+    (data(reader) / "raw/new").write_bytes(b"2")
+    assert "changes to data/raw/new were dropped" in (await one.finish(reader)).warnings[0]
 
     changed = (await one.write(uploaded, same=b"2", hidden=b"1")).content
     staged = await one.start(changed)

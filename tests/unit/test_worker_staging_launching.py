@@ -9,7 +9,7 @@ import pytest
 from grampus.domain.run import Value
 from grampus.domain.workflow import Python, Shell, Task
 from grampus.protocol import Invocation
-from grampus.tasks.launch import LaunchSettings
+from grampus.tasks.launch import LaunchSettings, TaskFailure
 from grampus.tasks.startup.attempt_host import IMPORT_REPORT
 from grampus.tasks.startup.import_check import ImportReport
 from grampus.tasks.startup.libraries import FOLDER
@@ -79,6 +79,12 @@ def test_the_method_and_its_reason(build, options, method, reason):
     assert reason in staged.cold_reason
     assert bool(reason) == bool(staged.cold_reason)
     assert "hidden" not in str(staged.process.env)
+
+
+@pytest.mark.parametrize("option", ["reads", "writes"])
+def test_a_task_never_starts_without_its_datasets(build, option):
+    with pytest.raises(TaskFailure, match="no versions of its datasets"):
+        build(**{option: {"shop": "data"}})
 
 
 def test_forks_with_different_values_share_their_libraries(build):
