@@ -8,11 +8,12 @@ import pytest
 
 from grampus.domain.flow.calls import CANCELLATION, NOW, TIMER, CallOutcome, HistoryPage
 from grampus.domain.run import TaskState
-from grampus.sdk.dynamic.current import Target, current_caller
+from grampus.sdk.dynamic.current import current_caller
 from grampus.sdk.dynamic.driver import Driver
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.futures import Cancelled, TaskFailed
 from grampus.sdk.dynamic.targets import key_of
+from grampus.sdk.tracing.target import Target
 from grampus.tasks.dynamic.arguments import OwnFolders
 
 

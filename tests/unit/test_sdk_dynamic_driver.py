@@ -16,13 +16,14 @@ from grampus.domain.flow.calls import (
 )
 from grampus.domain.run import TaskState
 from grampus.sdk.dynamic.caller import Caller
-from grampus.sdk.dynamic.current import Target, current_caller
+from grampus.sdk.dynamic.current import current_caller
 from grampus.sdk.dynamic.driver import Driver, Pending
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.futures import Cancelled, TaskFailed
 from grampus.sdk.dynamic.previews import preview_of
 from grampus.sdk.dynamic.replay import Diverged, Halt, Replay
 from grampus.sdk.dynamic.targets import key_of
+from grampus.sdk.tracing.target import Target
 from grampus.tasks.dynamic.arguments import Arguments, OwnFolders
 
 

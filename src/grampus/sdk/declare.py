@@ -18,10 +18,11 @@ from grampus.domain.datasets.options import override
 from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
-from grampus.sdk.dynamic.current import HasTarget, Target, current_caller, submit
+from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
+from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of, note_creation
 from grampus.sdk.tracing.trace import Trace, current_trace
 from grampus.tasks.arguments import as_sent

@@ -31,7 +31,7 @@ from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, TaskFunction, first_line
-from grampus.sdk.dynamic.current import HasTarget, Target, current_caller, submit
+from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
@@ -41,6 +41,7 @@ from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
 from grampus.sdk.tracing.strictness import is_strict
+from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
 from grampus.system.project_root import find_root

@@ -26,7 +26,7 @@ from grampus.domain.flow.workflow_calls import PASSED
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.validation.dynamic import INSTEAD
 from grampus.sdk.changes.dynamic_checks import DynamicChecks
-from grampus.sdk.dynamic.current import Given, Target
+from grampus.sdk.dynamic.current import Given
 from grampus.sdk.dynamic.driver import Driver, Pending
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.dynamic.large_results import MAX_REFERENCES, LargeResults, Stored, is_large
@@ -36,6 +36,7 @@ from grampus.sdk.dynamic.previews import calling_line, preview_of
 from grampus.sdk.dynamic.replay import Halt
 from grampus.sdk.dynamic.targets import key_of
 from grampus.sdk.tracing.lists import known_length, strictly
+from grampus.sdk.tracing.target import Target
 from grampus.tasks.dynamic.arguments import Arguments, encode_arguments
 
 

@@ -6,34 +6,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import UTC, datetime
-from typing import Any, NamedTuple, NoReturn, Protocol
+from typing import Any, NoReturn, Protocol
 
 from grampus.errors import UsageError
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.tracing.refs import TraceError
+from grampus.sdk.tracing.target import Target
 from grampus.sdk.tracing.trace import current_trace
 
 #: The positional and the keyword arguments of a call.
 Given = tuple[Sequence[Any], Mapping[str, Any]]
-
-
-class Target(NamedTuple):
-    """A task or a workflow that a dynamic workflow can call."""
-
-    function: Callable[..., Any]
-    options: Mapping[str, Any]
-    #: The name of the workflow, or "" for a task.
-    workflow: str = ""
-    #: For a workflow: converts arguments to its params, or raises ValueError.
-    to_params: Callable[..., dict[str, Any]] = dict
-
-
-class HasTarget:
-    """The base of the objects that `@task` and `@workflow` return."""
-
-    @property
-    def _target(self) -> Target:
-        raise NotImplementedError
 
 
 class Calling(Protocol):

@@ -10,11 +10,11 @@ from grampus.domain.flow.calls import REPLAY_EXIT
 from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import RESULT_CALL, Action, Python, StartWorkflow
-from grampus.sdk.dynamic.current import HasTarget, Target
 from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of
 from grampus.sdk.inner_tasks import NOT_AT_TOP
 from grampus.sdk.tracing.param_types import param_classes, untyped_params
+from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of
 from grampus.sdk.tracing.trace import Trace, display_path
 

@@ -14,8 +14,8 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.schedules.schedule_params import convert_value
 from grampus.domain.workflow import Param
 from grampus.errors import UsageError
-from grampus.sdk.dynamic.current import Target
 from grampus.sdk.tracing.param_values import param_json
+from grampus.sdk.tracing.target import Target
 from grampus.tasks.annotations import annotations_of
 from grampus.tasks.arguments import as_declared, converter
 from grampus.tasks.expressions import result

@@ -12,7 +12,7 @@ from functools import lru_cache
 from itertools import islice
 from types import FrameType, ModuleType
 
-from grampus.sdk.dynamic.current import HasTarget
+from grampus.sdk.tracing.target import HasTarget
 
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 #: With these, code reads variables that it doesn't name. pandas does so in `query("a > @b")`, and

@@ -17,7 +17,7 @@ from contextlib import suppress
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from grampus.sdk.dynamic.current import HasTarget, Target
+from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of
 
 _PLAIN = (str, bytes, int, float, bool, type(None))

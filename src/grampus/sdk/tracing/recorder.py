@@ -28,6 +28,7 @@ from grampus.sdk.tracing.refs import (
     expression_of,
     owner_of,
 )
+from grampus.sdk.tracing.target import HasTarget
 from grampus.tasks.annotations import DICTS, annotations_of, parts, resolved, unwrapped
 from grampus.tasks.arguments import as_declared, as_json, as_sent, converter
 from grampus.tasks.expressions import Tree
@@ -76,8 +77,6 @@ def located(trace: Recording, value: object, field: str) -> Tree:
 
 
 def _why_not_stored(value: object, error: ValueError) -> str:
-    from grampus.sdk.dynamic.current import HasTarget  # That module imports this one.
-
     for each in values_in(value):
         if isinstance(each, HasTarget):
             name = each._target.function.__name__
