@@ -72,7 +72,8 @@ def date_findings(
 
 def notes_about(settings: Sequence[Setting], with_dates: bool) -> Iterator[Problem]:
     """Shows only the values that affect dates, because the others may be secrets."""
-    needed, unused = defaultdict(list), defaultdict(list)
+    needed: dict[str, list[str]] = defaultdict(list)
+    unused: dict[str, list[str]] = defaultdict(list)
     for each in settings:
         if each.variable not in _DATE_DEFAULTS:
             by_file = needed if affects_tasks(each.variable) else unused
