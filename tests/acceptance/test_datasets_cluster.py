@@ -1,6 +1,5 @@
 """Incremental loads on two workers get the rows of a clean run, whatever is killed meanwhile."""
 
-import os
 import subprocess
 import sys
 from itertools import cycle
@@ -10,12 +9,10 @@ import pytest
 from tests.acceptance.node import until
 from tests.acceptance.test_cluster_leases import Town
 from tests.acceptance.test_datasets import deploy, printed, succeed
-from tests.examples import examples
 from tests.requirements import OLDER_LIBRARIES
 
 pytestmark = [pytest.mark.raft, pytest.mark.older_libraries]
 
-DATES = int(os.environ.get("DATASET_DATES") or examples(4))
 #: Who is killed on each date, and in which task.
 FAULTS = [
     ("task", "load"), ("worker", "crawl"), ("machine", "load"), ("leader", "load"),
@@ -82,16 +79,16 @@ def task(step, **options):
     }
 
 
-def clean_run(folder):
+def clean_run(folder, dates):
     folder.mkdir()
-    steps = [(step, date) for date in range(1, DATES + 1) for step in ("crawl", "load")]
+    steps = [(step, date) for date in range(1, dates + 1) for step in ("crawl", "load")]
     for step, date in [*steps, ("sum", 0)]:
         command = [sys.executable, "-c", STEPS, step, str(date), "", ""]
         output = subprocess.check_output(command, cwd=folder, env=ENV, text=True)
     return output
 
 
-def run_with_fault(town, client, date, victim, faulty):
+def run_with_fault(town, client, date, victim, faulty, *, is_last):
     """Returns the run when it has ended, and the cluster can bear the next fault."""
     run = client.submit("nightly", {"date": date, "victim": victim, "faulty": faulty})
     if victim == "task":
@@ -111,14 +108,20 @@ def run_with_fault(town, client, date, victim, faulty):
     if victim == "machine":
         assert client.task(run, faulty).attempts[-1].worker != worker
         town.worker(worker)
-    elif victim == "leader" and date < DATES:
+    elif victim == "leader" and not is_last:
         town.launch(leader).ready()
         town.settled(3)
     return run
 
 
-@pytest.mark.timeout(200 + 30 * DATES)
-def test_rows_equal_those_of_a_clean_run(tmp_path):
+@pytest.mark.parametrize(
+    "dates",
+    [
+        pytest.param(4, marks=pytest.mark.timeout(320)),
+        pytest.param(30, marks=[pytest.mark.timeout(1100), pytest.mark.more_seeds]),
+    ],
+)
+def test_rows_equal_those_of_a_clean_run(tmp_path, dates):
     town, params = Town(tmp_path), {"date": 0, "victim": "none", "faulty": "none"}
     nightly = {
         "crawl": task("crawl", writes=PAGES),
@@ -134,8 +137,8 @@ def test_rows_equal_those_of_a_clean_run(tmp_path):
             deploy(
                 town, client, "sum", {"it": task("sum", reads=PAGES | SHOP)}, files, params=params
             )
-            for date, fault in zip(range(1, DATES + 1), cycle(FAULTS)):
-                run = run_with_fault(town, client, date, *fault)
+            for date, fault in zip(range(1, dates + 1), cycle(FAULTS)):
+                run = run_with_fault(town, client, date, *fault, is_last=date == dates)
                 assert run.state == "SUCCEEDED", run.reason
                 assert not client.run(run).warnings
             run = succeed(client, "sum")
@@ -143,5 +146,5 @@ def test_rows_equal_those_of_a_clean_run(tmp_path):
             rows = until(lambda: (text := printed(client, run, "it")).count("\n") == 2 and text)
     finally:
         town.end()
-    assert rows == clean_run(tmp_path / "clean")
-    assert rows.startswith(f"{1000 * DATES} ")
+    assert rows == clean_run(tmp_path / "clean", dates)
+    assert rows.startswith(f"{1000 * dates} ")
