@@ -133,6 +133,13 @@ def codes(client: Client, run: str, task: str) -> list[str]:
     return [reason.code for reason in client.explain(run, task).tasks[0].reasons]
 
 
+def repeat(client: Client, run: str, task: str) -> object:
+    """Runs only this task again, and returns its result."""
+    client.retry(run, task)
+    assert client.wait(run, timeout=PATIENCE).state is RunState.SUCCEEDED
+    return client.result(run, task)
+
+
 def test_tasks_wait_without_a_slot_and_a_killed_node_installs_again(site: Site) -> None:
     node = site.ground.start(slots=1).ready()
     with site.ground.client() as client:
@@ -164,19 +171,14 @@ def test_each_kind_of_task_finds_the_packages(tmp_path: Path) -> None:
     ground.write("sounds.ipynb", note(SOUNDS))
     with ground.up(), ground.client() as client:
         client.apply(ground.write("kinds.py", KINDS))
-
-        def run() -> str:
-            id = client.submit("kinds").id
-            assert client.wait(id, timeout=90).state is RunState.SUCCEEDED
-            return id
-
-        first = run()
+        first = client.submit("kinds").id
+        assert client.wait(first, timeout=90).state is RunState.SUCCEEDED
         sound, file = client.result(first, "notebook")
         assert sound == "song"
         assert Path(file).is_relative_to(ground.data / "worker/environments/made")
         assert f"{first} song" in "".join(piece.text for piece in client.logs(first, "shell"))
         assert client.result(first, "python")[:2] == ["song", "python"]
-        until(lambda: client.result(run(), "python") == ["song", "python", True])
+        until(lambda: repeat(client, first, "python") == ["song", "python", True])
 
 
 @pytest.mark.workbench
@@ -186,16 +188,11 @@ def test_nothing_is_installed_that_the_worker_has(tmp_path: Path) -> None:
     with ground.up(), ground.client() as client:
         text = SATISFIED.replace("{version}", version("msgspec"))
         client.apply(ground.write("satisfied.py", text))
-
-        def run() -> str:
-            id = client.submit("satisfied").id
-            assert client.wait(id, timeout=60).state is RunState.SUCCEEDED
-            return id
-
-        first = run()
+        first = client.submit("satisfied").id
+        assert client.wait(first, timeout=60).state is RunState.SUCCEEDED
         assert sys.prefix in "".join(piece.text for piece in client.logs(first, "shell"))
         assert client.result(first, "notebook") == pytest.__file__
-        until(lambda: client.result(run(), "python") == [sys.prefix, True])
+        until(lambda: repeat(client, first, "python") == [sys.prefix, True])
     assert not list((ground.data / "worker/environments/made").glob("*"))
 
 

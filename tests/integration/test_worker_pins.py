@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import sys
+from functools import cache
 from importlib.metadata import version
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from grampus.sdk.deploying.airflow.file import AirflowFile
 from grampus.sdk.deploying.airflow.packages import packages_of
 from grampus.sdk.tracing.uv_projects import check_project
 from grampus.system.uv_program import find_uv
+from grampus.worker.staging.environments import worker_packages
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
 from tests.checkouts import write_files
@@ -89,6 +91,14 @@ class Cluster:
 
 def packages_in(environment):
     return {path.stem for path in environment.glob("lib/*/site-packages/*.dist-info")}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def same_installation():
+    """Otherwise, each of the many workers would read the metadata of the same libraries."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(worker_packages, "package_paths", cache(worker_packages.package_paths))
+        yield
 
 
 @pytest.fixture
