@@ -26,7 +26,7 @@ def count():
         while not (folder / "stop").exists():
             number += 1
             queue.put(f"/count/{name}", str(number))
-            time.sleep(0.1)
+            time.sleep(0.3)
     record("counted", number)
 
 
