@@ -27,7 +27,6 @@ from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
 from grampus.ledger.following.awaited import Awaited, look_at_awaited
 from grampus.ledger.following.tick_history import TickHistory, TickRun
-from grampus.ledger.links.queries import used_before
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.waits import OpenWait
@@ -80,8 +79,7 @@ class _StrictWait:
             return self._needing(Awaited("done"), tick, tick)
         planned = self._history.planned_before(before)
         if planned is None:  # An earlier version may have been backfilled.
-            date = self._wait.workflow, self._wait.tick
-            planned = used_before(self._queries, date, self._history.target, before)
+            planned = self._history.used_before(self._wait.workflow, self._wait.tick, before)
         if planned is not None and self._replaces(planned, tick):
             tick = planned
         return self._needing(self._look_at_tick(tick, before, is_first=planned is None), tick, tick)

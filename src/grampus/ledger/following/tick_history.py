@@ -16,6 +16,7 @@ from grampus.domain.schedules.schedule import is_planned, next_tick
 from grampus.domain.schedules.schedule_names import is_named, schedules_of
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Workflow
+from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.replacements import has_repairs
@@ -182,6 +183,18 @@ class TickHistory:
                 return tick
             before = min(before, applied_at + 1)
         return None
+
+    def used_before(self, user: str, tick: int, before: int) -> int | None:
+        """Returns the newest tick earlier than `before` that has succeeded, if the workflow `user`
+        has used it for `tick`."""
+        if not self._queries.has_version(LINK_VERSION):
+            return None
+        used: int | None = self._db.value(
+            "SELECT first FROM tick_link WHERE name = ?1 AND tick = ?2 AND used = ?3 AND last ="
+            " first AND first = (SELECT max(tick) FROM data WHERE name = ?3 AND tick < ?4)",
+            (user, tick, self.target, before),
+        )
+        return used
 
     def _versions(self, before: int) -> Iterator[tuple[list[TickSource], int]]:
         """Yields the sources of the versions that were published earlier than `before`, each with

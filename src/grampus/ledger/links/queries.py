@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.needs import Need
-from grampus.domain.schedules.outdated import Date, Link, Outdated, Success, find_outdated
+from grampus.domain.schedules.outdated import Date, Link, Outdated, find_outdated
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -131,19 +131,6 @@ def read_users(db: Database, name: str, tick: int) -> tuple[list[tuple[str, str]
     runs = " UNION ALL ".join(f"{of_runs} {each}" for each in _USING)
     links = " UNION ALL ".join(f"{_LINK} WHERE {each}" for each in _USING)
     return db.query(runs, (name, tick)), list(map(Link._make, db.query(links, (name, tick))))
-
-
-def used_before(queries: RunQueries, user: Success, used: str, before: int) -> int | None:
-    """Returns the newest tick of `used` earlier than `before` that has succeeded, if `user` has
-    used it."""
-    if not queries.has_version(LINK_VERSION):
-        return None
-    tick: int | None = queries.database.value(
-        "SELECT first FROM tick_link WHERE name = ?1 AND tick = ?2 AND used = ?3 AND last = first"
-        " AND first = (SELECT max(tick) FROM data WHERE name = ?3 AND tick < ?4)",
-        (*user, used, before),
-    )
-    return tick
 
 
 def dates_of_successes(outdated: Outdated) -> dict[tuple[str, int], set[Date]]:
