@@ -156,6 +156,7 @@ def test_a_power_cut_at_any_change_leaves_what_was_answered(
         assert found == wanted[count], f"cut {number}"
 
 
+@pytest.mark.teeth
 def test_a_checkpoint_that_does_nothing_is_noticed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -170,12 +171,14 @@ def test_a_checkpoint_that_does_nothing_is_noticed(
     [apsw.FullError("full"), apsw.ReadOnlyError("read-only"), apsw.IOError("broken")],
     ids=lambda failure: type(failure).__name__,
 )
+@pytest.mark.rotates("first")
+@pytest.mark.parametrize("first", [0, 3])
 def test_a_ledger_that_cannot_be_written_stops_the_log_and_goes_on_after(
-    tmp_path: Path, failure: Exception
+    tmp_path: Path, failure: Exception, first: int
 ) -> None:
     wanted = checksums()
     told: list[str] = []
-    for left in range(0, 60, 3):
+    for left in range(first, 60, 6):
         disk = LedgerDisk()
         disk.failure = failure
         done, asked = [0], [0]
