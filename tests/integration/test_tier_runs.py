@@ -11,6 +11,8 @@ from tests.tiers.manifest import Cost
 from tests.tiers.results import Result, fingerprint
 
 CONFIG = "[pytest]\ntestpaths = tests\nmarkers =\n  peers\n  more_seeds\n  airflow\n  rotates\n"
+#: pytest collects garbage several times at its end. This lets it skip its own modules.
+PYTEST = "import gc; gc.disable(); import pytest; gc.freeze(); gc.enable(); exit(pytest.main())"
 HEAD = """
 import os, pathlib, subprocess, sys, pytest
 
@@ -66,9 +68,10 @@ class Checkout:
         env = {name: text for name, text in os.environ.items() if not name.startswith("PYTEST_")}
         env |= {"PYTHONPATH": str(manifest.ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ""}
         env.pop("ROTATION", None)
-        plugins = ["-p", "tests.tiers.plugin", "-p", "xdist.plugin", "-p", "no:cacheprovider"]
+        plugins = ["-p", "tests.tiers.plugin", "-p", "no:cacheprovider", "--assert=plain"]
+        plugins += ["-p", "xdist.plugin"] if "-n" in options else []
         done = subprocess.run(
-            [sys.executable, "-m", "pytest", *plugins, *options],
+            [sys.executable, "-c", PYTEST, *plugins, *options],
             cwd=self.root,
             env=env | variables,
             capture_output=True,
