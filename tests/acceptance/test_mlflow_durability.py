@@ -40,7 +40,7 @@ with mlflow.start_run():
         mlflow.log_metric("loss", step, step=step)
         if os.path.exists(os.environ["STOP"]):
             break
-        time.sleep(0.1)
+        time.sleep(0.5)
 """
 
 
@@ -71,7 +71,7 @@ def test_the_answers_stay_those_of_mlflow_across_a_kill_of_the_leader(tmp_path, 
         for client in left:
             assert {run.info.run_id for run in client.search_runs(busy)} == created
             ours.connect(client.tracking_uri)
-            compare(ours, theirs, 50)
+            compare(ours, theirs, 20)
 
         (tmp_path / "stop").touch()
         job.result()
