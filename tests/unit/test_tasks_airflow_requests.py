@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.domain.airflow.dates import to_datetime
-from grampus.domain.airflow.facts import Settings, prefixes_of
-from grampus.domain.airflow.requests import RunStatus, Started, TaskStatus
+from grampus.domain.airflow.facts import Settings, Timetable, prefixes_of
+from grampus.domain.airflow.requests import DagTask, Input, RunStatus, Started, TaskStatus
 from grampus.domain.workflow import Airflow
 from grampus.tasks.airflow import other_runs
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
@@ -99,6 +99,31 @@ def test_a_sensor_depends_on_the_earlier_runs_of_its_own_dag(operator, hours):
     asking.cluster.inputs = set()
     send(asking, "GetDRCount", logical_dates=[at(9), at(10), at(11)])
     assert [each.tick // HOUR for each in asking.cluster.inputs] == hours
+
+
+@pytest.mark.parametrize(
+    ("timetable", "hour"),
+    [
+        (Timetable(), 9),
+        (Timetable("0 9 * * *"), 9),
+        (Timetable("0 9 * * *", interval=None), 33),
+        (Timetable("0 8 * * *", interval=None), 9),
+        (Timetable("0 11 * * *", interval=2 * HOUR), 11),
+        (Timetable(every=3 * HOUR, interval=None), 12),
+    ],
+)
+def test_a_sensor_depends_on_the_run_that_it_has_not_found(timetable, hour):
+    tasks = DagTask("g.a", (), ("g",)), DagTask("b", (), ())
+    for kind, asked, task in (
+        ("GetDRCount", {}, ""),
+        ("GetTICount", {"task_ids": ["b"]}, "b"),
+        ("GetTaskStates", {"task_group_id": "g"}, "g__a"),
+    ):
+        asking = supervisor(operator="ExternalTaskSensor")
+        asking.cluster.inputs = set()
+        asking.cluster.dags.return_value = [SimpleNamespace(tasks=tasks, timetable=timetable)]
+        send(asking, kind, dag_id="up", logical_dates=[at(240 + 9)], **asked)
+        assert asking.cluster.inputs == {Input("p_up", (240 + hour) * HOUR, task)}
 
 
 def test_a_run_is_found_by_its_id():

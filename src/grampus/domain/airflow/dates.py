@@ -133,6 +133,14 @@ def interval_at(timetable: Timetable, at: int) -> tuple[int, int]:
     return _latest_tick(timetable, end - 1), end
 
 
+def tick_for(timetable: Timetable, logical: int) -> int:
+    """Returns the tick that a run with this logical date will have."""
+    if timetable.interval == 0:
+        return logical
+    tick = next_tick(schedule_of(timetable), logical + (timetable.interval or 1) - 1)
+    return tick if tick is not None and interval_at(timetable, tick)[0] == logical else logical
+
+
 def _latest_tick(timetable: Timetable, at: int) -> int:
     for days in (1, 32, 367, 30 * 366):
         if ticks := ticks_between(schedule_of(timetable), at - days * _DAY, at, 1)[1]:

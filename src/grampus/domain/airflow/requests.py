@@ -6,6 +6,8 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
+from grampus.domain.airflow.facts import Timetable
+
 PATH = "/api/v1/airflow"
 Ending = Literal["success", "skipped", "failed", "failed_for_good", "later"]
 MAX_INPUTS = 500
@@ -167,6 +169,8 @@ class DagStatus(Struct, frozen=True):
     tasks: tuple[DagTask, ...]
     #: Its schedule: a cron line, or an interval in ms.
     schedule: str | int | None = None
+    #: None if it isn't valid, or if an older server has answered.
+    timetable: Timetable | None = None
 
 
 class RunStatus(Struct, frozen=True):

@@ -1,9 +1,10 @@
-"""Describes deployed DAGs to the tasks of Airflow 2, which look for them in its database."""
+"""Describes deployed DAGs to sensors, and to the tasks that look in Airflow 2's database."""
 
 from __future__ import annotations
 
 from grampus.domain.access.visible import Visible
-from grampus.domain.airflow.facts import group_ids_of
+from grampus.domain.airflow.dates import timetable_in
+from grampus.domain.airflow.facts import Timetable, group_ids_of
 from grampus.domain.airflow.requests import DagStatus, DagTask, FindDags
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import WorkflowView
@@ -35,8 +36,15 @@ def _status(queries: RunQueries, view: WorkflowView, tasks: tuple[DagTask, ...])
     plan = workflow.schedule
     return DagStatus(
         step.dag, view.name, is_paused, workflow.description, workflow.owners, tasks,
-        None if plan is None else plan.cron or plan.every,
+        None if plan is None else plan.cron or plan.every, _timetable_of(view),
     )  # fmt: skip
+
+
+def _timetable_of(view: WorkflowView) -> Timetable | None:
+    try:
+        return timetable_in({param.name: param.default for param in view.definition.params})
+    except ValueError:
+        return None
 
 
 def _tasks_of(view: WorkflowView) -> tuple[DagTask, ...]:

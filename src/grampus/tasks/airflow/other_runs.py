@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
+from itertools import product
 from typing import Any, NamedTuple
 
 from grampus.clock import SystemClock
@@ -16,10 +17,11 @@ from grampus.domain.airflow.dates import (
     dates_of,
     is_future,
     read_date,
+    tick_for,
     to_ms,
 )
 from grampus.domain.airflow.facts import Settings, name_of
-from grampus.domain.airflow.requests import Input
+from grampus.domain.airflow.requests import DagStatus, Input
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.failure import TaskFailure
 
@@ -58,16 +60,36 @@ class Runs:
             clear_number=attempt.clear_number, number=attempt.run_number,
         )  # fmt: skip
         self._triggered: set[str] = set()
+        self._dags: dict[str, list[DagStatus]] = {}
 
     def note_input(self, run: DagRun, task: str = "", *, is_xcom: bool = False) -> None:
         """Makes the attempt a dependent of a run, or of one of its tasks. A task that waits for a
         run that it has triggered is none, because rerunning it would trigger another. In its own
         DAG, a task may look at other runs without needing their data, so less counts there."""
-        is_earlier = run.dates.run_after < self.own.dates.run_after
+        self._note(run.dag, to_ms(run.dates.run_after), task, is_xcom)
+
+    def note_missing(
+        self, dag: str, dates: Iterable[datetime], found: Iterable[DagRun],
+        tasks: Collection[str] = (), group: str | None = None,
+    ) -> None:  # fmt: skip
+        """Makes a sensor a dependent of the runs that it hasn't `found`, in case it gives up."""
+        there = {to_ms(run.dates.logical_date) for run in found if run.dates.logical_date}
+        if not (self._attempt.step.is_sensor and (missing := set(map(to_ms, dates)) - there)):
+            return
+        if dag not in self._dags:
+            self._dags[dag] = self._attempt.cluster.dags(name_of(self._settings.prefix + dag))
+        for status in self._dags[dag]:
+            names = [name_of(x.id) for x in status.tasks if x.id in tasks or group in x.groups]
+            if status.timetable is not None:
+                for date, task in product(missing, names or [""]):
+                    self._note(dag, tick_for(status.timetable, date), task, is_xcom=False)
+
+    def _note(self, dag: str, tick: int, task: str, is_xcom: bool) -> None:
+        is_earlier = tick < to_ms(self.own.dates.run_after)
         is_needed = is_earlier and (is_xcom or self._attempt.step.is_sensor)
-        if (run.dag != self.own.dag or is_needed) and run.dag not in self._triggered:
-            workflow = name_of(self._settings.prefix + run.dag)
-            self._attempt.cluster.inputs.add(Input(workflow, to_ms(run.dates.run_after), task))
+        if (dag != self.own.dag or is_needed) and dag not in self._triggered:
+            workflow = name_of(self._settings.prefix + dag)
+            self._attempt.cluster.inputs.add(Input(workflow, tick, task))
 
     def _list(self, dag: str, **query: Any) -> list[DagRun]:
         found = []

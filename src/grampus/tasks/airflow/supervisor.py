@@ -242,6 +242,7 @@ class Supervisor:
 
     def _count_runs(self, request: Any) -> Any:
         runs = self.runs.matching(request.dag_id, request.logical_dates, request.run_ids)
+        self.runs.note_missing(request.dag_id, request.logical_dates or (), runs)
         for run in runs:
             self.runs.note_input(run)
         count = sum(not request.states or run.state in request.states for run in runs)
@@ -261,7 +262,9 @@ class Supervisor:
     def _task_states(self, request: Any) -> Iterator[tuple[str, str, str | None]]:
         """Yields the run id, key and state of each requested task instance."""
         ids, group = request.task_ids or (), request.task_group_id
-        for run in self.runs.matching(request.dag_id, request.logical_dates, request.run_ids):
+        runs = self.runs.matching(request.dag_id, request.logical_dates, request.run_ids)
+        self.runs.note_missing(request.dag_id, request.logical_dates or (), runs, ids, group)
+        for run in runs:
             tasks = self.cluster.states(run.id, () if group else tuple(map(name_of, ids)))
             if group and tasks:
                 tasks = [x for x in tasks if group in x.groups or x.task_id in ids]

@@ -133,7 +133,11 @@ class History:
         if ids is not None:
             yield from filter(None, (runs.with_id(dag, str(id)) for id in ids))
         elif dates is not None:
-            yield from filter(None, (self._on_date(dag, date) for date in dates))
+            for date in dates:
+                if found := self._on_date(dag, date):
+                    yield found
+                elif not wanted.either:
+                    runs.note_missing(dag, [date], (), values.get("task_id", ()))
         elif "state" in values and _ACTIVE.issuperset(values["state"]):
             stale = {run_id for of, run_id in self._active if of == dag}
             for run in runs.active(dag):
