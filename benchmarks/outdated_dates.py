@@ -101,7 +101,7 @@ def measure_plan(dates: int) -> float:
     queries = run_chain(dates).queries
 
     def plan() -> None:
-        found = find_dates(queries, Wanted("chain", 0, 2**60, dependents=True), ALL_NAMES)
+        found = find_dates(queries, Wanted("chain", 0, 2**60, dependents=True), ALL_NAMES, {})
         complete_dates(queries, found, list(found.dates.values()), True, ALL_NAMES)
         order_dates(found)
         assert len(found.dates) == dates - 1

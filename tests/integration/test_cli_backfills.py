@@ -53,6 +53,19 @@ def test_commands_that_steer_print_the_state_as_those_of_runs(
     assert (code, json.loads(out)["id"], json.loads(out)["state"]) == (0, id, "CANCELLED")
 
 
+def test_a_moved_schedule_warns_once_in_the_terminal_and_in_python(
+    grampus: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    route = "grampus.api.routes.runs.backfills"
+    monkeypatch.setattr(f"{route}.describe_former_ticks", lambda *_: ["it has moved"])
+    (path := tmp_path / "load.yaml").write_text(YAML)
+    assert grampus("workflow", "apply", str(path))[0] == 0
+    code, _, err = grampus("backfill", "start", "load", "--from=2026-01-01", "--to=2026-01-01")
+    assert (code, err.count("it has moved")) == (0, 1)
+    with Client() as client, pytest.warns(UserWarning, match="it has moved"):
+        client.backfills.start("load", "2026-01-02", "2026-01-02")
+
+
 def test_a_backfill_of_one_of_several_schedules_is_shown_with_its_name(
     grampus: Call, tmp_path: Path
 ) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from grampus.api.definitions.partial_waits import describe_partial_waits
+from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.former_ticks import describe_former_ticks
 from grampus.api.reruns.outdated_backfills import check_plan
 from grampus.api.routes.runs.runs import _read_run
@@ -28,7 +29,7 @@ from grampus.ledger.links.queries import (
     read_outdated,
     read_users,
 )
-from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun
+from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun, SubmitRun
 from grampus.ledger.runs.flow_commands import SetTask
 from tests.unit import deadline_world
 from tests.unit.dates_world import Dates, tick
@@ -562,7 +563,7 @@ def test_retained_runs_get_their_links_after_the_upgrade(monkeypatch):
     world.run("balance", DAYS[3])
     mails = {("mail", tick(f"11-0{day} 00:00")) for day in (4, 5)}
     assert world.outdated() == dates("balance", 5) | mails
-    assert world.plan("balance")[0].unlinked == 1
+    assert world.plan("balance")[0].unknown == {"balance": 2}
 
 
 def test_the_search_follows_ranges_in_any_order_and_ends_in_a_circle():
@@ -816,3 +817,49 @@ def test_a_retry_leaves_out_the_dates_that_were_accepted_meanwhile(balance):
     balance.do(*balance.acceptance("balance"))
     balance.do(SteerBackfill(balance.now, backfill, "retry", "ann"))
     assert (balance.attempts, balance.backfill_states()) == ({}, {"balance": "SUCCEEDED"})
+
+
+@pytest.mark.parametrize("why", ["deleted", "new_version", ""])
+@pytest.mark.parametrize("name", ["source", "last"])
+def test_a_plan_includes_the_users_of_other_tasks_that_it_runs_again(world, name, why):
+    world.add("source", at(2))
+    world.add("load", at(2), *waiting("source"), Task("free", Shell("x")))
+    world.add("user", at(2), *waiting("load/free"))
+    world.add("last", at(2), *waiting("user"), Task("also", Wait(after="load/load")))
+    for each in ("source", "load", "user", "last", "source"):
+        world.run(each, DAYS[0])
+    if why == "deleted":
+        world.do(DeleteRun(world.now, world.of("load")[0].id))
+    elif why:
+        world.add("load", at(2), *waiting("source"), Task("free", Shell("x"), after=("load",)))
+    assert (world.plan("user")[0].dates, set(world.plan("load")[0].dates)) == ({}, dates("load", 1))
+    causes = [each.cause for each in world.plan(name, name == "source")[0].dates.values()]
+    assert causes[2:] == ["used load/free of 2026-11-01 02:00, which has to run again"] * bool(why)
+    world.update(name, dependents=name == "source")
+    world.finish()
+    assert world.outdated() == set()
+
+
+def test_a_chain_of_deleted_runs_is_repaired_at_once(world):
+    world.add("load", at(2), *waiting("load/free", "previous"), Task("free", Shell("x")))
+    world.run("load", *DAYS, DAYS[0])
+    for run in world.of("load"):
+        world.do(DeleteRun(world.now, run.id))
+    assert world.outdated() == dates("load", 2)
+    world.update("load", max_parallel=3)
+    world.finish()
+    assert (len(world.of("load")), world.outdated()) == (4, set())
+
+
+def test_an_operator_depends_on_a_run_that_has_no_planned_tick(world):
+    world.add("load")
+    world.add("dag", None, operator("read"))
+    for name in ("load", "dag"):
+        world.now += 1
+        world.propose(SubmitRun(world.now, name, name, 1, b"{}", "r", 0, world.now))
+    world.turn()
+    assert not world.ledger.database.one("SELECT 1 FROM run_tick")
+    ending = Declare("success", inputs=(Input("load", world.of("load")[0].tick, "load"),))
+    world.do(DeclareEnding(world.now, "dag", "read", 1, ending))
+    world.finish()
+    assert [x.run for x in dependents_of_run(world.queries(), "load", None, ALL_NAMES)] == ["dag"]

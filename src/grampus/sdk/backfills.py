@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import date
@@ -32,6 +33,7 @@ _REVERSE = "this backfill runs the newest tick first"
 class _Started(msgspec.Struct):
     id: str
     created: bool
+    warnings: tuple[str, ...] = ()
 
 
 class Backfills:
@@ -95,7 +97,10 @@ class Backfills:
         }
         body |= _repair_fields(tasks, from_failure, without_run, dependents)
         with self._needing(body):
-            return self.show(self._api.post("/backfills", _Started, body, work=_work(body)).id)
+            started = self._api.post("/backfills", _Started, body, work=_work(body))
+        for text in started.warnings:
+            warnings.warn(text, stacklevel=2)
+        return self.show(started.id)
 
     def preview(
         self,

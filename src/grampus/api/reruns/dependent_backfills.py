@@ -17,11 +17,10 @@ from grampus.domain.reruns.selection import UNFINISHED
 from grampus.domain.schedules.outdated import without_deadlocks
 from grampus.errors import Forbidden, Refused
 from grampus.ids import BACKFILL_PREFIX, run_id
-from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.backfills.repairs import NEW_RUN
 from grampus.ledger.dependents.commands import Cause, DependentTick, WithDependents
-from grampus.ledger.links.queries import is_filled
 
 _MAX_FAILED = 10
 
@@ -64,16 +63,6 @@ def _reason(dependent: Dependent, upstream: str) -> str:
     return f"it depends on {upstream}"
 
 
-async def require_links(backend: Backend, what: str) -> None:
-    """Raises unless the ledger knows what each run has used."""
-    await require_version(backend, LINK_VERSION, what)
-    if not await backend.reads.query(is_filled):
-        raise Refused(
-            "the cluster was just upgraded, and is still working out which runs depend on each"
-            " other. Try again in a minute"
-        )
-
-
 def require_all(workflows: Iterable[str], rights: Rights, if_hidden: str) -> None:
     """Raises Forbidden unless the caller may rerun them all. A hidden one isn't named."""
     names = sorted(workflows)
@@ -108,7 +97,7 @@ def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
 async def with_dependents_of_run(
     backend: Backend, rights: Rights, command: Cause, source: str, preview: Preview
 ) -> WithDependents:
-    await require_links(backend, "rerunning dependents")
+    await require_version(backend, RERUN_VERSION, "rerunning dependents")
     found = await backend.reads.query(dependents_of_run, source, preview.running(), rights.visible)
     return with_dependents(backend, rights, command, split_new(found)[0])
 

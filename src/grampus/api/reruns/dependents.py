@@ -15,7 +15,7 @@ from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.needs import find_dependencies, follower_tick
-from grampus.domain.schedules.outdated import Date
+from grampus.domain.schedules.outdated import Date, Success
 from grampus.domain.schedules.schedule_names import (
     find_schedule,
     name_range,
@@ -26,7 +26,8 @@ from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.ticks import tick_results
-from grampus.ledger.links.queries import read_users
+from grampus.ledger.links.earlier_links import find_users
+from grampus.ledger.links.queries import is_filled, read_users
 from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -90,8 +91,6 @@ def dependents_of_run(
     queries: RunQueries, run: str, tasks: frozenset[str] | None, visible: Visible
 ) -> list[Dependent]:
     db = queries.database
-    if not queries.has_version(LINK_VERSION):
-        return []
     if (row := db.one("SELECT workflow, tick FROM run WHERE id = ?", (run,))) is None:
         return []
     repaired = Repaired(run, row[1], tasks, is_planned=_is_planned(db, run))
@@ -116,8 +115,6 @@ async def dependents_of_range(
     backend: Backend, workflow: str, repaired: Sequence[Repaired], visible: Visible
 ) -> list[Dependent]:
     """Like `find_dependents`, in many short queries, so that other requests get their turn."""
-    if not await backend.reads.query(RunQueries.has_version, LINK_VERSION):
-        return []
     walk = _Walk(workflow, repaired, visible)
     while not walk.is_over:
         await backend.reads.query(walk.step)
@@ -175,7 +172,9 @@ class _Walk:
         self, queries: RunQueries, new: Dependent, tasks: list[str], change: Repaired
     ) -> bool:
         """Returns True if the dependent needs no rerun of its own."""
-        if new.is_started:  # Otherwise workflows that start each other would never end.
+        # Workflows that start each other would never end, and before links a workflow couldn't
+        # have a backfill of dependents beside its own.
+        if new.is_started or not queries.has_version(LINK_VERSION):
             return new.workflow in (self._workflow, new.upstream)
         own = self._own.get(new.tick) if new.workflow == self._workflow else None
         if own is None or own.run != new.run or change.schedule or change.tick > new.tick:
@@ -244,13 +243,29 @@ class _Search:
         self._order_only = cache(self._read_order_only)
         sql = "SELECT name FROM data_name WHERE name > ?2 AND name < ?3 UNION ALL SELECT ?1"
         self._names: list[str] = [name for (name,) in self._db.query(sql, name_range(upstream))]
+        self._has_links = queries.has_version(LINK_VERSION)
+        #: Until all runs have links: the runs that have used a success, and the tasks that waited.
+        self._earlier = defaultdict[Success, list[tuple[str, str]]](list)
 
     def uses_of(self, changes: Sequence[Repaired]) -> Iterator[_Use]:
+        if not is_filled(self._queries):
+            self._find_earlier({change.tick for change in changes})
         for change in changes:
             yield from self._started(change)
-            if change.is_planned:
-                yield from self._linked(change)
+            yield from self._linked(change)
+            if change.is_planned and self._has_links:
                 yield from self._new_followers(change)
+
+    def _find_earlier(self, ticks: set[int]) -> None:
+        for link, user in find_users(self._queries, self._upstream, min(ticks), max(ticks)):
+            for tick in ticks:
+                if link.first <= tick <= link.last:
+                    self._earlier[link.used, tick].append(user)
+        self._names = sorted({name for name, _ in self._earlier}.union(self._names))
+
+    def _is_dag(self, name: str) -> bool:
+        workflow = self._newest(name)
+        return workflow is not None and workflow.tasks[0].airflow is not None
 
     def _dependent(self, run: str, schedule: str, tick: int) -> Dependent:
         sql = "SELECT version FROM workflow WHERE name = ?"
@@ -276,14 +291,18 @@ class _Search:
             task = name.partition("/")[2]
             if task and change.tasks is not None and task not in change.tasks:
                 continue
-            runs, links = read_users(self._db, name, change.tick)
+            runs, links = read_users(self._db, name, change.tick) if self._has_links else ([], [])
+            runs += self._earlier.get((name, change.tick), ())
             users = [(date, run, via) for run, via in runs if (date := self._date_of(run))]
             users += [((link.schedule, link.tick), "", link.via) for link in links]
             for (schedule, tick), run, via in sorted(users):
                 workflow = workflow_of(schedule)
+                if not (change.is_planned or self._is_dag(workflow)):
+                    continue  # Only Airflow's tasks can read a run without a planned tick.
                 tasks = selection_for(self._newest(workflow), via, name)
                 if tasks and (is_in_sub_run(via) or name not in self._order_only(workflow)):
-                    newest = find_source(self._db, schedule, tick, run) or run
+                    known, _ = newest_repair(self._db, run) or (run, "")
+                    newest = find_source(self._db, schedule, tick, known) or known
                     yield _Use(self._dependent(newest, schedule, tick), tasks, change)
 
     def _new_followers(self, change: Repaired) -> Iterator[_Use]:

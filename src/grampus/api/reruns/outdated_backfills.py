@@ -53,12 +53,13 @@ def describe_plan(
     dates = list(plan.dates.values())[:MAX_DATES]
     ends = sorted(dates, key=lambda each: each.tick)
     first, last = [answer(ends[at]).tick if ends else local_text(now, "UTC") for at in (0, -1)]
-    notes = []
-    if plan.unlinked:
-        notes.append(
-            f"Grampus doesn't know what the oldest {plan.unlinked:,} dates of {view.name} used, so"
-            " they never count as outdated. To rerun them, use --only all with --from and --to."
-        )
+    notes = [
+        f"Grampus can't tell whether {count:,} of the oldest dates of {name}"
+        f" {'is' if count == 1 else 'are'} outdated, because the runs that would show it were"
+        " deleted before the upgrade. To rerun such dates, use --only all with --from and --to."
+        for name, count in plan.unknown.items()
+        if rights.visible.has(name)
+    ]
     return BackfillPreview(
         workflow=view.name,
         version=view.version,

@@ -14,28 +14,31 @@ from grampus.api.reruns.dependents import followers_without_run, selection_for
 from grampus.api.reruns.preview import preview_repair
 from grampus.domain.access.visible import Visible
 from grampus.domain.reruns.selection import Selection
-from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.outdated import (
     Date,
     Link,
     Outdated,
+    Success,
     find_outdated,
     reach,
     without_deadlocks,
 )
 from grampus.domain.schedules.schedule_names import is_named, time_zone_of, workflow_of
-from grampus.domain.schedules.tick_names import describe_cause
+from grampus.domain.schedules.tick_names import describe_cause, describe_tick
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.links.commands import AcceptDates
 from grampus.ledger.links.queries import (
-    count_unlinked,
     dates_of_successes,
     find_causes,
     read_downstream,
     read_outdated,
+    read_users,
 )
+from grampus.ledger.links.unknown_dates import count_unknown
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.tick_links import names_of
+from grampus.storage.sqlite import Database
 
 #: The most dates of one plan. They have to fit into one command.
 MAX_DATES = 15_000
@@ -77,8 +80,12 @@ class ScheduleFacts(NamedTuple):
 class OutdatedPlan:
     dates: dict[Date, PlannedDate] = field(default_factory=dict)
     schedules: dict[str, ScheduleFacts] = field(default_factory=dict)
-    #: How many of the workflow's dates have succeeded before links were recorded.
-    unlinked: int = 0
+    #: How many old dates of each workflow may be outdated without anything to show it.
+    unknown: dict[str, int] = field(default_factory=dict)
+    #: The successes whose users the plan has considered.
+    considered: set[Success] = field(default_factory=set)
+    #: Current tasks that run again with their date, and have users.
+    replaced: dict[Success, Date] = field(default_factory=dict)
 
     def drop_new(self) -> list[PlannedDate]:
         """Takes out the followers without a run, and returns them."""
@@ -90,26 +97,42 @@ class OutdatedPlan:
 async def plan_outdated(backend: Backend, wanted: Wanted, visible: Visible) -> OutdatedPlan:
     """Some of its dates may be hidden from the caller. A plan with more than MAX_DATES is left
     unfinished."""
-    plan = await backend.reads.query(find_dates, wanted, visible)
-    todo = list(plan.dates.values())
-    while todo and len(plan.dates) <= MAX_DATES:
-        some, todo = todo[:_CHUNK], todo[_CHUNK:]
-        todo += await backend.reads.query(complete_dates, plan, some, wanted.dependents, visible)
+    plan = await _plan_once(backend, wanted, visible, {})
+    while plan.replaced.keys() - plan.considered and len(plan.dates) <= MAX_DATES:
+        plan = await _plan_once(backend, wanted, visible, plan.replaced)
+    plan.unknown = await backend.reads.query(count_unknown, workflow_of(wanted.name), *wanted[1:])
     await asyncio.to_thread(order_dates, plan)
     return plan
 
 
-def find_dates(queries: RunQueries, wanted: Wanted, visible: Visible) -> OutdatedPlan:
+async def _plan_once(
+    backend: Backend, wanted: Wanted, visible: Visible, replaced: dict[Success, Date]
+) -> OutdatedPlan:
+    plan = await backend.reads.query(find_dates, wanted, visible, replaced)
+    todo = list(plan.dates.values())
+    while todo and len(plan.dates) <= MAX_DATES:
+        some, todo = todo[:_CHUNK], todo[_CHUNK:]
+        todo += await backend.reads.query(complete_dates, plan, some, wanted.dependents, visible)
+    return plan
+
+
+def find_dates(
+    queries: RunQueries, wanted: Wanted, visible: Visible, replaced: dict[Success, Date]
+) -> OutdatedPlan:
     """Returns the wanted dates, their outdated inputs, and with `dependents` what follows them."""
-    db, plan = queries.database, OutdatedPlan()
+    db = queries.database
     with db.transaction():
-        outdated = read_outdated(queries)
-        inputs = _inputs_by_date(outdated)
+        as_of_now = read_outdated(queries)
+        outdated = read_outdated(queries, replaced) if replaced else as_of_now
+        plan = OutdatedPlan(considered=outdated.successes, replaced=replaced)
+        inputs = _inputs_by_date(outdated, replaced)
         chosen = reach(_choose(queries, outdated, inputs, wanted), inputs)
         newest = cache(partial(newest_version, queries))
         for date, cause in find_causes(db, outdated, chosen, visible).items():
             tz = _facts(queries, plan, date[0]).tz
             text = describe_cause(cause.used, cause.tick, tz, ran_again=cause.ran_again)
+            if not cause.ran_again and cause[:2] not in as_of_now.successes and cause.used:
+                text = f"used {describe_tick(cause.used, cause.tick, tz)}, which has to run again"
             plan.dates[date] = PlannedDate(*date, text, needs=inputs.get(date, set()))
         whole = set[Date]()
         for link in _links(outdated):
@@ -120,8 +143,6 @@ def find_dates(queries: RunQueries, wanted: Wanted, visible: Visible) -> Outdate
                     whole.add((link.schedule, link.tick))
         for date in whole:
             plan.dates[date].tasks.clear()
-        if (own := newest(workflow_of(wanted.name))) and find_dependencies(own)[0]:
-            plan.unlinked = count_unlinked(db, own.name, wanted.first, wanted.last)
     return plan
 
 
@@ -129,8 +150,10 @@ def _links(outdated: Outdated) -> Iterable[Link]:
     return (*outdated.stale, *(link for link, _ in outdated.passed_on))
 
 
-def _inputs_by_date(outdated: Outdated) -> dict[Date, set[Date]]:
+def _inputs_by_date(outdated: Outdated, replaced: dict[Success, Date]) -> dict[Date, set[Date]]:
     owners, inputs = dates_of_successes(outdated), defaultdict[Date, set[Date]](set)
+    for success, date in replaced.items():
+        owners[success].add(date)
     for link, tick in outdated.passed_on:
         inputs[link.schedule, link.tick] |= owners[link.used, tick]
     return inputs
@@ -178,10 +201,9 @@ def complete_dates(
     the plan, and returns those."""
     added = []
     for each in dates:
-        if each.tasks:
-            each.tasks = _usable_tasks(
-                queries, each, plan.schedules[each.schedule].version, visible
-            )
+        running = _choose_tasks(queries, each, plan.schedules[each.schedule].version, visible)
+        if not each.is_new:
+            _add_replaced(queries.database, plan, (each.schedule, each.tick), running)
         workflow = workflow_of(each.schedule)
         for date in followers_without_run(queries, workflow, each.tick) if dependents else ():
             if date not in plan.dates:
@@ -193,24 +215,43 @@ def complete_dates(
     return added
 
 
-def _usable_tasks(
+def _choose_tasks(
     queries: RunQueries, date: PlannedDate, version: int, visible: Visible
-) -> set[str]:
-    """Adds the tasks whose results can't be reused. Returns none if the whole run has to be new."""
-    source = find_source(queries.database, date.schedule, date.tick)
-    if source is None:
-        return set()
-    if queries.database.value("SELECT ended FROM run WHERE id = ?", (source,)) is None:
-        return date.tasks
-    tasks = set(date.tasks)
-    while True:
-        selection = Selection(tuple(sorted(tasks)), unfinished=True)
+) -> frozenset[str] | None:
+    """Adds the tasks whose results can't be reused, or leaves none if the whole run has to be new.
+    Returns the tasks that run again, or None if any may."""
+    source = find_source(queries.database, date.schedule, date.tick) if date.tasks else None
+    while source is not None:
+        if queries.database.value("SELECT ended FROM run WHERE id = ?", (source,)) is None:
+            return frozenset(date.tasks)
+        selection = Selection(tuple(sorted(date.tasks)), unfinished=True)
         preview = preview_repair(queries, source, date.schedule, version, selection, {}, visible)
         if preview.obstacle is None:
-            return tasks
-        if tasks.issuperset(preview.obstacle.add):
-            return set()
-        tasks.update(preview.obstacle.add)
+            return preview.running()
+        if date.tasks.issuperset(preview.obstacle.add):
+            break
+        date.tasks.update(preview.obstacle.add)
+    date.tasks.clear()
+    return None
+
+
+def _add_replaced(
+    db: Database, plan: OutdatedPlan, start: Date, running: frozenset[str] | None
+) -> None:
+    """Finds the current tasks that the repair of a date runs again. It goes on to their users that
+    have no run left, so that a chain of those doesn't take a round of planning for each date."""
+    todo = [(start, running)]
+    while todo:
+        date, tasks = todo.pop()
+        for name in names_of(db, workflow_of(date[0])):
+            success = name, date[1]
+            if success in plan.considered or success in plan.replaced:
+                continue
+            if tasks is None or name.partition("/")[2] in tasks:
+                for user in {(link.schedule, link.tick) for link in read_users(db, *success)[1]}:
+                    plan.replaced[success] = date
+                    if find_source(db, *user) is None:
+                        todo.append((user, None))
 
 
 def order_dates(plan: OutdatedPlan) -> None:
@@ -231,7 +272,7 @@ def plan_acceptance(queries: RunQueries, wanted: Wanted, visible: Visible, now: 
     with db.transaction():
         revision = db.value("SELECT value FROM meta WHERE key = 'revision'")
         outdated = read_outdated(queries)
-        chosen = _choose(queries, outdated, _inputs_by_date(outdated), wanted)
+        chosen = _choose(queries, outdated, _inputs_by_date(outdated, {}), wanted)
         for date, cause in find_causes(db, outdated, chosen, visible).items():
             tz = _facts(queries, plan, date[0]).tz
             text = describe_cause(cause.used, cause.tick, tz, ran_again=cause.ran_again)

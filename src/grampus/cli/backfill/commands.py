@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import warnings
 from dataclasses import replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
@@ -226,9 +227,10 @@ def start(
             confirm("Start?", yes)
         # The backfill has the version that was shown above, even if a newer one exists by now.
         what["version"] = None if is_outdated else plan.version
-        view = client.backfills.start(
-            workflow, first, last, max_parallel=max_parallel, max_failed=max_failed, **what
-        )
+        with warnings.catch_warnings(action="ignore"):  # The plan has shown them.
+            view = client.backfills.start(
+                workflow, first, last, max_parallel=max_parallel, max_failed=max_failed, **what
+            )
         if view.reason == f"workflow {view.workflow} is paused":
             note(f"note: {view.reason}. To resume it: grampus workflow resume {view.workflow}")
         if output is Format.text:

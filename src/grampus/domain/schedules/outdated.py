@@ -9,12 +9,13 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 #: A workflow or task, such as `load/orders`, and one of its ticks.
 Success = tuple[str, int]
 #: The full name of a schedule, and one of its ticks.
 Date = tuple[str, int]
+T = TypeVar("T")
 
 
 class Link(NamedTuple):
@@ -67,9 +68,14 @@ class Outdated(NamedTuple):
         return direct.union((link.schedule, link.tick) for link, _ in self.passed_on)
 
 
-def find_outdated(stale: Sequence[Link], links_to: Callable[[str], Iterable[Link]]) -> Outdated:
-    """`links_to` returns the links that use a name. It is asked once for each outdated name."""
-    found = {(link.name, link.tick) for link in stale}
+def find_outdated(
+    stale: Sequence[Link],
+    links_to: Callable[[str], Iterable[Link]],
+    replaced: Iterable[Success] = (),
+) -> Outdated:
+    """`links_to` returns the links that use a name. It is asked once for each outdated name.
+    The `replaced` successes count as outdated too, because they are about to run again."""
+    found = {(link.name, link.tick) for link in stale}.union(replaced)
     todo, users, passed_on = list(found), dict[str, Users](), list[tuple[Link, int]]()
     while todo:
         name, tick = todo.pop()
@@ -83,8 +89,8 @@ def find_outdated(stale: Sequence[Link], links_to: Callable[[str], Iterable[Link
     return Outdated(stale, passed_on, found)
 
 
-def reach(starts: Iterable[Date], edges: Mapping[Date, Iterable[Date]]) -> set[Date]:
-    """Returns `starts` and every date that `edges` lead to from there."""
+def reach(starts: Iterable[T], edges: Mapping[T, Iterable[T]]) -> set[T]:
+    """Returns `starts` and everything that `edges` lead to from there."""
     found = set(starts)
     todo = list(found)
     while todo:

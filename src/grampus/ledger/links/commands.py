@@ -16,6 +16,16 @@ class FoundLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     last: int
 
 
+class EarlierLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """A link of a run from before this version."""
+
+    link: FoundLink
+    #: One of the ticks that has succeeded since the run used it, or None.
+    changed: int | None = None
+    #: False if the runs that would show such a change have been deleted.
+    is_known: bool = True
+
+
 class LinkWait(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="link-wait"):
     """Records what a wait has used, or is still waiting for. It precedes its `DecideWaits`, and
     does nothing once the wait has ended."""
@@ -46,7 +56,7 @@ class FillLinks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     at: int
     below: int
     reached: int
-    links: tuple[FoundLink, ...]
+    links: tuple[EarlierLink, ...]
 
 
 class AcceptDates(

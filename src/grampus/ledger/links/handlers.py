@@ -5,7 +5,14 @@ from __future__ import annotations
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.apply_versions import LINK_VERSION
-from grampus.ledger.links.commands import AcceptDates, CloseLink, FillLinks, FoundLink, LinkWait
+from grampus.ledger.links.commands import (
+    AcceptDates,
+    CloseLink,
+    EarlierLink,
+    FillLinks,
+    FoundLink,
+    LinkWait,
+)
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -13,7 +20,7 @@ from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.subject import Subject, after
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, last_deletion
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN, find_top, head_of
-from grampus.ledger.succeeded_ticks.tick_links import keep_links_of_run, names_of
+from grampus.ledger.succeeded_ticks.tick_links import EARLIER, IN_DOUBT, keep_links_of_run, names_of
 
 _NEWEST_SUCCESS = """
 SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run
@@ -33,15 +40,17 @@ WHERE run = ? AND via = ?
 _WAS_THERE = "SELECT 1 FROM data WHERE name = ? AND tick = ? AND revision < ?"
 
 
-def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: bool) -> None:
+def _find_holder(tx: RunTransaction, link: FoundLink) -> tuple[str, str] | None:
     if (row := read_run(tx, link.run)) is None:
-        return
+        return None
     task = "" if link.index is None else tx.graph(row.workflow, row.version).label(link.index)
-    if (top := find_top(tx, link.run, task)) is None:
+    return find_top(tx.db, tx.graph, link.run, task)
+
+
+def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: bool) -> None:
+    if (top := _find_holder(tx, link)) is None:
         return
     if top[0] != link.run:
-        if link.index is None:
-            return  # Its parent has started it, so it hasn't followed anything.
         # A sub-run may be retried alone. Then its parent still has the old result.
         replaces &= tx.db.value("SELECT ended FROM run WHERE id = ?", (top[0],)) is None
     # A new schedule may have changed the tick that it waits for.
@@ -107,8 +116,8 @@ def fill_links(tx: RunTransaction, command: FillLinks) -> Refusal | None:
     db = tx.db
     if db.value("SELECT below FROM unlinked") != command.below:
         return Refusal("conflict", "these runs have their links already")
-    for link in command.links:
-        _add(tx, command.at, link, 0, replaces=False)
+    for each in command.links:
+        _add_earlier(tx, command.at, each)
     for (run,) in db.query(
         "SELECT id FROM run WHERE seq >= ? AND seq < ?"
         " AND EXISTS (SELECT 1 FROM run_link WHERE run = id) ORDER BY seq",
@@ -119,6 +128,20 @@ def fill_links(tx: RunTransaction, command: FillLinks) -> Refusal | None:
     db.execute("UPDATE unlinked SET below = ?", (command.reached,))
     db.execute("DELETE FROM unlinked WHERE below = 0")
     return None
+
+
+def _add_earlier(tx: RunTransaction, at: int, earlier: EarlierLink) -> None:
+    db, link = tx.db, earlier.link
+    _add(tx, at, link, EARLIER if earlier.changed is None else 0, replaces=False)
+    if earlier.changed is not None:
+        sql = "UPDATE data SET stamp = ? WHERE name = ? AND tick = ? AND stamp = 0"
+        db.execute(sql, (EARLIER, link.used, earlier.changed))
+    if not earlier.is_known and (top := _find_holder(tx, link)):
+        db.execute(
+            "UPDATE data SET stamp = ? WHERE stamp <= ?"
+            " AND (name, tick) = (SELECT workflow, tick FROM run_tick WHERE run = ?)",
+            (IN_DOUBT, EARLIER, top[0]),
+        )
 
 
 def _pass_to_reruns(tx: RunTransaction, run: str) -> None:
@@ -154,7 +177,7 @@ def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
         " (SELECT run FROM run_tick WHERE workflow = ? AND tick = ? AND schedule = ?)",
         [(command.revision, workflow, tick, named) for tick in command.ticks],
     )
-    for name in names_of(tx, workflow):
+    for name in names_of(tx.db, workflow):
         db.executemany(
             "UPDATE tick_link SET stale = -1 WHERE name = ? AND tick = ? AND schedule = ?"
             " AND used = ? AND stale = 0",

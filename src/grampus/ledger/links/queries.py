@@ -4,13 +4,13 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from functools import partial
 from typing import NamedTuple
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.needs import Need
-from grampus.domain.schedules.outdated import Date, Link, Outdated, find_outdated
+from grampus.domain.schedules.outdated import Date, Link, Outdated, Success, find_outdated
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -46,12 +46,13 @@ class Cause(NamedTuple):
     ran_again: bool
 
 
-def read_outdated(queries: RunQueries) -> Outdated:
+def read_outdated(queries: RunQueries, replaced: Iterable[Success] = ()) -> Outdated:
+    """`replaced` is as in `find_outdated`."""
     if not queries.has_version(LINK_VERSION):
         return Outdated((), (), set())
     db = queries.database
     stale = list(map(Link._make, db.query(f"{_LINK} WHERE stale > 0")))
-    return find_outdated(stale, partial(_links_to, db))
+    return find_outdated(stale, partial(_links_to, db), replaced)
 
 
 def _links_to(db: Database, name: str) -> list[Link]:
@@ -175,17 +176,6 @@ def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> i
         listed = db.query("SELECT tick FROM backfill_dependent WHERE backfill = ?", (backfill,))
         dates |= read_outdated(queries).dates() & {(own, tick) for (tick,) in listed}
     return sum(visible.has(workflow_of(schedule)) for schedule, _ in dates)
-
-
-def count_unlinked(db: Database, workflow: str, first: int, last: int) -> int:
-    """Returns how many ticks succeeded before links were recorded, and have got none since."""
-    count: int = db.value(
-        "SELECT count(*) FROM data d WHERE name = ? AND tick BETWEEN ? AND ? AND stamp = 0"
-        " AND NOT EXISTS (SELECT 1 FROM tick_link WHERE name = d.name AND tick = d.tick)"
-        " AND NOT EXISTS (SELECT 1 FROM run_tick WHERE workflow = d.name AND tick = d.tick)",
-        (workflow, first, last),
-    )
-    return count
 
 
 def is_filled(queries: RunQueries) -> bool:

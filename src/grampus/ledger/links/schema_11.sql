@@ -1,7 +1,7 @@
 -- Links, version 11: which successes a run or a tick has used. Times are wall milliseconds.
 
--- stamp: the revision of the newest success; 0 if that was before this version. `revision` can't
--- serve for this, because followers use it as their position.
+-- stamp: the revision of the newest success; at most 1 if that was before this version. `revision`
+-- can't serve for this, because followers use it as their position.
 ALTER TABLE data ADD COLUMN stamp INTEGER NOT NULL DEFAULT 0;
 
 -- A run has used the ticks of `used`, a workflow or a task, from `first` to `last`, as they were at

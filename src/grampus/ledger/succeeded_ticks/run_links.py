@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cache
 
 from grampus.domain.flow.calls import DRIVER
@@ -10,11 +11,12 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.schedule_names import find_schedule
 from grampus.domain.workflow import Task, Wait
+from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.events import Event, RunSubmitted
 from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
 
 #: `seen` of a wait that has neither passed nor failed by itself.
 UNSEEN = -1
@@ -48,14 +50,17 @@ def is_in_sub_run(via: str) -> bool:
     return "/" in via
 
 
-def find_top(tx: RunTransaction, run: str, task: str) -> tuple[str, str] | None:
+def find_top(
+    db: Database, find_graph: Callable[[str, int], Graph | None], run: str, task: str
+) -> tuple[str, str] | None:
     """Returns the run that has the links of a task, and the task's path from there. A sub-run is
     repaired through its parent, which needs the new result. Returns None for a trial."""
-    definition = tx.db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
-    while parent := tx.db.one(_PARENT, (run,)):
-        run, definition = parent[0], parent[1:3]
-        task = f"{tx.graph(*definition).label(parent[3])}/{task}"
-    return None if definition is None or is_trial(tx, *definition) else (run, task)
+    while (parent := db.one(_PARENT, (run,))) and (graph := find_graph(*parent[1:3])):
+        if not task:
+            return None  # Its parent has started it, so it hasn't followed anything.
+        run, task = parent[0], f"{graph.label(parent[3])}/{task}"
+    is_published = db.one(f"SELECT 1 FROM run WHERE id = ? AND {PUBLISHED}", (run,))
+    return (run, task) if is_published else None
 
 
 def on_submitted(tx: RunTransaction, event: RunSubmitted) -> None:
@@ -112,7 +117,7 @@ def on_round(tx: RunTransaction, run: str, revision: int) -> None:
 
     @cache
     def repeats_all_after(index: int) -> bool:
-        after = graph.all_downstream([index]) if _only_waits(graph.tasks[index]) else []
+        after = graph.all_downstream([index]) if only_waits(graph.tasks[index]) else []
         return bool(after) and not any(map(is_kept, after))
 
     for (via,) in vias:
@@ -129,7 +134,7 @@ def on_round(tx: RunTransaction, run: str, revision: int) -> None:
             db.execute(sql, (revision, run, via))
 
 
-def _only_waits(task: Task) -> bool:
+def only_waits(task: Task) -> bool:
     """Returns False if the task may have kept something that it has read, such as an XCom."""
     if task.airflow is not None:
         return task.airflow.operator == "ExternalTaskSensor"

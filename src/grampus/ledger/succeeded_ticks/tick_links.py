@@ -7,15 +7,21 @@ from grampus.domain.schedules.schedule_names import is_named, name_range, workfl
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.succeeded_ticks.run_links import head_of, is_in_sub_run
+from grampus.storage.sqlite import Database
 
+#: Successes from before there were links have the stamp 0, or this one if they have replaced what a
+#: run had used. Such a run has seen revision 0, and all others of that time have seen this one.
+EARLIER = 1
+#: The stamp of a success of that time whose inputs have no runs left to show whether they changed.
+IN_DOUBT = -1
 #: SQL condition for the rows of a workflow and its tasks. Its values are `name_range`.
 OF_WORKFLOW = "(name = ? OR name > ? AND name < ?)"
 #: A workflow, and those of its tasks whose successes are recorded.
 _NAMES = "SELECT ?1 UNION ALL SELECT name FROM data_name WHERE name > ?2 AND name < ?3"
 
 
-def names_of(tx: RunTransaction, workflow: str) -> list[str]:
-    return [name for (name,) in tx.db.query(_NAMES, name_range(workflow))]
+def names_of(db: Database, workflow: str) -> list[str]:
+    return [name for (name,) in db.query(_NAMES, name_range(workflow))]
 
 
 def stamp(tx: RunTransaction, name: str, tick: int, revision: int) -> None:
@@ -29,7 +35,7 @@ def stamp(tx: RunTransaction, name: str, tick: int, revision: int) -> None:
 
 def keep_links_of_run(tx: RunTransaction, run: str, schedule: str, tick: int) -> None:
     """Replaces the links of a tick by those of the run that has succeeded for it."""
-    for name in names_of(tx, workflow_of(schedule)):
+    for name in names_of(tx.db, workflow_of(schedule)):
         keep_links(tx, run, schedule, tick, name)
 
 
@@ -64,7 +70,7 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
             "SELECT max(stamp) FROM data WHERE name = ? AND tick BETWEEN ? AND ? AND stamp > ?",
             (used, first, last, seen),
         )
-        row = name, tick, schedule, via, used, first, last, newer or 0
+        row = name, tick, schedule, via, used, first, last, newer or (EARLIER if seen == 0 else 0)
         db.execute("INSERT INTO tick_link VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
 
 

@@ -25,7 +25,6 @@ from grampus.api.reruns.dataset_notes import backfill_notes, find_written
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
     describe_dependents,
-    require_links,
     split_new,
     with_dependents,
 )
@@ -163,8 +162,6 @@ async def _read_request(
     if body.is_repair:
         await require_version(backend, RERUN_VERSION, "a backfill of selected tasks")
         _check_repair(definition, body)
-        if body.dependents:
-            await require_links(backend, "rerunning dependents")
     elif body.dependents or body.without_run != "stop":
         field = "dependents" if body.dependents else "without_run"
         raise InvalidInput(
@@ -302,27 +299,32 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
 async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> Response:
     id = body.id or f"bf-{run_id(backend.entropy(8))}"
     command: StartBackfill | WithDependents | RepairOutdated
+    warnings: list[str] = []
     if body.only != "outdated":
-        command = await _start_command(backend, rights, body, id)
+        command, warnings = await _start_command(backend, rights, body, id)
     elif await backend.reads.query(find_backfills, id, rights.visible):
-        return _started(id, created=False)  # Its dates may be current by now.
+        return _started(id, [], created=False)  # Its dates may be current by now.
     else:
         command = await repair_outdated(backend, rights, body, id)
     needs = f"reverse {_NEWER}" if body.reverse else _NEWER
     answer = await propose_newer(backend, command, lambda known: needs)
     id, created = msgspec.convert(answer, tuple[str, bool])
-    return _started(id, created=created)
+    return _started(id, warnings, created=created)
 
 
-def _started(id: str, *, created: bool) -> Response:
+def _started(id: str, warnings: list[str], *, created: bool) -> Response:
     location = {"Location": f"/api/v1/backfills/{id}"}
-    return respond(BackfillStarted(id=id, created=created), 202, location)
+    return respond(BackfillStarted(id=id, created=created, warnings=warnings), 202, location)
 
 
 async def _start_command(
     backend: Backend, rights: Rights, body: BackfillRequest, id: str
-) -> StartBackfill | WithDependents:
+) -> tuple[StartBackfill | WithDependents, list[str]]:
+    """Returns it with its warnings."""
     view, schedule, ticks, given = await _read_request(backend, rights, body)
+    former = await backend.reads.query(
+        describe_former_ticks, view.definition, ticks, schedule.tz, rights.visible
+    )
     command: StartBackfill | WithDependents
     command = (StartReverseBackfill if body.reverse else StartBackfill)(
         at=backend.clock.now(),
@@ -357,7 +359,7 @@ async def _start_command(
                 found = await dependents_of_range(backend, view.name, plan.repaired, rights.visible)
                 found, _ = split_new(found, body.without_run)
                 command = with_dependents(backend, rights, repair, found)
-    return command
+    return command, former
 
 
 @router.get(

@@ -9,8 +9,8 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
+from grampus.api.requests.version_support import require_version
 from grampus.api.reruns.dataset_notes import backfill_notes, find_written
-from grampus.api.reruns.dependent_backfills import require_links
 from grampus.api.reruns.outdated_backfills import check_plan, describe_plan, make_repair
 from grampus.api.reruns.outdated_plan import OutdatedPlan, Wanted, plan_acceptance, plan_outdated
 from grampus.api.rights.rights import Rights, TheRights
@@ -26,7 +26,9 @@ from grampus.domain.schedules.schedule_names import (
 from grampus.domain.schedules.tick_range import read_range
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput, Problem, Refused
+from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.dependents.commands import RepairOutdated
+from grampus.ledger.links.queries import is_filled
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.views import WorkflowView
@@ -42,7 +44,12 @@ async def _read_wanted(
 ) -> tuple[WorkflowView, Wanted]:
     name = workflow_of(body.workflow)
     rights.require_visible("workflow", name)
-    await require_links(backend, "finding outdated dates")
+    await require_version(backend, LINK_VERSION, "finding outdated dates")
+    if not await backend.reads.query(is_filled):
+        raise Refused(
+            "the cluster was just upgraded, and is still working out which runs depend on each"
+            " other. Try again in a minute"
+        )
     view = await backend.reads.query(RunQueries.workflow, name, None)
     if view is None:
         raise no_workflow(name, None)

@@ -157,6 +157,9 @@ class BackfillStarted(Answer):
     created: bool = Field(
         description="False if the same backfill was started before and has not ended."
     )
+    warnings: list[str] = Field(
+        default=[], description="What it won't mark as outdated. The preview has this in `notes`."
+    )
 
 
 State = Literal["RUNNING", "PAUSED", "SUCCEEDED", "FAILED", "CANCELLED"]
