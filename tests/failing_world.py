@@ -33,6 +33,8 @@ class FailingWorld(World):
     """`fails(worker, assignment)` decides each attempt. A failure takes 10 ms, a success `takes`.
     By default, everything fails on w1."""
 
+    error = ""
+
     def __init__(self, workers=2, slots=4, takes=4_000, fails=lambda worker, _: worker == "w1"):
         self.count, self.takes, self.fails = workers, takes, fails
         self.names, self.ends, self.history = {}, [], []
@@ -114,7 +116,8 @@ class FailingWorld(World):
         if not fails and may_start_early(self.scheduler):
             ready = self.loader.load_next(ended.run, ended.index, self.now)
             starts = start_early(self.scheduler, self.now, ended, ready)
-        self.report(session, n, AttemptState("FAILED" if fails else "SUCCEEDED"), int(fails))
+        state = AttemptState("FAILED" if fails else "SUCCEEDED")
+        self.report(session, n, state, int(fails), self.error if fails else "")
         if starts:
             self.propose(*starts)
 

@@ -109,10 +109,12 @@ class World:
                     if (session, n) in self.attempts:
                         self.report(session, n, AttemptState.CANCELLED)
 
-    def report(self, session: int, n: int, state: AttemptState, exit: int | None = 0) -> Any:
+    def report(
+        self, session: int, n: int, state: AttemptState, exit: int | None = 0, error: str = ""
+    ) -> Any:
         self.attempts.pop((session, n), None)
         (answer,) = self.propose(
-            ReportAttempt(self.now, session, n, state, self.now, exit, "", (), None, 0, 0)
+            ReportAttempt(self.now, session, n, state, self.now, exit, error, (), None, 0, 0)
         )
         return answer
 

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.flow.elements import element_number
 from grampus.domain.health.audience import visible_conditions
 from grampus.domain.workflow import Resources, Retry
@@ -400,3 +401,12 @@ def test_a_gang_restarts_without_the_failed_members_worker_if_it_can(workers):
     world.change_leader()
     world.wait(2_000)
     assert world.workers_of("r") == ["w1", "w2", "w1", f"w{workers}"]
+
+
+def test_a_worker_without_a_copy_of_a_damaged_dataset_is_avoided_but_not_blamed():
+    world = FailingWorld()
+    world.error = describe_damage("shop", 1, "a" * 64, "is missing")
+    world.map(60)
+    assert world.finish() == 0
+    assert world.shares()["w1"] < 30
+    assert not world.ever_listed

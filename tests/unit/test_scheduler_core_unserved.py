@@ -68,3 +68,13 @@ def test_a_spark_service_may_still_be_starting(booking):
 
 def test_a_plain_task_takes_any_live_worker():
     assert find_unserved(waiting({}, [{}], silent=True)) == {}
+
+
+@pytest.mark.parametrize("booking", [{}, {"needs": Needs(cpu=8_000)}], ids=["plain", "booked"])
+def test_full_workers_still_count(booking):
+    scheduler = waiting(booking, [ABLE, ABLE])
+    for index in range(1, 9):
+        scheduler.queue.put(0, ReadyTask("r", index, 1, 0, "g", 1, 0, **booking))
+    assert scheduler.step(1, []).commands
+    assert len(scheduler.queue)
+    assert find_unserved(scheduler) == {}

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Collection, Container, Iterator, Mapping
 from typing import NamedTuple
 
+from grampus.domain.datasets.damage import find_damage
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run import AttemptState
 from grampus.ledger.runs.events import AttemptFinished
@@ -97,9 +98,11 @@ class Avoidance:
             if self.streaks.tallies and (scope := self._scope_of(attempt)):
                 self.streaks.on_success(worker, scope, has_failed)
         elif event.state in (AttemptState.FAILED, AttemptState.TIMED_OUT):
-            self._on_failure(worker, attempt, now)
+            self._on_failure(worker, attempt, event.error, now)
 
-    def _on_failure(self, worker: WorkerCapacity, attempt: LiveAttempt, now: int) -> None:
+    def _on_failure(
+        self, worker: WorkerCapacity, attempt: LiveAttempt, error: str, now: int
+    ) -> None:
         run, index = attempt.key
         self._waits_since.get(run, {}).pop(index, None)
         names = self._failed_on.setdefault(run, {}).setdefault(index, [])
@@ -111,7 +114,8 @@ class Avoidance:
         if (scope := self._scope_of(attempt)) is None:
             return
         if len(names) == 1:
-            self.streaks.on_failure(worker, scope, attempt.key, now)
+            # A dataset that the servers have lost still works wherever there is a copy.
+            self.streaks.on_failure(worker, scope, attempt.key, now, bool(find_damage(error)))
         elif (first := self._workers.get(names[0])) and self.streaks.is_proven(worker, scope):
             self.streaks.excuse(first, scope, attempt.key)
 

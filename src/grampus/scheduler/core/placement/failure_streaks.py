@@ -67,6 +67,7 @@ class _Failure(NamedTuple):
     #: The tally of its task, and the successes there before it.
     task: Tally
     successes: int
+    is_blameless: bool
 
 
 class Streak:
@@ -87,13 +88,14 @@ class Streak:
         self._failed_probes = self._outcomes_at_probe = 0
         self._is_probing = False
 
-    def add(self, key: tuple[str, int] | Scope, task: Tally, now: int) -> None:
+    def add(self, key: tuple[str, int] | Scope, task: Tally, now: int, is_blameless: bool) -> None:
         self._tally.failures += 1
         self._own_failures += 1
         self.length += 1
         self._failed_probes += self._is_probing
         self.failed_at, self._is_probing = now, False
-        self.failures.setdefault(key, _Failure(self._tally.successes, task, task.successes))
+        failure = _Failure(self._tally.successes, task, task.successes, is_blameless)
+        self.failures.setdefault(key, failure)
         if len(self.failures) > MAX_FAILURES:
             del self.failures[next(iter(self.failures))]
 
@@ -121,7 +123,8 @@ class Streak:
         """The arguments count the attempts of the workers that it is compared with."""
         if failed > ended * MAX_FAILED_ELSEWHERE:
             return False
-        rounds = [f.round for f in self.failures.values() if f.task.successes > f.successes]
+        failures = (each for each in self.failures.values() if not each.is_blameless)
+        rounds = [f.round for f in failures if f.task.successes > f.successes]
         # Laplace's rule of succession, applied to one failure after another.
         chance = prod((failed + 1 + n) / (ended + 2 + n) for n in range(len(rounds)))
         return len(set(rounds)) >= BLAME_AFTER_ROUNDS and chance < MAX_CHANCE
@@ -154,16 +157,21 @@ class FailureStreaks:
         self.tallies: dict[Scope, Tally] = {}
 
     def on_failure(
-        self, worker: WorkerCapacity, scope: Scope, key: tuple[str, int], now: int
+        self,
+        worker: WorkerCapacity,
+        scope: Scope,
+        key: tuple[str, int],
+        now: int,
+        is_blameless: bool = False,
     ) -> None:
-        """Counts the first failure of the task run `key`."""
+        """Counts the first failure of the task run `key`. Blameless ones only make a suspect."""
         for each, name in ((scope, key), (scope.wider, scope)):
             tally = self.tallies.pop(each) if each in self.tallies else Tally()
             self.tallies[each] = tally
             streak = tally.streaks.setdefault(worker, Streak(tally, now))
             tally.proven.discard(worker)
             streak.latest = (*key, scope.task)
-            streak.add(name, self.tallies[scope], now)
+            streak.add(name, self.tallies[scope], now, is_blameless)
             if len(streak.failures) >= SUSPECT_AFTER and worker not in tally.suspects:
                 tally.suspects[worker] = streak
                 streak.on_suspected(now)
