@@ -99,6 +99,10 @@ def test_a_killed_writer_leaves_nothing_behind(ground, containment):
         deploy(ground, client, "hasty", {"it": task})
         (warning,) = warnings_of(client, succeed(client, "hasty"))
         assert warning.startswith("it: data/half may be incomplete")
+        task = {"shell": "(sleep 600; echo >data/late) &", "writes": {"other": "data"}}
+        deploy(ground, client, "hasty", {"it": task})
+        (warning,) = warnings_of(client, succeed(client, "hasty"))
+        assert warning.startswith("it: data/ may be incomplete")
 
         deploy(ground, client, "etl", tasks, {"etl.py": MODULE})
         results = []

@@ -98,7 +98,7 @@ LAUNCH = Launch(
             # Earlier releases do not read the last items.
             [
                 *("ended", 1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True),
-                *(None, 0, 0, "", "", False, []),
+                *(None, 0, 0, "", "", False, [], ""),
             ],
         ),
         (Stuck(1, [10]), ["stuck", 1, [10]]),

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 import os
 import signal
-import stat
 from collections.abc import Collection, Iterable
-from contextlib import suppress
 
 #: Environment variable of every attempt. Its value is `<instance of the warden>/<slot>`.
 MARK = "GRAMPUS_MARK"
@@ -67,18 +65,6 @@ def descendants(pid: int) -> list[int]:
                 found.append(child)
                 todo.append(child)
     return found
-
-
-def files_being_written(pid: int, folder: str) -> list[bytes]:
-    """Returns the files below `folder` that descendants of `pid` have open for writing."""
-    found, prefix = set[bytes](), os.fsencode(os.path.normpath(folder)) + b"/"
-    for each in descendants(pid):
-        with suppress(OSError), os.scandir(b"/proc/%d/fd" % each) as links:
-            for link in links:
-                with suppress(OSError):
-                    if os.lstat(link).st_mode & stat.S_IWUSR:
-                        found.add(os.readlink(link))
-    return sorted(x for x in found if x.startswith(prefix) and not x.endswith(b" (deleted)"))
 
 
 def find_marked(instance: str) -> list[int]:

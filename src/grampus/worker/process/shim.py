@@ -35,6 +35,7 @@ from grampus.rpc.file_limits import close_files_except
 from grampus.rpc.wire.frames import FrameReader, frame
 from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import SessionSpawner
+from grampus.worker.process.background_jobs import files_being_written, find_job
 from grampus.worker.process.channel import FRAME_LIMIT, receive_bytes
 from grampus.worker.process.containment import Containment
 from grampus.worker.process.interruption import STOP_SIGNALS, Interruption
@@ -45,7 +46,7 @@ from grampus.worker.process.oom_score import prefer_children
 from grampus.worker.process.output.files import CollectedOutput, SlotFiles, remove_path
 from grampus.worker.process.output.order_sampler import MIN_INTERVAL_MS, OrderSampler
 from grampus.worker.process.output.pipes import OutputPipes
-from grampus.worker.process.process_tree import MARK, files_being_written
+from grampus.worker.process.process_tree import MARK
 from grampus.worker.process.secret_files import make_files, remove_files, write_values
 from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets, Limits, WatchStall
@@ -104,7 +105,7 @@ class RunningAttempt:
     __slots__ = (
         *("began", "cause", "exit", "kill_at", "kill_interval", "launch", "next_check_at"),
         *("next_kill_at", "next_sample_at", "next_stuck_at", "pid", "sampler", "timeout_at"),
-        *("error", "interruption", "meter", "started_at", "unfinished"),
+        *("error", "interruption", "killed_job", "meter", "started_at", "unfinished"),
     )
 
     def __init__(self, launch: Launch, pid: int, now: int, began: int) -> None:
@@ -119,6 +120,7 @@ class RunningAttempt:
         #: Which limit it has broken, or "".
         self.error = ""
         self.unfinished: tuple[bytes, ...] = ()
+        self.killed_job = ""
         self.interruption = Interruption(now, launch.fails_on_term)
         self.meter: Meter | None = None
         #: When it gets TERM: at its timeout, or at the end of its notice.
@@ -555,6 +557,7 @@ class Shim:
         if (attempt.cause, attempt.exit) == ("exit", 0):
             files = files_being_written(os.getpid(), attempt.launch.cwd)
             attempt.unfinished = tuple(files[:_MAX_UNFINISHED])
+            attempt.killed_job = find_job(os.getpid())
         attempt.next_stuck_at = now + STUCK_INTERVAL_MS
         self._kill(attempt, now)
 
@@ -618,8 +621,8 @@ class Shim:
                 cause, error = breach
             peak, cpu = meter.finish(_monotonic_ms())
             ended = replace(ended, cause=cause, error=error or ended.error, peak=peak, cpu=cpu)
-        if attempt.unfinished:
-            ended = replace(ended, unfinished=attempt.unfinished)
+        if attempt.unfinished or attempt.killed_job:
+            ended = replace(ended, unfinished=attempt.unfinished, killed_job=attempt.killed_job)
         if attempt.launch.spec is not None and (startup := self._measure_startup(ended)):
             ended = replace(ended, startup=startup)
         self._send(ended)

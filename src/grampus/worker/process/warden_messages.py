@@ -328,6 +328,8 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     #: Some of the files below `Launch.cwd` that background processes were writing when they were
     #: killed after a success.
     unfinished: tuple[bytes, ...] = ()
+    #: The name of such a process that was neither a server nor a helper, or "".
+    killed_job: str = ""
 
     @property
     def has_crashed(self) -> bool:

@@ -139,7 +139,8 @@ class OutputReader:
             committer = DatasetCommitter(
                 self._datasets, self._transfer, staged, upload, self._set_waiting
             )
-            read = await committer.finish(read, ended.unfinished)
+            committer.note_killed(ended)
+            read = await committer.finish(read)
         return read
 
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:

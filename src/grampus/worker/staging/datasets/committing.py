@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from typing import TypeVar
@@ -27,6 +27,7 @@ from grampus.worker.datasets.copies import Copy, Loan
 from grampus.worker.datasets.copy_thread import CopyThread
 from grampus.worker.datasets.reader_changes import find_changes
 from grampus.worker.datasets.versions import Opened, open_version
+from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
@@ -62,10 +63,8 @@ class DatasetCommitter:
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._warnings: list[str] = []
 
-    async def finish(self, read: ResultRead, unfinished: Sequence[bytes] = ()) -> ResultRead:
-        """Returns a success with its changes, or turns it into a failure. `unfinished` is as in
-        `Ended`."""
-        self._note_unfinished([show_path(path) for path in unfinished])
+    async def finish(self, read: ResultRead) -> ResultRead:
+        """Returns a success with its changes, or turns it into a failure."""
         try:
             changes = await self._commit_all()
         except TaskFailure as failure:
@@ -75,16 +74,27 @@ class DatasetCommitter:
         warnings = (*map(self._mask, self._warnings), *read.warnings)
         return replace(read, datasets=changes, warnings=warnings)
 
-    def _note_unfinished(self, paths: list[str]) -> None:
-        """It is no failure, because a database server recovers from being killed."""
+    def note_killed(self, ended: Ended) -> None:
+        """Warns about a writer's background processes. It is no failure, because a database
+        server recovers from being killed. Call it before `finish`."""
         loans = (copy.record.loan for copy in self._state.copies.values())
-        folders = tuple(f"{loan.path}/" for loan in loans if loan is not None and loan.writes)
+        written = [loan for loan in loans if loan is not None and loan.writes]
+        folders, paths = (
+            tuple(f"{loan.path}/" for loan in written),
+            map(show_path, ended.unfinished),
+        )
         if names := [os.path.relpath(x, self._state.shown) for x in paths if x.startswith(folders)]:
-            self._warnings.append(
-                f"{name_files(names, self._mask)} may be incomplete in the dataset, because a"
-                " background process was still writing when the task ended. Wait for that process"
-                " (in a shell, with `wait`), or stop it"
-            )
+            what = "was still writing"
+        elif written and ended.killed_job:
+            names = [f"{loan.folder}/" for loan in written]
+            what = f"({ended.killed_job}) was killed"
+        else:
+            return
+        self._warnings.append(
+            f"{name_files(names, self._mask)} may be incomplete in the dataset, because a"
+            f" background process {what} when the task ended. Wait for that process"
+            " (in a shell, with `wait`), or stop it"
+        )
 
     async def _commit_all(self) -> tuple[Change, ...]:
         record = self._staged.folder_record
