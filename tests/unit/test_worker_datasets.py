@@ -176,7 +176,7 @@ async def test_unused_copies_make_room(one, two, monkeypatch):
     await one.finish(await one.start(names=["other"]))
     user = await one.start(names=["busy"])
     monkeypatch.setattr(one.transfer.blobs, "spare_bytes", lambda: 1000)
-    with pytest.raises(DiskFull):
+    with pytest.raises(DiskFull, match=r"no room for dataset shop@1, which takes \d"):
         await one.start(content)
     assert len(one.lending.copies) == 2
     assert (await one.finish(user)).datasets[0].content is not None

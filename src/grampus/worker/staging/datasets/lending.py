@@ -18,6 +18,7 @@ from grampus.datasets.index import Index
 from grampus.datasets.restore import restore
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import GivenDataset, version_name
+from grampus.domain.scalars.size import describe_size
 from grampus.errors import Refused
 from grampus.system.disk_space import FULL_DISK
 from grampus.tasks.failure import TaskFailure
@@ -106,6 +107,8 @@ class DatasetLending:
                 except OSError as error:
                     if error.errno not in FULL_DISK:  # Perhaps it has another user's files.
                         self.copies.discard(state.copies.pop(name))
+                    else:
+                        error.strerror = _describe_no_room(given[name])
                     raise
             parts.append(part)
         if not state.shown:
@@ -320,3 +323,10 @@ def _describe_hidden(given: GivenDataset, files: list[str]) -> str:
         f" {name} FOLDER, delete it there, and run grampus dataset put {name} FOLDER. To keep the"
         " dataset's, stop deploying it"
     )
+
+
+def _describe_no_room(given: GivenDataset) -> str:
+    text = f"the disk has no room for dataset {version_name(given.dataset, given.version)}"
+    if given.content is not None:
+        text += f", which takes {describe_size(given.content.size)}"
+    return f"{text}: free some space, or use a group whose workers have larger disks"
