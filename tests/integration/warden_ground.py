@@ -181,11 +181,12 @@ def interpreter(folder: Path, prelude: str) -> str:
 
 
 #: Runs a command in a mount namespace of its own. It drops the copies of other tests' mounts first,
-#: because a copy vanishes when its test removes the mount point.
+#: because a copy vanishes when its test removes the mount point. With `--basetemp`, only the name
+#: of the test's own folder identifies them.
 OWN_MOUNTS = [
     *("unshare", "--mount", "--propagation", "private", "sh", "-c"),
-    "cut -d' ' -f5 /proc/self/mountinfo | grep -E '^/run/netns/|/pytest-of-' | sort -r"
-    ' | xargs -r umount -l 2>/dev/null; exec "$0" "$@"',
+    "cut -d' ' -f5 /proc/self/mountinfo | grep -E '^/run/netns/|/pytest-of-|/test_\\w*[0-9]/'"
+    ' | sort -r | xargs -r umount -l 2>/dev/null; exec "$0" "$@"',
 ]
 
 
