@@ -28,12 +28,14 @@ class Seeds:
     def __init__(self, play: Callable[[int], Outcome], module: str) -> None:
         self._play = play
         self._module = module
+        #: What `is_one_history` has played, so that `end_well` doesn't play it a third time.
+        self._played: dict[int, Outcome] = {}
 
     def end_well(self, seeds: Iterable[int]) -> Counter[str]:
         """Runs seeds, which must not fail. Returns how often each kind of event occurred."""
         seen: Counter[str] = Counter()
         for seed in seeds:
-            outcome = self._play(seed)
+            outcome = self._played.pop(seed, None) or self._play(seed)
             assert not outcome.error, "\n" + tell(outcome, self._module)
             seen += outcome.counts
         return seen
@@ -44,6 +46,7 @@ class Seeds:
         assert one.trace == other.trace
         assert one.counts == other.counts
         assert len(one.trace) > 20
+        self._played[seed] = one
 
     def soak(self) -> None:
         """Runs new seeds for SOAK minutes."""

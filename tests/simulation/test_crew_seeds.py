@@ -23,7 +23,7 @@ def test_nothing_runs_beside_itself_whoever_falls_silent(first: int) -> None:
 
 
 def test_a_seed_is_one_history() -> None:
-    SEEDS.is_one_history(3)
+    SEEDS.is_one_history(COVERING[0])
 
 
 def test_the_seeds_reach_what_they_are_for() -> None:
