@@ -69,7 +69,7 @@ class Project:
     def edit(self, old="", new=""):
         assert old in self.path.read_text()
         self.path.write_text(self.path.read_text().replace(old, new))
-        assert (done := self.ground.cli("workflow", "apply", str(self.path))).returncode == 0, done
+        self.client.apply(self.path)
 
     def cli(self, *arguments, code=0):
         """Returns what the command says."""
