@@ -29,7 +29,7 @@ def test_a_cluster_agrees_and_answers_whatever_fails(first: int) -> None:
 
 
 def test_a_seed_is_one_history_of_a_cluster() -> None:
-    SEEDS.is_one_history(COVERING[1])
+    SEEDS.is_one_history(COVERING[0])
 
 
 # It computes for half a minute, and ten times as long on a busy machine.
