@@ -47,7 +47,10 @@ def test_workflows_are_listed_shown_paused_and_deleted(grampus: Call, client: Cl
     run = client.submit("etl").id
     assert client.run(run).state == "QUEUED"
     assert grampus("workflow", "delete", "etl", "--yes")[0] == 4
-    assert grampus("workflow", "resume", "etl")[0] == 0
+    assert "still paused" not in grampus("workflow", "resume", "other")[2]
+    client.pause_schedule("other")
+    assert "grampus schedule resume other" in grampus("workflow", "resume", "other")[2]
+    assert grampus("workflow", "resume", "etl") == (0, "", "etl is resumed\n")
     assert client.run(run).state == "RUNNING"
     assert grampus("workflow", "delete", "other", "--yes")[:2] == (0, "")
     assert [w.name for w in client.workflows()] == ["etl"]

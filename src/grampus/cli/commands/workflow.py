@@ -295,7 +295,10 @@ def resume(connect: Connect, name: Name) -> None:
     """Resume a paused workflow and start its queued runs."""
     with connect() as client:
         client.resume_workflow(name)
-    note(f"{name} is resumed")
+        note(f"{name} is resumed")
+        for each in client.schedules():
+            if each.paused and (each.workflow or each.name) == name:
+                note(f"a schedule is still paused: run `grampus schedule resume {each.name}`")
 
 
 @app.command()
