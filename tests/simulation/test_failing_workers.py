@@ -410,3 +410,24 @@ def test_a_worker_without_a_copy_of_a_damaged_dataset_is_avoided_but_not_blamed(
     assert world.finish() == 0
     assert world.shares()["w1"] < 30
     assert not world.ever_listed
+
+
+def test_a_retry_does_not_wait_for_a_drained_worker():
+    world = FailingWorld()
+    world.scheduler.workers[max(world.names)].draining = True
+    world.publish(task())
+    world.submit()
+    world.wait(1_000)
+    assert world.workers_of("r") == ["w1"] * 3
+
+
+def test_a_failure_is_taken_back_if_it_repeats_where_the_task_succeeds():
+    world = FailingWorld(takes=10, fails=lambda _, sent: sent.run == "bad")
+    world.publish(replace(task(), retry=Retry(max=1, delay=5_000)))
+    world.submit("bad")
+    world.wait(100)
+    streaks = world.scheduler.avoidance.streaks
+    (other,) = (w for w in world.scheduler.workers.values() if [w.name] != world.workers_of("bad"))
+    streaks.on_success(other, next(scope for scope in streaks.tallies if scope.task), False)
+    assert world.finish() == 1
+    assert not streaks.tallies
