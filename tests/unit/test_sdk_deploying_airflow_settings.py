@@ -31,6 +31,10 @@ def setting(variable, value):
         {"docker/airflow.Dockerfile": f'ENV A=1 \\\n  AIRFLOW__A__B=2 {ZONE}="Asia/Tokyo" \\\n'},
         {".env": f"export {TOKYO}", ".gitignore": ".env", "compose.yml": "a: {env_file: ./.env}"},
         {"compose.yml": "a: &a {b: *a, env_file: !override [{path: vars}, gone]}", "vars": TOKYO},
+        {"helm/values.yaml": f"env:\n  {ZONE}: Asia/Tokyo"},
+        {"values-prod.yml": f'env:\r\n- name: "{ZONE}"  # ours\r\n  value: "Asia/Tokyo"'},
+        {"script/entrypoint.sh": f"export {TOKYO}"},
+        {"startup.sh": f"export {TOKYO}"},
     ],
 )
 def test_each_way_to_write_a_setting_is_found_once(tmp_path, files):
@@ -42,6 +46,17 @@ def test_each_way_to_write_a_setting_is_found_once(tmp_path, files):
 def test_files_from_windows_are_read(tmp_path, encoding):
     (tmp_path / "prod.env").write_bytes(f"{TOKYO}\r\n# café\r\n".encode(encoding))
     assert values_in(tmp_path) == ["Asia/Tokyo"]
+
+
+def test_the_folders_above_a_project_are_read_up_to_its_repository(tmp_path):
+    names = (".env", "repo/compose.yml", "repo/other/.env")
+    write_files(tmp_path, dict.fromkeys(names, TOKYO) | {"repo/airflow/airflow.yaml": "airflow: 3"})
+    assert values_in(tmp_path / "repo/airflow") == []
+    (tmp_path / "repo/.git").mkdir()
+    assert values_in(tmp_path / "repo/airflow") == ["Asia/Tokyo"]
+    assert values_in(tmp_path / "repo") == ["Asia/Tokyo"] * 2
+    (tmp_path / "repo/airflow.yaml").write_text("airflow: 3")
+    assert values_in(tmp_path / "repo/airflow") == []
 
 
 def test_prose_packages_and_other_projects_are_not_read(tmp_path):

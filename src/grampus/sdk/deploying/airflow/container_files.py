@@ -1,4 +1,4 @@
-"""Finds Airflow's settings in Compose files, Dockerfiles and env files."""
+"""Finds Airflow's settings in Compose files, Dockerfiles, env files and the like."""
 
 from __future__ import annotations
 
@@ -14,14 +14,20 @@ import yaml
 
 from grampus.errors import InvalidInput
 from grampus.sdk.checkout.file_rule import SKIPPED, FileRule, is_environment
+from grampus.sdk.checkout.git import find_repository
 from grampus.sdk.loading.dag_files import has_airflow_file, head_of
 from grampus.system.text_files import decode_text, display_path
 
 _COMPOSE_FILE = re.compile(r".*compose.*\.ya?ml")
-_OTHER_FILE = re.compile(r"(.*[._-])?(dockerfile|containerfile|env|envrc)([._-].*)?")
+_OTHER_FILE = re.compile(
+    r"(.*[._-])?(dockerfile|containerfile|entrypoint|env|envrc)([._-].*)?"
+    r"|.*values.*\.ya?ml|startup.*\.sh"  # Helm and MWAA
+)
 _CODE_AND_PROSE = (".py", ".md", ".rst")
 _MAX_DEPTH = 4
 _COMMENT = re.compile(r"(^|\s)#.*")
+#: Kubernetes has the name and the value on separate lines.
+_NAME_AND_VALUE = re.compile(r"(name: *\S+).*\n *value:(.*)")
 #: `NAME=value`, `NAME: value`, `ENV NAME value`, or a bare name, which Compose passes through.
 _SETTING = re.compile(
     r"""(?<![\w$])(?<!\$\{)(AIRFLOW__\w+__\w+)["']?\s*[:=]?\s*"""
@@ -41,7 +47,8 @@ def find_settings(rule: FileRule) -> list[Setting]:
     found = []
     for path in dict.fromkeys(_container_files(rule)):
         at = display_path(str(path))
-        for number, line in enumerate(_text_of(path).splitlines(), 1):
+        text = _NAME_AND_VALUE.sub(r"\1:\2\n", "\n".join(_text_of(path).splitlines()))
+        for number, line in enumerate(text.splitlines(), 1):
             for variable, *values in _SETTING.findall(_COMMENT.sub("", line)):
                 found.append(Setting(variable, "".join(values), at, number))
     return found
@@ -49,7 +56,7 @@ def find_settings(rule: FileRule) -> list[Setting]:
 
 def _container_files(rule: FileRule) -> Iterator[Path]:
     """Includes ignored and excluded files, because workers rarely need any of these."""
-    folders = deque([(rule.root, 0)])
+    folders = deque([(rule.root, 0), *((each, _MAX_DEPTH) for each in _folders_above(rule.root))])
     while folders:
         folder, depth = folders.popleft()
         _, subfolders, names = next(os.walk(folder), ("", [], []))
@@ -62,6 +69,15 @@ def _container_files(rule: FileRule) -> Iterator[Path]:
         if depth < _MAX_DEPTH:
             paths = [folder / name for name in sorted(subfolders)]
             folders.extend((path, depth + 1) for path in paths if _is_searched(path, rule))
+
+
+def _folders_above(root: Path) -> Iterator[Path]:
+    """Many repositories have their Compose file at the top, and their DAGs in airflow/."""
+    top = find_repository(root) or root
+    for folder in root.parents:
+        if not folder.is_relative_to(top) or has_airflow_file(folder):
+            return
+        yield folder
 
 
 def _is_searched(folder: Path, rule: FileRule) -> bool:

@@ -201,9 +201,7 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
             [x if Path(x.file or "").exists() else replace(x, file=at) for x in problems]
         )
     if (root / ".env").exists():
-        text = (
-            f"isn't used: put the variables that your tasks need under `env` in {AIRFLOW_FILE}"
-        )
+        text = f"isn't used: put the variables that your tasks need under `env` in {AIRFLOW_FILE}"
         project.notes.append(Problem(text, display_path(str(root / ".env"))))
     untested = "untested_version" in file.accepted
     folder = Folder(
