@@ -7,10 +7,12 @@ import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from cli_node import Call, Node, caller, found
 
+from grampus.cli.backfill import progress
 from grampus.sdk.client import Client
 
 YAML = """
@@ -64,6 +66,14 @@ def test_a_moved_schedule_warns_once_in_the_terminal_and_in_python(
     assert (code, err.count("it has moved")) == (0, 1)
     with Client() as client, pytest.warns(UserWarning, match="it has moved"):
         client.backfills.start("load", "2026-01-02", "2026-01-02")
+
+
+def test_progress_without_a_terminal_says_why_nothing_runs(capsys, monkeypatch) -> None:
+    monkeypatch.setattr(progress, "INTERVAL_S", 0)
+    client, idle = Mock(), Mock(state="RUNNING", active=0, reason="workflow mail is paused")
+    client.backfills.show.side_effect = idle, Mock(state="SUCCEEDED")
+    progress._watch_lines(client, "bf-a")
+    assert "; waits: workflow mail is paused\n" in capsys.readouterr().err
 
 
 def test_a_backfill_of_one_of_several_schedules_is_shown_with_its_name(

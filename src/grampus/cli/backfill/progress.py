@@ -64,6 +64,8 @@ def _watch_lines(client: Client, id: str) -> Backfill:
         text = f"{view.state}: {progress_text(view)}"
         if view.state != "RUNNING":
             return view
+        if view.reason and not view.active:
+            text += f"; waits: {escape(view.reason)}"
         if text != told and time.monotonic() >= due:
             note(text)
             told, due = text, time.monotonic() + LINE_INTERVAL_S
