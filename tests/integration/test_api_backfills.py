@@ -51,7 +51,7 @@ def test_a_backfill_runs_its_ticks_and_says_what_it_waits_for(tmp_path: Path) ->
         id = started.json()["id"]
         assert (started.status_code, started.headers["location"]) == (202, f"{BACKFILLS}/{id}")
         again = (await node.client.post(BACKFILLS, json=asked)).json()
-        assert again == {"id": id, "created": False}
+        assert again == {"id": id, "created": False, "warnings": []}
         other = await node.client.post(BACKFILLS, json={**asked, "first": "2026-01-05"})
         assert id in problem_of(other, 409, "conflict")["detail"]
         view = await until(node, id, active=1)
