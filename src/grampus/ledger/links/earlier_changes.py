@@ -30,7 +30,7 @@ def judge_link(queries: RunQueries, graph: Graph, link: FoundLink) -> EarlierLin
     for tick, run, version, *end in db.query(_RUNS, (*ticks, last_deletion(db, workflow)[0])):
         if task:
             used = queries.graph(workflow, version)
-            end = db.one(_TASK, (run, used and used.index.get(task))) or ["", None]
+            end = db.one(_TASK, (run, used.index.get(task) if used else None)) or ["", None]
         if end[0] == "SUCCEEDED" and (end[1] or 0) > seen:
             return EarlierLink(link, changed=tick)
         retained.add(tick)
@@ -41,7 +41,8 @@ def judge_link(queries: RunQueries, graph: Graph, link: FoundLink) -> EarlierLin
 def _time_of_use(db: Database, graph: Graph, link: FoundLink) -> int | None:
     """Returns None if the run has yet to use it. As in `run_links.on_round`, a wait that has passed
     has seen whatever all the tasks after it have."""
-    ended, users = 0, set(range(len(graph.tasks)))
+    ended: int | None = None
+    users = set(range(len(graph.tasks)))
     if link.index is not None:
         state, ended = db.one(_TASK, (link.run, link.index)) or ("", None)
         users = set(graph.all_downstream([link.index]))
