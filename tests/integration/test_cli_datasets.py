@@ -266,7 +266,9 @@ def test_a_trials_task_changes_only_its_copy(grampus, datasets, monkeypatch):
     assert read("copy") == read("data")
     with pytest.raises(NotFound):
         datasets.get("shop@2", "other")
-    assert "(client)  shop     shop@2 (trial)" in grampus("run", "show", trial)[1]
+    shown = grampus("run", "show", trial)[1]
+    assert "(client)  shop     shop@2 (trial)" in shown
+    assert f"(client)  shop     {'':16}shop@2 (trial)" in shown
     assert datasets.version("shop", run=trial).readers[0].run == trial
 
 

@@ -12,11 +12,18 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workbench import INTERPRETER
 from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
 from grampus.ledger.actor import NO_STAMP, As
-from grampus.ledger.backfills.commands import StartBackfill, StartRepair, SteerBackfill
-from grampus.ledger.datasets.commands import DeleteDataset, RestoreDataset
+from grampus.ledger.backfills.commands import (
+    FireBackfill,
+    StartBackfill,
+    StartRepair,
+    SteerBackfill,
+)
+from grampus.ledger.datasets.commands import DeleteDataset, PutDataset, RestoreDataset
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.datasets.wait_cycles import Waiter, find_cycle
 from grampus.ledger.elastic.demand import read_demand
+from grampus.ledger.following.commands import FireFollower
+from grampus.ledger.following.queries import plan_follower
 from grampus.ledger.reservations.commands import ReserveGroups
 from grampus.ledger.reservations.queries import list_misplaced, list_reservations
 from grampus.ledger.runs.commands import (
@@ -172,6 +179,97 @@ def test_a_trial_cannot_backfill_what_writes_the_real_data(site, workflow):
     assert site.do(start) == ("b", True)
     assert from_task(site, "t", SteerBackfill(site.now, "b", "pause", "ann")) == "PAUSED"
     refused(from_task(site, "t", SteerBackfill(site.now, "b", "resume", "ann")), "conflict")
+
+
+def put_from(site, run, text="new"):
+    return from_task(site, run, PutDataset(site.now, "shop", change(text), "task", "", run))
+
+
+def by_retry(site, send):
+    site.do(SubmitRun(site.now, "real", "daily", 1, b"{}", "x", 0, 5))
+    site.end("real", state=AttemptState.FAILED)
+    send(RetryRun(site.now, "real", "", "ann"))
+
+
+def by_rerun(site, send):
+    site.submit("old", "daily")
+    site.end("old", state=AttemptState.FAILED)
+    send(SubmitPart(site.now, "real", "daily", 1, b"{}", "x", 0, site.now, "old", UNFINISHED))
+
+
+def fire(site, again=False):
+    epoch = site.scheduler.epoch
+    site.do(FireBackfill(site.now, epoch, "b", again, 5, 0, 5, None, "real", b"{}", ""))
+
+
+def by_backfill(site, send):
+    send(StartBackfill(site.now, "b", "daily", "daily", 1, b"{}", "all", 5, 5, 1, 1, 9, "ann"))
+    fire(site)
+
+
+def by_retry_of_a_backfill(site, send):
+    by_backfill(site, lambda command: from_task(site, "t", command))
+    site.end("real", state=AttemptState.FAILED)
+    send(SteerBackfill(site.now, "b", "retry", "ann"))
+    fire(site, again=True)
+
+
+def by_retry_of_a_parent(site, send):
+    site.publish("outer", Task("sub", StartWorkflow("daily")))
+    site.submit("o", "outer")
+    decide(site, start=NewRun(1, b"{}"))
+    site.end(site.running()[-1], state=AttemptState.FAILED)
+    send(RetryRun(site.now, "o", "", "ann"))
+    decide(site, start=NewRun(1, b"{}"))
+
+
+def by_follower(site, send):
+    site.publish("next", PLAIN, schedule=Schedule(after=("daily",)))
+    by_retry(site, send)
+    site.end("real")
+    plan, epoch = plan_follower(site.queries(), "next", 1), site.scheduler.epoch
+    revision = plan.steps[0].revision
+    site.do(FireFollower(site.now, epoch, "next", 1, plan.seen, revision, 5, "n", b"{}", ""))
+
+
+def by_event(site, send):
+    site.publish("next", PLAIN, schedule=Schedule(event="orders"))
+    by_retry(site, send)
+    event, _ = from_task(site, "real", PublishEvent(site.now, "orders", "", b"{}"))
+    site.do(FireEvent(site.now, site.scheduler.epoch, "next", 1, event, "n", b"{}", "run", ""))
+
+
+@pytest.mark.parametrize("is_trial", [True, False])
+@pytest.mark.parametrize(
+    "cause",
+    [
+        by_retry, by_rerun, by_backfill, by_retry_of_a_backfill, by_retry_of_a_parent, by_follower,
+        by_event,
+    ],
+)  # fmt: skip
+def test_a_real_run_that_a_trial_has_caused_changes_no_dataset(site, cause, is_trial):
+    site.publish("daily", PLAIN)
+    site.trial("t", PLAIN)
+    cause(site, lambda command: from_task(site, "t" if is_trial else "", command))
+    run = site.running()[-1]
+    if is_trial:
+        assert f"grampus run retry {run}" in refused(put_from(site, run), "conflict")
+        refused(site.do(RestoreDataset(site.now, "shop", 1, "x", "r", run)), "conflict")
+        refused(site.do(DeleteDataset(site.now, "shop", run)), "conflict")
+        from_task(site, run, SubmitRun(site.now, "w", "load", 1, b"{}", "w", 0, site.now))
+        assert "a trial never" in site.given("w")
+        site.end("w", state=AttemptState.FAILED)
+        site.end(run, state=AttemptState.FAILED)
+        site.do(RetryRun(site.now, run, "", "ann"))
+    assert put_from(site, run) == (2, True)
+    assert site.latest() == (2, "new")
+
+
+@pytest.mark.parametrize("is_job", [True, False])
+def test_a_run_says_that_its_put_was_private(site, is_job):
+    site.trial("t", PLAIN, is_job=is_job)
+    put_from(site, "t")
+    assert ("private copy of dataset shop" in str(site.warnings("t"))) == (not is_job)
 
 
 def test_a_trial_can_rerun_only_its_own_writers(site):

@@ -74,7 +74,7 @@ class DatasetFileList(Answer):
 class DatasetUseAnswer(Answer):
     """A version that a task of the run was given."""
 
-    task: str = Field(description="Empty if some task has read it through the API.")
+    task: str = Field(description="Empty if some task has used the API.")
     name: str
     version: int = Field(description="0 if a writer began with an empty folder.")
     trial: str = Field(description="The trial that `version` is private to; empty if it's real.")

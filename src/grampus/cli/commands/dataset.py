@@ -172,8 +172,7 @@ def put(
     if not added.created:
         note(f"nothing has changed: {version} has this content already")
     else:
-        private = f", private to the trial {added.trial}" if added.trial else ""
-        note(f"added {version} from {escape(source)}{private}")
+        note(f"added {version} from {escape(source)}")
 
 
 @app.command()

@@ -34,6 +34,8 @@ def print_datasets(run: Run) -> None:
 
 
 def _read(use: DatasetUse) -> str:
+    if use.writes and not use.task:
+        return ""  # A put replaces the content without reading it.
     if not use.version:
         return "an empty folder"
     return f"{use.name}@{use.version}{' (trial)' if use.trial else ''}"

@@ -24,9 +24,11 @@ from grampus.ledger.runs.apply.datasets.versions import (
     delete_all_versions,
     delete_versions,
 )
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import (
+    PUT_THROUGH_API,
     THROUGH_API,
     VersionKey,
     find_key,
@@ -36,13 +38,14 @@ from grampus.ledger.runs.dataset_rows import (
     read_content,
     read_writer,
     trial_of,
+    why_read_only,
 )
 from grampus.ledger.subject import Subject
 
 #: `put` refuses to create more datasets than this.
 MAX_DATASETS = 10_000
-#: The first reads of a run through the API that are recorded.
-MAX_READS = 200
+#: The first reads of a run through the API that are recorded, and its last puts.
+MAX_READS, MAX_PUTS = 200, 200
 #: How many versions one command deletes.
 MAX_EXPIRED = 200
 
@@ -71,11 +74,16 @@ def put_dataset(tx: RunTransaction, command: PutDataset) -> tuple[int, bool] | R
             text = f"there are {MAX_DATASETS:,} datasets, which is the limit: delete some"
             return Refusal("too-many", text)
     source = Source(command.at, added=change.added, author=command.by, request=command.request)
+    run, workflow = _acting_run(tx)
+    source = source._replace(run=run, workflow=workflow)
+    return _put(tx, command, change.content, unpack_hashes(change.blobs), source)
+
+
+def _acting_run(tx: RunTransaction) -> tuple[str, str]:
+    """Returns the run and the workflow of the task that has sent the command, or empty texts."""
     run = tx.actor.run if tx.actor is not None else ""  # Anybody can claim to be the `sender`.
     workflow = tx.db.value("SELECT workflow FROM run WHERE id = ?", (run,))
-    if workflow and not is_interpreter(workflow):
-        source = source._replace(run=run, workflow=workflow)
-    return _put(tx, command, change.content, unpack_hashes(change.blobs), source)
+    return (run, workflow) if workflow and not is_interpreter(workflow) else ("", "")
 
 
 def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> tuple[int, bool] | Refusal:
@@ -99,17 +107,44 @@ def _put(
     sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? AND request = ?"
     if command.request and (known := db.value(sql, (name, trial, command.request))):
         return known, True
-    if refusal := _refuse_while_written(tx, name, trial, command.sender):
+    if refusal := _refuse_change(tx, name, trial, command.sender):
         return refusal
-    version = add_version(tx, name, trial, content, blobs, source)
-    return (latest_key(db, name, trial).version, False) if version is None else (version, True)
+    base = latest_key(db, name, trial)
+    if (version := add_version(tx, name, trial, content, blobs, source)) is None:
+        return base.version, False
+    if run := _acting_run(tx)[0]:
+        _record_put(tx, command.at, run, base, version)
+        if trial:
+            # Nothing has announced this copy, and the jobs of released clients look like trials.
+            text = (
+                f"its put went to a private copy of dataset {name}, because {trial} is a trial. The"
+                " real data didn't change. If you sent it as a job, upgrade your client"
+            )
+            add_warning(tx, run, text)
+    return version, True
+
+
+def _record_put(tx: RunTransaction, at: int, run: str, base: VersionKey, version: int) -> None:
+    key = run, PUT_THROUGH_API
+    tx.db.execute(
+        "INSERT OR REPLACE INTO dataset_use"
+        " SELECT id, ?2, ?3, ?4, ?5, round, ?6, 1, 0, 0, ?7, NULL FROM run WHERE id = ?1",
+        (*key, *base, at, version),
+    )
+    tx.db.execute(
+        "DELETE FROM dataset_use WHERE run = ?1 AND idx = ?2 AND at < (SELECT at FROM dataset_use"
+        " WHERE run = ?1 AND idx = ?2 ORDER BY at DESC LIMIT 1 OFFSET ?3)",
+        (*key, MAX_PUTS - 1),
+    )
 
 
 def _trial_of_sender(tx: RunTransaction, sender: str) -> str:
     return trial_of(tx.db, sender or (tx.actor.run if tx.actor is not None else ""))
 
 
-def _refuse_while_written(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
+def _refuse_change(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
+    if why := why_read_only(tx.db, sender or _acting_run(tx)[0], name):
+        return Refusal("conflict", why)
     if (writer := read_writer(tx.db, name, trial)) is None:
         return None
     if writer.run == sender:
@@ -124,7 +159,7 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
     if _trial_of_sender(tx, command.sender):
         text = f"a trial never changes the real data, so it can't delete dataset {name}"
         return Refusal("conflict", text)
-    if refusal := _refuse_while_written(tx, name, "", command.sender):
+    if refusal := _refuse_change(tx, name, "", command.sender):
         return refusal
     if not latest_key(db, name, "").version:
         return Refusal("not-found", f"there is no dataset {name}")
@@ -132,8 +167,8 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
         "SELECT u.run FROM dataset_use u JOIN run r ON r.id = u.run"
         " JOIN dataset_version v USING (name, trial) WHERE u.name = ? AND u.trial = ''"
         " AND v.version = u.version AND r.ended IS NULL AND (u.run != ? OR u.idx != ?)"
-        " ORDER BY u.run LIMIT 1",
-        (name, command.sender, THROUGH_API),
+        " AND u.idx != ? ORDER BY u.run LIMIT 1",
+        (name, command.sender, THROUGH_API, PUT_THROUGH_API),
     )
     if user is not None:
         text = f"run {user} uses dataset {name}. Try again when it has ended, or cancel it:"

@@ -11,6 +11,7 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.versions import Content
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.runs.dataset_rows import (
+    PUT_THROUGH_API,
     THROUGH_API,
     VersionKey,
     find_key,
@@ -78,7 +79,7 @@ class StoredVersion(Struct, frozen=True):
 class UseView(Struct, frozen=True):
     """A version that a task of a run was given."""
 
-    #: A task or an element; "" if some task has read it through the API.
+    #: A task or an element; "" if some task has read it through the API, or put the next version.
     task: str
     name: str
     #: The trial whose private version it got, or "".
@@ -188,7 +189,7 @@ def read_uses(queries: RunQueries, run: str, limit: int = MAX_USES) -> list[UseV
 
 def _label(queries: RunQueries, workflow: str, version: int, index: int) -> str:
     graph = queries.graph(workflow, version)
-    return "" if graph is None or index == THROUGH_API else graph.label(index)
+    return "" if graph is None or index in (THROUGH_API, PUT_THROUGH_API) else graph.label(index)
 
 
 def _dataset(queries: RunQueries, name: str, trial: str, visible: Visible) -> DatasetView | None:

@@ -41,8 +41,9 @@ CREATE TABLE dataset_writer (
 ) STRICT, WITHOUT ROWID;
 
 -- The version that a task or element has got; 0 for a writer that creates the dataset. idx: -1 if
--- a task has read it through the API. session, n: the last attempt of a writer. change: what that
--- attempt offers, until its success counts. wrote: the version that it has added then.
+-- a task has read it through the API, and -2 if one has put a version on top of it. session, n: the
+-- last attempt of a writer. change: what that attempt offers, until its success counts. wrote: the
+-- version that it has added then.
 CREATE TABLE dataset_use (
     run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, trial TEXT NOT NULL,
     version INTEGER NOT NULL, round INTEGER NOT NULL, at INTEGER NOT NULL, writes INTEGER NOT NULL,
@@ -57,3 +58,6 @@ CREATE INDEX trial_run_by_trial ON trial_run (trial);
 
 -- The waiting events that such runs have sent. A sender can be deleted before its event starts a run.
 CREATE TABLE trial_event (event INTEGER PRIMARY KEY, trial TEXT NOT NULL) STRICT;
+
+-- The real runs and backfills that a trial has set going. They can't change datasets.
+CREATE TABLE trial_effect (id TEXT PRIMARY KEY, trial TEXT NOT NULL) STRICT, WITHOUT ROWID;

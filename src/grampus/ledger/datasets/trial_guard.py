@@ -3,6 +3,8 @@
 The runs that a trial creates get its private versions. But a run that exists already keeps the real
 ones, and so do the runs of a backfill, which the leader creates. A trial can't continue a real run
 privately either, because every later repair of that run would then be private too.
+
+What passes is marked (`trial_effects.py`), because its tasks could still write through the client.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.backfills.commands import (
     StartBackfill,
@@ -18,32 +21,40 @@ from grampus.ledger.backfills.commands import (
     SteerBackfill,
 )
 from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
+from grampus.ledger.following.commands import FireFollower
+from grampus.ledger.runs.apply.datasets.trial_effects import record_cause
 from grampus.ledger.runs.apply.datasets.trials import (
     find_writing_follower,
     find_written,
     trial_of_actor,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import Refusal, RetryRun
+from grampus.ledger.runs.commands import Refusal, Retain, RetryRun
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunRetried, RunSubmitted
 from grampus.ledger.runs.flow_commands import SubmitPart
-from grampus.ledger.subject import Handler, Handlers, Subject, around
+from grampus.ledger.subject import Handler, Handlers, Subject, after, around
 
 #: `again` changes when the failed ticks of a backfill are retried.
 _BACKFILLS = """
 SELECT id, again, workflow, version, dependents FROM backfill WHERE state = 'RUNNING' ORDER BY id
 """
+_FOLLOWED_RUN = """
+SELECT d.run FROM follower_name n CROSS JOIN data d ON d.name = n.name
+WHERE n.schedule = ? AND d.revision = ? ORDER BY n.name
+"""
 
 
 def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> object:
     """Undoes the command afterward, because only its handler knows what it starts."""
-    if not trial_of_actor(tx):
-        return handler(tx, command)
     events, backfills = len(tx.batch.events), set(tx.db.query(_BACKFILLS))
+    if not trial_of_actor(tx):
+        answer = handler(tx, command)
+        _mark_backfills(tx, backfills)
+        return answer
     with tx.savepoint() as undo:
         answer = handler(tx, command)
-        started = [row[2:] for row in tx.db.query(_BACKFILLS) if row not in backfills]
+        started = _mark_backfills(tx, backfills)
         started += _real_reruns(tx, tx.batch.events[events:])
         for workflow, version, starts_followers in started:
             if dataset := find_written(tx, workflow, version):
@@ -61,6 +72,14 @@ def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> objec
     return answer
 
 
+def _mark_backfills(tx: RunTransaction, before: set[Any]) -> list[tuple[str, int, bool]]:
+    """Records who has started or continued backfills, and returns those like `_real_reruns`."""
+    started = [row for row in tx.db.query(_BACKFILLS) if row not in before]
+    for row in started:
+        record_cause(tx, row[0], tx.actor.run if tx.actor is not None else "")
+    return [row[2:] for row in started]
+
+
 def _real_reruns(tx: RunTransaction, events: Iterable[object]) -> Iterator[tuple[str, int, bool]]:
     """Yields the workflow and version of each rerun of a real run, and whether it has a tick."""
     for event in events:
@@ -74,10 +93,32 @@ def guard_dependents(handlers: Handlers, tx: RunTransaction, command: WithDepend
     return guard_real_data(handlers[WithDependents], tx, command)
 
 
+def mark_follower(tx: RunTransaction, command: FireFollower, answer: object) -> None:
+    if answer == "run":
+        sql = "SELECT run FROM tick WHERE workflow = ? AND tick = ?"
+        followed = tx.db.value(_FOLLOWED_RUN, (command.schedule, command.revision))
+        record_cause(tx, tx.db.value(sql, (command.schedule, command.tick)), followed or "")
+
+
+def forget_marks(tx: RunTransaction, command: Retain, answer: object) -> None:
+    """Deletes the marks of deleted backfills."""
+    tx.db.execute(
+        f"DELETE FROM trial_effect WHERE id GLOB '{BACKFILL_PREFIX}*'"
+        " AND NOT EXISTS (SELECT 1 FROM backfill b WHERE b.id = trial_effect.id)"
+    )
+
+
 _REPEATING = (
     RetryRun, StartBackfill, StartReverseBackfill, StartRepair, SteerBackfill, RepairOutdated,
     SubmitPart,
 )  # fmt: skip
-TRIAL_GUARD = Subject(DATASET_VERSION, wraps=[around(guard_real_data, *_REPEATING)])
+TRIAL_GUARD = Subject(
+    DATASET_VERSION,
+    wraps=[
+        around(guard_real_data, *_REPEATING),
+        after(mark_follower, FireFollower),
+        after(forget_marks, Retain),
+    ],
+)
 #: That command starts the backfills of the dependents without their handlers.
 TRIAL_GUARD_OF_DEPENDENTS = Subject(DATASET_VERSION, extends={WithDependents: guard_dependents})

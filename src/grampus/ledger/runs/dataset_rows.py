@@ -13,6 +13,8 @@ from grampus.storage.sqlite import Database
 
 #: In place of a task's index: some task of the run has read the version through the API.
 THROUGH_API = -1
+#: Likewise, if it has added a version on top of that one.
+PUT_THROUGH_API = -2
 #: How long the ledger remembers that a blob was released, in ms.
 KEEP_RELEASED_MS = 3_600_000
 
@@ -40,6 +42,22 @@ class Writer(NamedTuple):
 def trial_of(db: Database, run: str) -> str:
     """Returns the trial whose private versions a run uses, or "" if it uses the real ones."""
     return db.value("SELECT trial FROM trial_run WHERE run = ?", (run,)) or ""
+
+
+def trial_behind(db: Database, id: str) -> str:
+    """Returns the trial that has set a real run or a backfill going, or ""."""
+    return db.value("SELECT trial FROM trial_effect WHERE id = ?", (id,)) or ""
+
+
+def why_read_only(db: Database, run: str, name: str) -> str:
+    """Returns why a run may not change a real dataset, or ""."""
+    if not (trial := trial_behind(db, run)):
+        return ""
+    return (
+        f"run {run} can't change dataset {name}, because the trial {trial} has caused it to run,"
+        " and a trial never changes the real data. To allow it, retry the run yourself:"
+        f" grampus run retry {run}"
+    )
 
 
 def latest_key(db: Database, name: str, trial: str) -> VersionKey:

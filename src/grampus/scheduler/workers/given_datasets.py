@@ -5,7 +5,13 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.domain.datasets.versions import GivenDataset
-from grampus.ledger.runs.dataset_rows import read_content, read_given, reader_index, trial_of
+from grampus.ledger.runs.dataset_rows import (
+    read_content,
+    read_given,
+    reader_index,
+    trial_of,
+    why_read_only,
+)
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -21,6 +27,8 @@ def read_datasets(
     task, trial, room = graph.task(index), trial_of(db, run), MAX_INLINE_BYTES
     found = []
     for name in graph.datasets_of(index):
+        if name in task.writes and (why := why_read_only(db, run, name)):
+            return (), why
         owner = index if name in task.writes else reader_index(graph, index)
         key = read_given(db, run, owner, name)
         content = None if key is None else read_content(db, key)

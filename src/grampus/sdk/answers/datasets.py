@@ -86,7 +86,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
 class DatasetUse(Struct, frozen=True, kw_only=True):
     """A version that a task of a run was given.
 
-    `task`: "" if some task has read it with the client.
+    `task`: "" if some task has read it with the client, or put the next version.
     `version`: 0 if a writer began with an empty folder.
     `trial`: the trial that `version` is private to, or "".
     `wrote`: the version that the task added, or None. In a trial, it is private.

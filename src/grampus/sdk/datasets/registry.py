@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import os
 import re
+import sys
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
@@ -151,7 +152,15 @@ class Datasets:
     def _adding(self, path: str, body: dict[str, Any] | None) -> Callable[[], DatasetPut]:
         """Returns a request that adds at most one version, however often it is sent."""
         headers = {"Idempotency-Key": uuid.uuid4().hex}
-        return lambda: self._api.post(path, DatasetPut, body, headers=headers, work=WORK_S)
+
+        def add() -> DatasetPut:
+            added = self._api.post(path, DatasetPut, body, headers=headers, work=WORK_S)
+            if added.trial and added.created:
+                text = f"{added.name}@{added.version} is private to the trial {added.trial}"
+                print(f"grampus: {text}, so the real dataset didn't change", file=sys.stderr)
+            return added
+
+        return add
 
 
 def _plain_name(name: str) -> str:

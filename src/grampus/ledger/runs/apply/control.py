@@ -23,6 +23,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.calls.rewinding import rewind
+from grampus.ledger.runs.apply.datasets.trial_effects import record_retry
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
 from grampus.ledger.runs.apply.maps import forget_elements
 from grampus.ledger.runs.apply.progress import check_queue, finish_run_if_done, start_run
@@ -122,6 +123,7 @@ def retry_run(
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
     number = _begin_round(tx, command, row, reset, waiting.reason)
+    record_retry(tx, row.id, command.by, owned)
     tx.emit(
         RunRetried, at=command.at, run=row.id, by=command.by, round=number,
         workflow=row.workflow, version=row.version, priority=row.priority,

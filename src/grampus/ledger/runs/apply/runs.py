@@ -163,6 +163,7 @@ def create_run(
         record_trial(
             tx, command.run, graph, is_unpublished=trial, parent=owner[0] if owner else "",
             event=event[0] if event else None, source=part.source if part else "",
+            backfill=backfill,
         )  # fmt: skip
     tick = command.tick if planned and not by_user else None
     mark_new_run(tx, command.run, schedule, tick, None if event is None else event[0], backfill)

@@ -11,6 +11,7 @@ from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.datasets.trial_effects import record_cause
 from grampus.ledger.runs.apply.datasets.versions import delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -26,6 +27,7 @@ def record_trial(
     *,
     is_unpublished: bool,
     parent: str,
+    backfill: str,
     event: int | None,
     source: str,
 ) -> None:
@@ -34,13 +36,18 @@ def record_trial(
     db, workflow = tx.db, graph.workflow
     starter = parent or (tx.actor.run if tx.actor is not None else "")
     if event is not None:
+        starter = db.value("SELECT sender FROM topic_event WHERE revision = ?", (event,)) or ""
         inherited = db.value("SELECT trial FROM trial_event WHERE event = ?", (event,)) or ""
     else:
         inherited = trial_of(db, starter) if starter else ""
     earlier = trial_of(db, source) if source else ""
+    if source and not (earlier or is_unpublished or parent):
+        inherited = ""  # A real run is continued only once, so its continuation has to be real.
     is_trial = is_unpublished and not (workflow.is_job or is_interpreter(workflow.name))
     trial = inherited or (run if is_trial else earlier)
     if not trial:
+        if cause := backfill or starter:
+            record_cause(tx, run, cause)
         return
     db.execute("INSERT OR REPLACE INTO trial_run VALUES (?, ?)", (run, trial))
     if trial == run and earlier:
@@ -118,7 +125,7 @@ def refuse_private_run(tx: RunTransaction, run: str) -> Refusal | None:
     # Whoever continues a trial's run has asked for the private data.
     if trial in ("", trial_of_actor(tx)) or tx.db.one("SELECT 1 FROM rerun WHERE run = ?", (run,)):
         return None
-    sql = "SELECT 1 FROM dataset_use WHERE run = ? AND trial != ''"
+    sql = "SELECT 1 FROM dataset_use WHERE run = ? AND (trial != '' OR writes)"
     if not (_writes(tx, run) or tx.db.one(sql, (run,))):
         return None
     return Refusal(
@@ -149,6 +156,7 @@ def forget_run(tx: RunTransaction, at: int, run: str) -> None:
     """Deletes the uses of a deleted run. The last run of a trial takes its versions with it."""
     db = tx.db
     db.execute("DELETE FROM dataset_use WHERE run = ?", (run,))
+    db.execute("DELETE FROM trial_effect WHERE id = ?", (run,))
     trial = db.value("DELETE FROM trial_run WHERE run = ? RETURNING trial", (run,))
     if trial is None or db.one("SELECT 1 FROM trial_run WHERE trial = ?", (trial,)):
         return
