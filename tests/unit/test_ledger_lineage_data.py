@@ -3,14 +3,18 @@
 import pytest
 from msgspec.structs import replace
 
+import grampus
 from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.flow.calls import Call, Changes, NewCall
 from grampus.domain.lineage import MAX_TASKS, SourceInput
 from grampus.domain.model import ModelOrigin
 from grampus.domain.reruns.selection import UNFINISHED
 from grampus.domain.run import AttemptState
 from grampus.domain.workbench import INTERPRETER
 from grampus.domain.workflow import Shell, Task
+from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.datasets.commands import (
+    DeleteDataset,
     ExpireVersions,
     PutDataset,
     RecordDatasetRead,
@@ -21,11 +25,11 @@ from grampus.ledger.lineage.inputs import record_input
 from grampus.ledger.lineage.queries import list_descendants, read_lineage
 from grampus.ledger.lineage.tracing import trace_next
 from grampus.ledger.models.commands import SetModelAlias
-from grampus.ledger.runs.commands import CancelRun
+from grampus.ledger.runs.commands import CancelRun, RetryRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from tests.unit.datasets_site import Site, change, reader, writer
 from tests.unit.runs_book import Book
-from tests.unit.test_ledger_dataset_runs import decide, fill, from_task
+from tests.unit.test_ledger_dataset_runs import decide, fill, from_task, put_from
 from tests.unit.test_ledger_models import add_command
 
 DAY = 24 * 3_600_000
@@ -156,6 +160,49 @@ def test_a_rerun_has_the_earlier_data_of_exactly_the_tasks_that_it_reuses(site, 
     assert ("old" in [run.run for run in runs]) == (first != "prepare")
 
 
+@grampus.task(reads={"shop": "data"})
+def look(): ...
+
+
+@grampus.task(writes={"shop": "data"})
+def extend(): ...
+
+
+@grampus.workflow(dynamic=True)
+def steps():
+    extend()
+    look()
+
+
+def drive(site, run, names, first=0):
+    """Makes these calls one after the other, and ends the run."""
+    driver = site.attempts.pop(key := site.attempt_of(run))
+    for number, name in enumerate(names):
+        if number >= first:
+            call = NewCall(Call(name, "", number), data=b"{}")
+            site.do(AddCalls(site.now, run, driver.token, Changes(number, (call,))))
+        if site.running():
+            site.end(run, *([change(f"{len(site.log)}")] if name == "extend" else []))
+    site.report_on(key)
+    assert site.state(run) == "SUCCEEDED"
+
+
+@pytest.mark.parametrize("rerun", ["old", "fit"])
+def test_a_dynamic_rerun_has_no_data_of_the_calls_that_it_replaces(site, rerun):
+    site.publish("steps", *steps.trace().workflow.tasks)
+    site.submit("old", "steps")
+    drive(site, "old", ["look", "extend", "look", "extend", "look"])
+    site.do(RestoreDataset(site.now, "shop", 3, "ann", "back"))
+    if rerun == "old":
+        site.do(RetryRun(site.now, "old", "look.1", "ann"))
+    else:
+        site.do(SubmitPart(site.now, "fit", "steps", 1, b"{}", "fit", 0, site.now, "old", "look.1"))
+    drive(site, rerun, ["look", "extend", "look"], first=3 if rerun == "old" else 0)
+    runs = register(site, rerun, "look.1")
+    assert {name for run in runs for name in run.datasets} == {"shop@2", "shop@5"}
+    assert {name for run in runs for name in run.wrote} == {"shop@2", "shop@3"}
+
+
 def test_a_rerun_that_completes_a_map_leads_to_the_earlier_run(site):
     site.publish("many", reader("train", map=[0, 1]))
     site.submit("old", "many")
@@ -173,6 +220,14 @@ def test_a_version_that_a_task_has_put_leads_to_its_run(site, name, sources):
     from_task(site, "upload", PutDataset(site.now, "shop", change("put"), "ann", "key", "upload"))
     site.submit("fit", "fit")
     assert [run.run for run in register(site)[1:]] == sources
+
+
+def test_a_put_counts_as_written_and_does_not_use_its_base(site):
+    site.trial("fit", Task("train", Shell("true")), is_job=True)
+    put_from(site, "fit")
+    from_task(site, "fit", RestoreDataset(site.now, "shop", 1, "task", "back", "fit"))
+    assert data_of(register(site)) == [("fit", (), ("shop@3", "shop@4"))]
+    assert site.do(DeleteDataset(site.now, "shop")) == 4
 
 
 def test_a_rerun_that_may_continue_from_checkpoints_has_the_earlier_data_too(site):

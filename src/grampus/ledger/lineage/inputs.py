@@ -68,17 +68,20 @@ class DatasetUses:
     """What some tasks of a run have done with datasets."""
 
     def __init__(self, queries: RunQueries, run: str, tasks: Collection[str], trainer: str) -> None:
-        """`trainer` is the task or element that has made the model, or "". The base of another
+        """`tasks` names tasks, or the calls of a dynamic run.
+
+        `trainer` is the task or element that has made the model, or "". The base of another
         writer counts as read only if these tasks left the dataset unchanged. Otherwise each nightly
         load would lead to the one before, and keep its version."""
         self._queries, self._trial = queries, read_trial(queries, run)
         uses = [
             use
             for use in read_uses(queries, run, limit=-1)
-            if not use.task or use.task.partition(".")[0] in tasks
+            if not use.task or use.task in tasks or use.task.partition(".")[0] in tasks
         ]
         self._wrote = [(use.name, use.wrote) for use in uses if use.wrote is not None]
-        changed = {name for name, _ in self._wrote}
+        uses = [use for use in uses if use.task or not use.writes]  # A put reads nothing.
+        changed = {use.name for use in uses if use.wrote is not None}
         own = [use for use in uses if trainer and use.task == trainer]
         others = [use for use in uses if not (use.writes and use.name in changed)]
         # The trainer's versions come first, so that no limit leaves them out.

@@ -21,6 +21,7 @@ from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Wait
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import LINEAGE_VERSION
+from grampus.ledger.lineage.calls import contributing_calls, reused_calls
 from grampus.ledger.lineage.commands import RecordLineage
 from grampus.ledger.lineage.handlers import MAX_READS
 from grampus.ledger.lineage.inputs import INPUT, DatasetUses, count_reads, read_inputs
@@ -100,27 +101,39 @@ def _fitting(runs: tuple[SourceRun, ...]) -> tuple[SourceRun, ...]:
 def trace(queries: RunQueries, origin: ModelOrigin) -> tuple[SourceRun, ...]:
     """Returns the training run and the runs before it, the nearest first, as far as they exist."""
     found: dict[str, SourceRun] = {}
+    calls: dict[str, set[int]] = {}
     todo = deque([(_Link(origin.run, "trained", (origin.task,)), "")])
     while todo:
         link, feeds = todo.popleft()
+        names = link.tasks if link.tasks and feeds else ("", *link.tasks)
         if known := found.get(link.run):
             if known.is_cut or not known.feeds:
                 continue
             # Another way to the same run can add tasks, and the runs before those.
             tasks = link.tasks and (*(task.name for task in known.tasks), *link.tasks)
             link, feeds = _Link(link.run, known.relation, tasks), known.feeds
-        run = _read_run(queries, link, feeds, "" if feeds else origin.task)
-        if run is None or (known and len(known.tasks) == run.count_tasks()):
+        earlier = calls.get(link.run, set())
+        run = _read_run(queries, link, feeds, "" if feeds else origin.task, names, earlier)
+        if run is None or (known and (len(known.tasks), earlier) == (run.count_tasks(), run.calls)):
             continue
         if not known and len(found) == MAX_RUNS:
             found[feeds] = replace(found[feeds], is_cut=True)
             continue
         found[link.run] = run.describe() if feeds else run.describe_training(origin)
+        calls[link.run] = run.calls
         todo.extend((before, link.run) for before in run.links())
     return tuple(found.values())
 
 
-def _read_run(queries: RunQueries, link: _Link, feeds: str, trainer: str) -> _Run | None:
+def _read_run(
+    queries: RunQueries,
+    link: _Link,
+    feeds: str,
+    trainer: str,
+    names: tuple[str, ...],
+    calls: set[int],
+) -> _Run | None:
+    """In a dynamic run, `names` add to the `calls` that are known to have contributed."""
     if (row := queries.database.one(_RUN, (link.run,))) is None:
         return None
     workflow, version, created, request, commit, branch, dirty = row
@@ -131,8 +144,11 @@ def _read_run(queries: RunQueries, link: _Link, feeds: str, trainer: str) -> _Ru
         bool(dirty),
     )  # fmt: skip
     tasks = _contributing(graph, link.tasks)
-    datasets = DatasetUses(queries, link.run, {graph.tasks[each].name for each in tasks}, trainer)
-    return _Run(queries, graph, source, request, tasks, datasets)
+    if graph.is_dynamic:
+        calls = calls | contributing_calls(queries.database, link.run, graph, names)
+    labels = set(map(graph.label, calls if graph.is_dynamic else tasks))
+    datasets = DatasetUses(queries, link.run, labels, trainer)
+    return _Run(queries, graph, source, request, tasks, calls, datasets)
 
 
 def _contributing(graph: Graph, names: tuple[str, ...]) -> list[int]:
@@ -157,11 +173,14 @@ class _Run:
         source: SourceRun,
         request: str,
         tasks: list[int],
+        calls: set[int],
         datasets: DatasetUses,
     ) -> None:
         self._queries, self._db, self._graph = queries, queries.database, graph
         self._source, self._request, self._tasks = source, request, tasks
         self._datasets = datasets
+        #: The elements that have contributed, if the run is dynamic.
+        self.calls = calls
 
     def count_tasks(self) -> int:
         return len(self._tasks)
@@ -231,7 +250,10 @@ class _Run:
         for index in self._tasks:
             yield from self._links_of_task(index)
         for (source,) in db.query("SELECT source FROM rerun WHERE run = ?", (run,)):
-            if reused := list(filter(self._is_reused, self._tasks)):
+            if self._graph.is_dynamic:
+                for earlier, names in reused_calls(db, run, self.calls).items():
+                    yield _Link(earlier, "reused", tuple(names))
+            elif reused := list(filter(self._is_reused, self._tasks)):
                 yield _Link(source, "reused", tuple(map(self._graph.label, reused)))
         yield from self._starters()
 
@@ -248,18 +270,21 @@ class _Run:
         return self._source.run, index, element_index(index, 0), element_index(index + 1, 0)
 
     def _links_of_task(self, index: int) -> Iterator[_Link]:
-        db, task, key = self._db, self._graph.tasks[index], self._key_of(index)
-        limit = f"LIMIT {MAX_RUNS}"
-        sql = f"SELECT child FROM sub_run WHERE {_OF_TASK.format('idx')} {limit}"
-        for (child,) in db.query(sql, key):
+        task = self._graph.tasks[index]
+        for child in self._find_runs("sub_run", "idx", "child", index):
             yield _Link(child, "called")
         if task.cache:
-            where = _OF_TASK.format("task")
-            sql = f"SELECT DISTINCT cached_from FROM attempt WHERE {where} {limit}"
-            for (source,) in db.query(sql, key):
+            for source in self._find_runs("attempt", "task", "cached_from", index):
                 yield _Link(source, "reused", (task.name,))
         if isinstance(task.action, Wait) and task.action.after:
             yield from self._awaited(index, task.action.after, task.action.tick)
+
+    def _find_runs(self, table: str, key: str, column: str, index: int) -> list[str]:
+        """Returns the runs that a column names for a task, or for its contributing elements."""
+        sql = f"SELECT {key}, {column} FROM {table} WHERE {_OF_TASK.format(key)}"
+        rows = self._db.query(sql, self._key_of(index))
+        runs = (run for each, run in rows if not self._graph.is_dynamic or each in self.calls)
+        return list(dict.fromkeys(runs))[:MAX_RUNS]
 
     def _awaited(self, index: int, target: str, moved: str | None) -> Iterator[_Link]:
         run, queries = self._source.run, self._queries
