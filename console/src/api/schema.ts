@@ -371,6 +371,8 @@ export interface components {
         BackfillStarted: {
             created: boolean;
             id: string;
+            /** @default [] */
+            warnings: string[];
         };
         BackfillState: {
             id: string;

@@ -17,11 +17,16 @@ export function RunDatasets({ run }: { run: RunDetails }) {
   return (
     <p className="lineage-models dataset-uses">
       <span className="quiet">Datasets</span>
-      {run.datasets.slice(0, SHOWN).map(({ task, name, version, trial, wrote }) => (
-        <span key={`${task}/${name}@${version}/${trial}`}>
+      {run.datasets.slice(0, SHOWN).map(({ task, name, version, trial, writes, wrote }) => (
+        <span key={`${task}/${name}@${version}/${trial}/${wrote}`}>
           {task || "A task"}{" "}
-          {version ? <>read {link(name, version, trial !== "")}</> : `began ${name}`}
-          {wrote !== null && <> and wrote {link(name, wrote, run.private_datasets)}</>}
+          {(task || !writes) &&
+            (version ? <>read {link(name, version, trial !== "")}</> : `began ${name}`)}
+          {wrote !== null && (
+            <>
+              {task ? " and wrote" : "put"} {link(name, wrote, run.private_datasets)}
+            </>
+          )}
         </span>
       ))}
       {others > 0 && <span className="quiet">and {others} more</span>}

@@ -1,4 +1,4 @@
-import { useEffect, useRef } from "react"
+import { Fragment, useEffect, useRef } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { Lineage, ModelDetail, ServedPeriod, SourceRun } from "../api/types"
@@ -7,6 +7,7 @@ import { ProblemText } from "../parts/problem_text"
 import { bytes, count } from "../parts/text"
 import { moment, useNow } from "../parts/time"
 import {
+  datasetPath,
   experimentRunPath,
   go,
   href,
@@ -15,7 +16,7 @@ import {
   servicePath,
   useHashSearch,
 } from "../routes/hash"
-import { describeCommit, describeData, latestByService, RELATIONS } from "./present"
+import { describeCommit, describeInputs, latestByService, RELATIONS } from "./present"
 import "./lineage.css"
 
 const SHOWN_PROMOTIONS = 4
@@ -170,9 +171,11 @@ function RunCard({ run }: { run: SourceRun }) {
         ))}
       </ul>
       {run.models.length > 0 && <span>Used {run.models.join(", ")}</span>}
-      {describeData(run).map((line) => (
+      <Versions verb="Read" labels={run.datasets} run={run} />
+      {describeInputs(run).map((line) => (
         <span key={line}>{line}</span>
       ))}
+      <Versions verb="Wrote" labels={run.wrote} run={run} />
       {run.packages.length > 0 && (
         <details>
           <summary>{count(run.packages.length, "package")}</summary>
@@ -181,5 +184,30 @@ function RunCard({ run }: { run: SourceRun }) {
       )}
       {run.is_cut && <span className="quiet">More tasks, data or runs weren't recorded.</span>}
     </div>
+  )
+}
+
+/** Links labels such as "shop@41" and "shop@42 (trial)". A private version needs its run. */
+function Versions({ verb, labels, run }: { verb: string; labels: string[]; run: SourceRun }) {
+  const link = (label: string) => {
+    const [name = "", version, trial] = label.split(/[@ ]/)
+    if (trial && run.is_deleted) return label
+    return (
+      <a className="text" href={href(datasetPath(name, Number(version), trial && run.run))}>
+        {label}
+      </a>
+    )
+  }
+  if (labels.length === 0) return null
+  return (
+    <span className="lineage-datasets">
+      {verb}
+      {labels.map((label, at) => (
+        <Fragment key={label}>
+          {at ? ", " : " "}
+          {link(label)}
+        </Fragment>
+      ))}
+    </span>
   )
 }

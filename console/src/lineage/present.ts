@@ -17,16 +17,13 @@ export function latestByService(periods: ServedPeriod[]): ServedPeriod[] {
   )
 }
 
-/** A line for each kind of data that a run has read or written. */
-export function describeData(run: Pick<SourceRun, "datasets" | "wrote" | "inputs">): string[] {
-  const inputs = run.inputs.map(({ kind, name, digest, source }) =>
+/** A line for each input of a run, other than datasets. */
+export function describeInputs(run: Pick<SourceRun, "inputs">): string[] {
+  return run.inputs.map(({ kind, name, digest, source }) =>
     kind === "declared"
       ? `Declared ${name} (${digest})${source && ` from ${source}`}`
       : `Read ${kind} ${name}`,
   )
-  const versions = (verb: string, names: string[]) =>
-    names.length > 0 ? [`${verb} ${names.join(", ")}`] : []
-  return [...versions("Read", run.datasets), ...inputs, ...versions("Wrote", run.wrote)]
 }
 
 /** The commit of a run in a few words, or "". */
