@@ -658,7 +658,7 @@ with mlflow.start_run():
 """
 SWEEP = """
 import json, pathlib, sys, grampus, mlflow
-from mlflow.entities import Dataset, DatasetInput
+from mlflow.entities import Dataset, DatasetInput, LoggedModelInput
 
 rate, earlier = float(sys.argv[1]), sys.argv[2]
 mlflow.artifacts.download_artifacts(f"runs:/{earlier}/features")
@@ -666,7 +666,7 @@ grampus.fetch_folder("shared/prices")
 source = json.dumps({"uri": "postgresql://ann:hunter2@db/shop?token=abc"})
 with mlflow.start_run() as run:
     declared = DatasetInput(Dataset("orders", "d1", "code", source))
-    mlflow.MlflowClient().log_inputs(run.info.run_id, [declared])
+    mlflow.MlflowClient().log_inputs(run.info.run_id, [declared], [LoggedModelInput("m-1")])
     mlflow.log_text("own", "own.txt")
     mlflow.artifacts.download_artifacts(f"runs:/{run.info.run_id}/own.txt")
     mlflow.log_metric("loss", rate / 2)
@@ -702,6 +702,7 @@ def test_the_winner_of_a_sweep_keeps_its_run_and_its_data(ground, tmp_path):
     lines = [line.strip(" │├└─") for line in cli(ground, "model", "show", "winner").splitlines()]
     assert [line for line in lines if line.startswith(("read a", "read fo", "declared"))] == [
         f"read artifact runs:/{logged.id}/features",
+        "declared models:/m-1",
         "declared orders (d1) from postgresql://ann:***@db/shop",
         "read folder shared/prices",
     ]

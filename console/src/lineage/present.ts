@@ -21,7 +21,7 @@ export function latestByService(periods: ServedPeriod[]): ServedPeriod[] {
 export function describeInputs(run: Pick<SourceRun, "inputs">): string[] {
   return run.inputs.map(({ kind, name, digest, source }) =>
     kind === "declared"
-      ? `Declared ${name} (${digest})${source && ` from ${source}`}`
+      ? `Declared ${name}${digest && ` (${digest})`}${source && ` from ${source}`}`
       : `Read ${kind} ${name}`,
   )
 }

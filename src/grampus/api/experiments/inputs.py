@@ -47,8 +47,13 @@ class _Declared(Struct):
     dataset: _Dataset
 
 
+class _Model(Struct):
+    model_id: str = ""
+
+
 class _Inputs(Struct):
     datasets: list[_Declared] = []
+    models: list[_Model] = []
 
 
 async def note_download(journal: Journal, caller: Caller, path: str, experiment: str) -> None:
@@ -88,12 +93,15 @@ async def _read_tags(journal: Journal, call: Call) -> dict[str, str]:
 async def note_declared(journal: Journal, caller: Caller, body: bytes) -> None:
     """Call it with the body of a `log-inputs` request that MLflow has accepted."""
     try:
-        declared = msgspec.json.decode(body, type=_Inputs).datasets
+        declared = msgspec.json.decode(body, type=_Inputs)
     except msgspec.DecodeError:
         return
-    for each in declared[: MAX_TASKS + 1]:
+    for each in declared.datasets[: MAX_TASKS + 1]:
         name, digest = each.dataset.name[:MAX_INPUT_TEXT], each.dataset.digest[:MAX_INPUT_TEXT]
         new = SourceInput("declared", name, digest=digest, source=_address(each.dataset.source))
+        await note_input(journal.backend, caller, new)
+    for model in declared.models[: MAX_TASKS + 1]:
+        new = SourceInput("declared", f"models:/{model.model_id}"[:MAX_INPUT_TEXT])
         await note_input(journal.backend, caller, new)
 
 

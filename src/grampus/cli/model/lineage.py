@@ -63,7 +63,8 @@ def _draw_run(run: SourceRun, lineage: Lineage) -> list[str]:
 def _input(data: SourceInput) -> str:
     if data.kind != "declared":
         return f"read {data.kind} {data.name}"
-    return f"declared {data.name} ({data.digest})" + (data.source and f" from {data.source}")
+    digest = data.digest and f" ({data.digest})"
+    return f"declared {data.name}{digest}" + (data.source and f" from {data.source}")
 
 
 def _join(branches: list[list[str]]) -> Iterator[str]:
