@@ -106,6 +106,26 @@ def test_the_plan_counts_the_dates_that_deleted_runs_leave_in_doubt(used, delete
     assert used.plan("mail")[0].unknown == used.plan("load")[0].unknown == {}
 
 
+def test_an_earlier_sensor_that_found_no_run_leaves_its_date_in_doubt(used):
+    used.run("dag", DAYS[1])
+    upgrade(used)
+    used.run("dag", DAYS[2])
+    assert used.plan("dag")[0].unknown == {"dag": 1}
+
+
+@pytest.mark.parametrize(("kind", "unknown"), [("PythonOperator", {"dag": 1}), ("MySensor", {})])
+def test_an_input_that_ran_again_while_an_earlier_operator_worked(world, kind, unknown):
+    world.add("load", at(2))
+    world.add("dag", at(2), operator("read", operator=kind))
+    world.run("load", DAYS[0])
+    run = world.run_for("dag", DAYS[0])
+    world.end_run(world.run_for("load", DAYS[0]))
+    read_in_airflow(world, run, "read")
+    world.finish()
+    assert upgrade(world) == set()
+    assert world.plan("dag")[0].unknown == unknown
+
+
 @pytest.mark.parametrize("version", [10, 11])
 def test_dependents_are_rerun_before_the_runs_have_links(used, monkeypatch, version):
     monkeypatch.setattr(leader_work, "_fill", lambda *_: ())

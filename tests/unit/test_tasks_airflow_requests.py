@@ -126,6 +126,16 @@ def test_a_sensor_depends_on_the_run_that_it_has_not_found(timetable, hour):
         assert asking.cluster.inputs == {Input("p_up", (240 + hour) * HOUR, task)}
 
 
+def test_a_sensor_warns_once_if_it_cannot_depend_on_a_missing_dag(monkeypatch):
+    monkeypatch.setattr(other_runs, "warn", (warnings := []).append)
+    asking = supervisor(operator="ExternalTaskSensor")
+    asking.cluster.dags.return_value = []
+    for _ in range(2):
+        send(asking, "GetDRCount", dag_id="up", logical_dates=[at(249)])
+    (warning,) = warnings
+    assert "up isn't deployed" in warning
+
+
 def test_a_run_is_found_by_its_id():
     runs = supervisor(
         run("named, old", 9, started=5, run_id="x"),

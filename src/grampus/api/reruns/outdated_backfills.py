@@ -55,8 +55,8 @@ def describe_plan(
     first, last = [answer(ends[at]).tick if ends else local_text(now, "UTC") for at in (0, -1)]
     notes = [
         f"Grampus can't tell whether {count:,} of the oldest dates of {name}"
-        f" {'is' if count == 1 else 'are'} outdated, because the runs that would show it were"
-        " deleted before the upgrade. To rerun such dates, use --only all with --from and --to."
+        f" {'is' if count == 1 else 'are'} outdated, because the records from before the upgrade"
+        " are incomplete. To rerun such dates, use --only all with --from and --to."
         for name, count in plan.unknown.items()
         if rights.visible.has(name)
     ]

@@ -27,15 +27,27 @@ def judge_link(queries: RunQueries, graph: Graph, link: FoundLink) -> EarlierLin
     if (seen := _time_of_use(db, graph, link)) is None:
         return EarlierLink(link)
     ticks, retained = (workflow, link.first, link.last), set[int]()
+    began, overlaps = _start_of_reading(db, graph, link) or seen, False
     for tick, run, version, *end in db.query(_RUNS, (*ticks, last_deletion(db, workflow)[0])):
         if task:
             used = queries.graph(workflow, version)
             end = db.one(_TASK, (run, used.index.get(task) if used else None)) or ["", None]
         if end[0] == "SUCCEEDED" and (end[1] or 0) > seen:
             return EarlierLink(link, changed=tick)
+        overlaps |= end[0] == "SUCCEEDED" and (end[1] or 0) > began
         retained.add(tick)
     succeeded = db.query("SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?", ticks)
-    return EarlierLink(link, is_known=all(tick in retained for (tick,) in succeeded))
+    is_known = not overlaps and all(tick in retained for (tick,) in succeeded)
+    return EarlierLink(link, is_known=is_known)
+
+
+def _start_of_reading(db: Database, graph: Graph, link: FoundLink) -> int | None:
+    """An operator other than a sensor may have read its input at any time while it ran."""
+    step = None if link.index is None else graph.tasks[link.index].airflow
+    if step is None or step.is_sensor:
+        return None
+    rows = db.query(_BEGINNINGS, (link.run, FIRST_ELEMENT))
+    return min((at for index, at in rows if at and task_index(index) == link.index), default=None)
 
 
 def _time_of_use(db: Database, graph: Graph, link: FoundLink) -> int | None:

@@ -1,4 +1,4 @@
-"""Counts the dates from before apply version 11 whose evidence was deleted with their runs."""
+"""Counts the dates from before apply version 11 whose inputs aren't fully known."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.links.queries import read_downstream
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.run_links import only_waits
 from grampus.ledger.succeeded_ticks.tick_links import EARLIER, IN_DOUBT
 
 _COUNT = f"""
@@ -17,6 +18,8 @@ SELECT count(*) FROM data d WHERE name = ? AND tick BETWEEN ? AND ? AND (
     stamp = {IN_DOUBT} OR stamp <= {EARLIER}
     AND NOT EXISTS (SELECT 1 FROM tick_link WHERE name = d.name AND tick = d.tick)
     AND NOT EXISTS (SELECT 1 FROM run_tick WHERE workflow = d.name AND tick = d.tick)
+    OR stamp <= {EARLIER}
+    AND ? > (SELECT count(DISTINCT via) FROM tick_link WHERE name = d.name AND tick = d.tick)
 )
 """
 
@@ -32,12 +35,20 @@ def count_unknown(
             for used in _inputs(queries, name):
                 users[workflow_of(used)].append(name)
         names = reach(read_downstream(db, workflow), users)
-    return {
-        name: count
-        for name in sorted(names)
-        if _inputs(queries, name) or db.one("SELECT 1 FROM tick_link WHERE name = ?", (name,))
-        if (count := db.value(_COUNT, (name, first, last)))
-    }
+    counts = {}
+    for name in sorted(names):
+        sensors = _count_sensors(queries, name)
+        has_links = db.one("SELECT 1 FROM tick_link WHERE name = ?", (name,))
+        if sensors or has_links or _inputs(queries, name):
+            counts[name] = db.value(_COUNT, (name, first, last, sensors))
+    return {name: count for name, count in counts.items() if count}
+
+
+def _count_sensors(queries: RunQueries, name: str) -> int:
+    """Each needs a link, but earlier releases recorded nothing if a sensor found no run."""
+    workflow = newest_version(queries, name)
+    tasks = () if workflow is None else workflow.tasks
+    return sum(only_waits(task) for task in tasks if task.airflow is not None)
 
 
 def _inputs(queries: RunQueries, name: str) -> set[str]:

@@ -24,6 +24,7 @@ from grampus.domain.airflow.facts import Settings, name_of
 from grampus.domain.airflow.requests import DagStatus, Input
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
 
 #: Most questions are about the latest runs, so the first page is short.
 _FIRST_PAGE, _LARGEST_PAGE = 10, 1000
@@ -78,6 +79,11 @@ class Runs:
             return
         if dag not in self._dags:
             self._dags[dag] = self._attempt.cluster.dags(name_of(self._settings.prefix + dag))
+            if not self._dags[dag]:
+                warn(
+                    f"the DAG {dag} isn't deployed. If this sensor gives up, a later run of that"
+                    " DAG won't mark this date as outdated"
+                )
         for status in self._dags[dag]:
             names = [name_of(x.id) for x in status.tasks if x.id in tasks or group in x.groups]
             if status.timetable is not None:
