@@ -236,6 +236,8 @@ def by_event(site, send):
     site.publish("next", PLAIN, schedule=Schedule(event="orders"))
     by_retry(site, send)
     event, _ = from_task(site, "real", PublishEvent(site.now, "orders", "", b"{}"))
+    site.end("real")
+    site.do(DeleteRun(site.now, "real"))
     site.do(FireEvent(site.now, site.scheduler.epoch, "next", 1, event, "n", b"{}", "run", ""))
 
 

@@ -18,6 +18,7 @@ from grampus.ledger.apply_versions import (
     RERUN_VERSION,
 )
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.datasets.trial_effects import event_id, record_cause
 from grampus.ledger.runs.apply.datasets.trials import find_written, trial_of_actor
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import PublishEvent
@@ -68,6 +69,8 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
             db.execute(sql, (tx.actor.run, event))
             if trial:
                 db.execute("INSERT INTO trial_event VALUES (?, ?)", (event, trial))
+            elif tx.version >= DATASET_VERSION:
+                record_cause(tx, event_id(event), tx.actor.run)
         db.executemany(
             "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
             " received, at) VALUES (?, ?, ?, 1, ?, 'waiting', '', '', ?, ?)",
@@ -144,6 +147,7 @@ def release_event(tx: RunTransaction, event: int) -> None:
             _count_bytes(tx, -size - EVENT_OVERHEAD)
         if tx.version >= DATASET_VERSION:
             tx.db.execute("DELETE FROM trial_event WHERE event = ?", (event,))
+            tx.db.execute("DELETE FROM trial_effect WHERE id = ?", (event_id(event),))
 
 
 def follow_topics(tx: RunTransaction, at: int, workflow: str) -> None:

@@ -12,6 +12,11 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import trial_behind, trial_of
 
 
+def event_id(event: int) -> str:
+    """A waiting event has a mark of its own, because its sender can be deleted."""
+    return f"event {event}"
+
+
 def record_cause(tx: RunTransaction, id: str, cause: str) -> None:
     """Call it when a run or a backfill begins or continues. `cause` is another one, or ""."""
     db = tx.db

@@ -11,7 +11,7 @@ from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.commands import Refusal
-from grampus.ledger.runs.apply.datasets.trial_effects import record_cause
+from grampus.ledger.runs.apply.datasets.trial_effects import event_id, record_cause
 from grampus.ledger.runs.apply.datasets.versions import delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -36,7 +36,7 @@ def record_trial(
     db, workflow = tx.db, graph.workflow
     starter = parent or (tx.actor.run if tx.actor is not None else "")
     if event is not None:
-        starter = db.value("SELECT sender FROM topic_event WHERE revision = ?", (event,)) or ""
+        starter = event_id(event)
         inherited = db.value("SELECT trial FROM trial_event WHERE event = ?", (event,)) or ""
     else:
         inherited = trial_of(db, starter) if starter else ""
