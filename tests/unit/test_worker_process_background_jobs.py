@@ -34,11 +34,12 @@ def test_a_leftover_sleep_does_not_count():
 
 
 @pytest.mark.parametrize(
-    ("family", "address"), [(socket.AF_INET, ("127.0.0.1", 0)), (socket.AF_UNIX, "")]
+    ("family", "address", "job"),
+    [(socket.AF_INET, ("127.0.0.1", 0), "sh"), (socket.AF_UNIX, "", "")],
 )
-def test_a_server_does_not_count(family, address):
+def test_a_server_counts_but_a_local_agent_does_not(family, address, job):
     with socket.socket(family) as sock:
         sock.bind(address)
         assert job_of(JOB, pass_fds=[sock.fileno()]) == "sh"
         sock.listen()
-        assert job_of(JOB, pass_fds=[sock.fileno()]) == ""
+        assert job_of(JOB, pass_fds=[sock.fileno()]) == job

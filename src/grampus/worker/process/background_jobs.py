@@ -9,8 +9,8 @@ from contextlib import suppress
 
 from grampus.worker.process.process_tree import children, descendants
 
-#: For each table in /proc/PID/net: the fourth column of a listener, and the column of its inode.
-_LISTENERS = {"tcp": (b"0A", 9), "tcp6": (b"0A", 9), "unix": (b"00010000", 6)}
+#: The flags of a listener in /proc/PID/net/unix.
+_LISTENING = b"00010000"
 
 
 def files_being_written(pid: int, folder: str) -> list[bytes]:
@@ -23,8 +23,9 @@ def files_being_written(pid: int, folder: str) -> list[bytes]:
 def find_job(pid: int) -> str:
     """Returns the name of a child of `pid` that still has work of its own to do, or "".
 
-    Correct code leaves processes behind too, but those only wait to serve it: a server or tunnel
-    listens on a socket, and a library's helper reads from a pipe."""
+    Correct code leaves processes behind too, but those only wait to serve it: an agent such as
+    ssh's listens on a Unix socket, and a library's helper reads from a pipe. A TCP port proves
+    nothing, because Spark's jobs have one, and so do servers with unsaved data."""
     for child in children(pid):
         with suppress(OSError):  # It has ended.
             name = _read(child, "comm").strip().decode(errors="replace")
@@ -37,13 +38,11 @@ def find_job(pid: int) -> str:
 
 
 def _listens(pid: int) -> bool:
-    """Includes its descendants, because many servers are started by a script."""
+    """Includes its descendants, because many agents are started by a script."""
     held = {target for each in (pid, *descendants(pid)) for target in _outputs(each)}
-    for table, (state, inode) in _LISTENERS.items():
-        with suppress(OSError):  # The kernel may lack IPv6.
-            for row in map(bytes.split, _read(pid, f"net/{table}").splitlines()):
-                if len(row) > inode and row[3] == state and b"socket:[%b]" % row[inode] in held:
-                    return True
+    for row in map(bytes.split, _read(pid, "net/unix").splitlines()):
+        if len(row) > 6 and row[3] == _LISTENING and b"socket:[%b]" % row[6] in held:
+            return True
     return False
 
 
