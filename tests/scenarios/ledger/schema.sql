@@ -839,6 +839,8 @@ CREATE INDEX topic_log_by_topic ON topic_log (topic, revision);
 CREATE TABLE topic_schedule (schedule TEXT PRIMARY KEY, topic TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX topic_schedule_by_topic ON topic_schedule (topic, schedule);
 
+CREATE TABLE trial_effect (id TEXT PRIMARY KEY, trial TEXT NOT NULL) STRICT, WITHOUT ROWID;
+
 CREATE TABLE trial_event (event INTEGER PRIMARY KEY, trial TEXT NOT NULL) STRICT;
 
 CREATE TABLE trial_run (run TEXT PRIMARY KEY, trial TEXT NOT NULL) STRICT, WITHOUT ROWID;
