@@ -144,3 +144,11 @@ def test_version_10_gets_no_dependents_that_it_cannot_run(world):
     world.finish()
     assert world.backfill_states() == {"balance": "SUCCEEDED"}
     assert upgrade(world) == {"balance"}
+
+
+def test_a_wait_may_get_a_whole_window_before_the_runs_have_links(used, monkeypatch):
+    monkeypatch.setattr(leader_work, "_fill", lambda *_: ())
+    upgrade(used)
+    used.add("of_run", at(2), *waiting("load", "all"))
+    used.repair("load", DAYS[0], dependents=True)
+    assert "of_run" in used.backfill_states()

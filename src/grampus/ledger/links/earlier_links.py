@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import cache, partial
 
 from grampus.domain.scalars.duration import UNITS
-from grampus.domain.schedules.awaited_tick import awaited_tick
+from grampus.domain.schedules.awaited_tick import ALL, awaited_tick
 from grampus.domain.schedules.needs import follower_tick, needs_of_follower
 from grampus.domain.schedules.schedule_names import find_schedule, schedules_of, workflow_of
 from grampus.domain.templates.references import TemplateError
@@ -101,10 +101,11 @@ def _waiting_runs(
 ) -> list[str]:
     """It includes a day on either side, in case the awaited schedule has moved."""
     find, day = cache(partial(newest_version, queries)), UNITS["d"]
+    shift = None if wait.tick == ALL else wait.tick  # The earlier runs waited for one tick.
 
     def awaited(row: tuple[str, int]) -> int:
         tz = read_window(queries, row[0], workflow, row[1]).tz
-        return awaited_tick(workflow_of(wait.after or ""), row[1], tz, wait.tick, find) or 0
+        return awaited_tick(workflow_of(wait.after or ""), row[1], tz, shift, find) or 0
 
     sql = "SELECT id, tick FROM run WHERE workflow = ? ORDER BY tick"
     runs = queries.database.query(sql, (workflow.name,))
