@@ -93,7 +93,7 @@ class DatasetCommitter:
         self._warnings.append(
             f"{name_files(names, self._mask)} may be incomplete in the dataset, because a"
             f" background process {what} when the task ended. Wait for that process"
-            " (in a shell, with `wait`), or stop it"
+            " (in a shell, with `wait`). If it is a server, stop it first"
         )
 
     async def _commit_all(self) -> tuple[Change, ...]:
