@@ -63,6 +63,6 @@ def _copy_file(source: str, target: Path, size: int, meter: Meter) -> None:
         if not stat.S_ISREG(os.fstat(read).st_mode):
             return
         write = stack.enter_context(open(target, "xb")).fileno()
-        while size and (copied := os.copy_file_range(read, write, min(size, _PIECE_BYTES))):
+        while size and (copied := os.sendfile(write, read, None, min(size, _PIECE_BYTES))):
             size -= copied
             meter.add(copied)
