@@ -43,7 +43,7 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
         return ""
     name, names = name[:200], list(known)
     left[0] -= 1 + len(names) // _NAMES_PER_SUGGESTION
-    if len(names) > 10 * _MAX_CANDIDATES:
+    if len(names) > _MAX_CANDIDATES:
         names = _candidates(name, names)
     found = difflib.get_close_matches(name, names, 1)
     if not found and any(each != each.casefold() for each in (name, *names)):
@@ -55,12 +55,13 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
 
 def _candidates(name: str, names: list[str]) -> list[str]:
     """Returns the names that share the most pairs of characters with `name`."""
+    name = name.casefold()
     pairs = {name[at : at + 2] for at in range(len(name) - 1)}
-    return heapq.nlargest(
-        _MAX_CANDIDATES,
-        names,
-        key=lambda each: 2 * sum(map(each.__contains__, pairs)) - abs(len(each) - len(name)),
-    )
+
+    def likeness(other: str) -> int:
+        return 2 * sum(map(other.casefold().__contains__, pairs)) - abs(len(other) - len(name))
+
+    return heapq.nlargest(_MAX_CANDIDATES, names, key=likeness)
 
 
 def list_names(names: Collection[str]) -> str:
