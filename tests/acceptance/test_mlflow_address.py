@@ -656,7 +656,7 @@ with mlflow.start_run():
     for name in "ab":
         mlflow.log_text(name, f"features/{name}.csv")
 """
-SWEEP = """
+CANDIDATE = """
 import json, pathlib, sys, grampus, mlflow
 from mlflow.entities import Dataset, DatasetInput, LoggedModelInput
 
@@ -677,7 +677,7 @@ pathlib.Path("model/weights.bin").write_text(str(rate))
 
 def test_the_winner_of_a_sweep_keeps_its_run_and_its_data(ground, tmp_path):
     (tmp_path / "prepare.py").write_text(PREPARE)
-    (tmp_path / "sweep.py").write_text(SWEEP)
+    (tmp_path / "sweep.py").write_text(CANDIDATE)
 
     def submit(*words):
         options = "--mlflow", "--detach", "--name", "pipeline", "--folder", tmp_path
