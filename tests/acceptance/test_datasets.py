@@ -95,14 +95,18 @@ def test_a_killed_writer_leaves_nothing_behind(ground, containment):
         " sleep 600 &"
     )
     with ground.up(), ground.client(60) as client:
-        task = {"shell": hasty, "writes": {"other": "data"}, "files": ["data2"]}
+        task = {"shell": hasty, "writes": {"other": "data"}, "files": ["data2"], "grace": "1s"}
         deploy(ground, client, "hasty", {"it": task})
         (warning,) = warnings_of(client, succeed(client, "hasty"))
         assert warning.startswith("it: data/half may be incomplete")
-        task = {"shell": "(sleep 600; echo >data/late) &", "writes": {"other": "data"}}
-        deploy(ground, client, "hasty", {"it": task})
+        task = {"shell": "sleep 600 | (cat; echo >data/late) &", "writes": {"other": "data"}}
+        deploy(ground, client, "hasty", {"it": {**task, "grace": "1s"}})
         (warning,) = warnings_of(client, succeed(client, "hasty"))
         assert warning.startswith("it: data/ may be incomplete")
+        task["shell"] = "(sleep 1; echo >data/late) &"
+        check = {"shell": "test -f data/late", "reads": {"other": "data"}, "after": "it"}
+        deploy(ground, client, "hasty", {"it": task, "check": check})
+        assert not warnings_of(client, succeed(client, "hasty"))
 
         deploy(ground, client, "etl", tasks, {"etl.py": MODULE})
         results = []

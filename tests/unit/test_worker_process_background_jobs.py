@@ -23,23 +23,17 @@ def job_of(script, **options):
             os.killpg(shell.pid, signal.SIGKILL)
 
 
-def test_a_job_counts_unless_it_is_a_helper():
+def test_a_job_counts_whatever_it_reads_from_or_listens_on():
     assert job_of(JOB) == "sh"
-    assert job_of(JOB, stdin=subprocess.PIPE) == ""
-    assert job_of(f"{JOB} 'from multiprocessing.resource_tracker import main'") == ""
-
-
-def test_a_leftover_sleep_does_not_count():
-    assert job_of("sh -c 'printf sleep >/proc/self/comm; echo; sleep 600; true'") == ""
-
-
-@pytest.mark.parametrize(
-    ("family", "address", "job"),
-    [(socket.AF_INET, ("127.0.0.1", 0), "sh"), (socket.AF_UNIX, "", "")],
-)
-def test_a_server_counts_but_a_local_agent_does_not(family, address, job):
-    with socket.socket(family) as sock:
-        sock.bind(address)
-        assert job_of(JOB, pass_fds=[sock.fileno()]) == "sh"
+    assert job_of(JOB, stdin=subprocess.PIPE) == "sh"
+    with socket.socket(socket.AF_UNIX) as sock:
+        sock.bind("")
         sock.listen()
-        assert job_of(JOB, pass_fds=[sock.fileno()]) == job
+        assert job_of(JOB, pass_fds=[sock.fileno()]) == "sh"
+
+
+@pytest.mark.parametrize("name", ["sleep", "gpg-agent"])
+def test_a_program_without_data_does_not_count_but_its_children_do(name):
+    rename = f"printf {name} >/proc/self/comm"
+    assert job_of(f"sh -c '{rename}; echo; sleep 600; true'") == ""
+    assert job_of(f'sh -c "{rename}; {JOB}; true"') == "sh"

@@ -60,6 +60,9 @@ _MIN_KILL_INTERVAL_MS, _MAX_KILL_INTERVAL_MS = 5, 500
 #: How long other processes may outlive the main one. After `exec > >(tee log)`, a script ends
 #: before `tee` has passed on its last lines.
 _LINGER_MS = 500
+#: The same for a task that writes a dataset. It gets a warning for each job that has to be killed,
+#: so libraries' helpers need time to exit, even Spark's JVM.
+_WRITER_LINGER_MS = 10_000
 #: The limit of `Ended.unfinished`.
 _MAX_UNFINISHED = 16
 #: Shorter start-ups aren't reported, because each report costs a ledger command.
@@ -471,7 +474,9 @@ class Shim:
                 if now >= attempt.kill_at:
                     self._start_killing(attempt, now)
             elif attempt.exit is not None:
-                attempt.kill_at = now + min(_LINGER_MS, attempt.launch.grace)
+                commits = attempt.launch.writes_dataset and attempt.exit == 0
+                linger = _WRITER_LINGER_MS if commits and find_job(os.getpid()) else _LINGER_MS
+                attempt.kill_at = now + min(linger, attempt.launch.grace)
             elif attempt.timeout_at is not None and now >= attempt.timeout_at:
                 self._terminate(attempt, "timeout", attempt.launch.grace)
         elif now >= attempt.next_kill_at:

@@ -157,6 +157,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     #: Folders, each with the absolute path at which a cold attempt sees it. Sent only to wardens
     #: whose `Ready.takes_mounts` is set.
     mounts: tuple[tuple[str, str], ...] = ()
+    #: Whether its background processes get time to finish, because their files are committed.
+    writes_dataset: bool = False
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.

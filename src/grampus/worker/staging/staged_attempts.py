@@ -231,6 +231,7 @@ class StagedAttempts:
             fails_on_term=not isinstance(task.action, Shell | Python),
             libraries=staged.libraries,
             cold_reason=staged.cold_reason,
+            writes_dataset=bool(task.writes),
             mounts=() if staged.datasets is None else staged.datasets.mounts,
         )
 
