@@ -210,6 +210,20 @@ def test_which_parts_are_secret(kind, name, value, expected):
             {"url": "postgresql:///shop?host=a:1&host=b:2"},
             ("postgres", "a,b", "shop", None, '{"port": "1,2"}'),
         ),
+        (
+            {"url": "snowflake://me@org-acct/DB/PUBLIC?role=R"},
+            (
+                "snowflake",
+                None,
+                "PUBLIC",
+                None,
+                '{"account": "org-acct", "database": "DB", "role": "R"}',
+            ),
+        ),
+        (
+            {"url": "snowflake://me@xy1.eu-west-1.snowflakecomputing.com?schema=S"},
+            ("snowflake", None, "S", None, '{"account": "xy1.eu-west-1"}'),
+        ),
         ({"url": "sqlite:////data/shop.db"}, ("sqlite", "/data/shop.db", None, None, None)),
         ({"url": "https://api.invalid:8443/"}, ("http", "api.invalid", "https", 8443, None)),
         (

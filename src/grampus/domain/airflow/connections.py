@@ -31,6 +31,12 @@ def _sql_fields(parts: Mapping[str, str]) -> dict[str, Any]:
     host, schema, port = parts.get("host"), parts.get("database"), parts.get("port", "")
     if dialect == "sqlite":
         host, schema = schema, None
+    elif dialect == "snowflake":
+        # The hook reads the account and the database only from `extra`.
+        database, _, schema = (schema or "").partition("/")
+        account = (host or "").removesuffix(".snowflakecomputing.com")
+        extra = {"account": account} | ({"database": database} if database else {}) | extra
+        host, schema = None, extra.pop("schema", schema) or None
     elif dialect == "postgresql":
         # `parts` already has these. Only `extra` can hold the ports of several hosts.
         extra = {key: value for key, value in extra.items() if key not in ("host", "port")}
