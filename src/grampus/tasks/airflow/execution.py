@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from grampus.domain.airflow.facts import Settings
+from grampus.domain.airflow.versions import is_emulated
 from grampus.tasks.airflow import library
 from grampus.tasks.airflow.airflow_2.library import load_airflow_2
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
@@ -48,6 +49,9 @@ def run(attempt: Attempt) -> Outcome:
     _load()
     from grampus.tasks.airflow import parsing, reading, runtime
 
+    if not is_emulated(settings.airflow, library.version()):
+        library.add_own_sections()
+        library.export_paths(root, settings)
     if not attempt.step.file:
         _check_library()
     supervisor = runtime.Supervisor(attempt, settings)

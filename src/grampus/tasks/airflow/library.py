@@ -14,6 +14,7 @@ from functools import cache
 from pathlib import Path
 
 from grampus.domain.airflow.facts import IMPORTS_VARIABLE, VERSION_VARIABLE, Settings
+from grampus.domain.airflow.own_sections import add_sections
 from grampus.domain.airflow.versions import why_unsupported, why_wrong_python
 from grampus.tasks.failure import TaskFailure
 
@@ -83,6 +84,20 @@ def load_airflow_3() -> None:
         from grampus.tasks.airflow import version_2
 
         version_2.install()
+
+
+def add_own_sections() -> None:
+    """From 3.2 on, Airflow has a second configuration in its SDK."""
+    for name in ("airflow.configuration", "airflow.sdk.configuration"):
+        if module := sys.modules.get(name):
+            add_sections(module.conf, os.environ)
+
+
+def export_paths(root: Path, settings: Settings) -> None:
+    """Lets child processes import from `paths`, which stands for Airflow's PYTHONPATH."""
+    if folders := [str(root / name) for name in settings.paths]:
+        given = os.environ.get("PYTHONPATH", "")
+        os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [given, *folders]))
 
 
 def import_providers() -> None:

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from grampus.domain.airflow.own_sections import sections_variable, variable_of
 from grampus.domain.templates.template import is_template
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.checkout.file_rule import listed
@@ -60,12 +61,12 @@ _OF_AIRFLOW = re.compile(
     r"|hive|imap|kerberos|keycloak\w*|kubernetes\w*|ldap|lineage|local_kubernetes_executor|mesos"
     r"|metrics|openlineage|opensearch\w*|postgres|profiling|providers[._]\w+|sdk|secrets|sentry"
     r"|smart_sensor|smtp_provider|standard|state_store|traces|triggerer|usage_data_collection"
-    r"|webserver|workers"
+    r"|webserver|workers|astronomer\w*"
 )
 #: Options that tasks may need, but that hold credentials or reach other systems.
 _ONLY_BY_ENV = (
     "secrets.backend", "secrets.backend_kwargs", "workers.secrets_backend", "smtp.smtp_password",
-    "openlineage.transport",
+    "workers.secrets_backend_kwargs", "openlineage.transport",
 )  # fmt: skip
 _SECRET_NAME = re.compile(r"pass|pwd|secret|token|key|credential|webhook|auth|dsn|_cmd$")
 #: A login in a URL, any `name=value` as in queries and connection strings, a secret in JSON,
@@ -84,20 +85,17 @@ class Config:
     env: Mapping[str, str] = field(default_factory=dict)
 
 
-def variable_of(section: str, option: str) -> str:
-    return f"AIRFLOW__{section.replace('.', '_').upper()}__{option.upper()}"
-
-
 def affects_tasks(variable: str) -> bool:
     _, section, option = variable.lower().split("__", 2)
     section = section.replace("common_io", "common.io")
     option = option.removesuffix("_cmd").removesuffix("_secret")
+    option = re.sub(r"_kwarg__.*", "_kwargs", option)
     if option in _USED.get(section, ()) or f"{section}.{option}" in _ONLY_BY_ENV:
         return True
-    return _is_own(section)
+    return is_own_section(section)
 
 
-def _is_own(section: str) -> bool:
+def is_own_section(section: str) -> bool:
     return section not in _USED and not _OF_AIRFLOW.fullmatch(section)
 
 
@@ -113,15 +111,16 @@ def read_config(file: AirflowFile, root: Path, notes: list[Problem]) -> Config:
     for name in found[1:]:
         text = f"isn't read. To read it instead of {found[0]}, add `config: {name}`"
         notes.append(Problem(f"{text} to {AIRFLOW_FILE}", display_path(str(root / name))))
-    env, by_hand = {}, []
+    env, by_hand, own = {}, [], []
     unused: dict[str, list[str]] = defaultdict(list)
-    for section, option, value in _options(root / found[0], at):
-        variable = variable_of(section, option)
-        is_own = _is_own(section)
+    for written, option, value in _options(root / found[0], at):
+        section, variable = written.lower(), variable_of(written, option)
+        if is_own := is_own_section(section):
+            own.append((written, option))
         # Airflow 2 and 3 have their own XCom backend in different modules.
         if variable in file.env or (option == "xcom_backend" and value.endswith(".BaseXCom")):
             continue
-        if is_own and (_may_be_secret(option, value) or not re.fullmatch(r"\w+", variable)):
+        if is_own and may_be_secret(option, value):
             by_hand.append(variable)
         elif is_own or (value and option in _USED.get(section, ())):
             env[variable] = value
@@ -138,7 +137,7 @@ def read_config(file: AirflowFile, root: Path, notes: list[Problem]) -> Config:
     if by_hand:
         text = "these settings may hold secrets, so tasks get them only if you add them to `env`"
         notes.append(Problem(f"{text} in {AIRFLOW_FILE}: {listed(by_hand)}", at))
-    return Config(at, env)
+    return Config(at, env | sections_variable(own))
 
 
 def _options(path: Path, at: str) -> Iterator[tuple[str, str, str]]:
@@ -152,10 +151,10 @@ def _options(path: Path, at: str) -> Iterator[tuple[str, str, str]]:
         raise InvalidInput([Problem(text, at, line)]) from None
     for section in parser.sections():
         for option, value in parser.items(section):
-            yield section.lower(), option, value.replace("%%", "%")
+            yield section, option, value.replace("%%", "%")
 
 
-def _may_be_secret(option: str, value: str) -> bool:
+def may_be_secret(option: str, value: str) -> bool:
     """Grampus would render a template, which can read secrets too."""
     return bool(_SECRET_NAME.search(option) or _SECRET_VALUE.search(value) or is_template(value))
 
