@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import yaml
 
+from grampus.domain.airflow.own_sections import variable_of
 from grampus.errors import InvalidInput
 from grampus.sdk.checkout.file_rule import SKIPPED, FileRule, is_environment
 from grampus.sdk.checkout.git import find_repository
@@ -21,7 +22,7 @@ from grampus.system.text_files import decode_text, display_path
 _COMPOSE_FILE = re.compile(r".*compose.*\.ya?ml")
 _OTHER_FILE = re.compile(
     r"(.*[._-])?(dockerfile|containerfile|entrypoint|env|envrc)([._-].*)?"
-    r"|.*values.*\.ya?ml|startup.*\.sh"  # Helm and MWAA
+    r"|.*(values|override).*\.ya?ml|startup.*\.sh"  # Helm and MWAA
 )
 _CODE_AND_PROSE = (".py", ".md", ".rst")
 _MAX_DEPTH = 4
@@ -51,7 +52,36 @@ def find_settings(rule: FileRule) -> list[Setting]:
         for number, line in enumerate(text.splitlines(), 1):
             for variable, *values in _SETTING.findall(_COMMENT.sub("", line)):
                 found.append(Setting(variable, "".join(values), at, number))
+        if path.suffix in (".yaml", ".yml"):
+            found += _nested_settings(path, at)
     return found
+
+
+def names_in_env_file(path: Path) -> set[str]:
+    """Leaves out Airflow's settings, which `find_settings` reports, and those of its image."""
+    names = re.findall(r"(?m)^\s*(?:export )?(\w+)\s*[=:]", _text_of(path))
+    return {name for name in names if not re.match(r"_|AIRFLOW_(_|UID|GID|PROJ|IMAGE)", name)}
+
+
+def _nested_settings(path: Path, at: str) -> Iterator[Setting]:
+    """Airflow's Helm chart has the sections of airflow.cfg below `config`. As a dependency of
+    another chart, its values lie below its name."""
+    with suppress(yaml.YAMLError, RecursionError):
+        for top in yaml.compose_all(_text_of(path), yaml.SafeLoader):
+            charts = [top, *(node for name, node in _entries(top) if "airflow" in name)]
+            configs = [node for each in charts for name, node in _entries(each) if name == "config"]
+            for section, options in (entry for each in configs for entry in _entries(each)):
+                for option, node in _entries(options):
+                    if isinstance(node, yaml.ScalarNode) and not node.tag.endswith(":null"):
+                        line = node.start_mark.line + 1
+                        yield Setting(variable_of(section, option), node.value, at, line)
+
+
+def _entries(node: yaml.Node) -> list[tuple[str, yaml.Node]]:
+    if not isinstance(node, yaml.MappingNode):
+        return []
+    yaml.SafeLoader("").flatten_mapping(node)
+    return [(str(key.value), value) for key, value in node.value]
 
 
 def _container_files(rule: FileRule) -> Iterator[Path]:
