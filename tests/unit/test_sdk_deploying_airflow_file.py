@@ -1,5 +1,6 @@
 """airflow.yaml, and the packages and variables that it gives to tasks."""
 
+import configparser
 import tomllib
 from types import SimpleNamespace
 
@@ -7,6 +8,7 @@ import httpx
 import pytest
 
 from grampus.domain.airflow.facts import IMPORTS_VARIABLE, VERSION_VARIABLE
+from grampus.domain.airflow.own_sections import SECTIONS_VARIABLE, add_sections
 from grampus.domain.airflow.versions import DEFAULT_REQUIREMENT
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.config import read_config
@@ -17,7 +19,7 @@ from grampus.sdk.deploying.airflow.file import (
 )
 from grampus.sdk.deploying.airflow.folders import folders_of
 from grampus.sdk.deploying.airflow.packages import GENERATED, packages_of
-from grampus.worker.staging.environments import older_python
+from grampus.worker.staging.environments import other_python
 from tests.checkouts import write_files
 
 
@@ -127,8 +129,8 @@ def test_a_worker_with_too_new_a_python_uses_another(
     file = AirflowFile(airflow, requires=(f"apache-airflow{version}",))
     packages = packages_of(file, tmp_path, [])
     write_files(tmp_path, {name: data.decode() for name, data in packages.files.items()})
-    monkeypatch.setattr(older_python, "sys", SimpleNamespace(version_info=python))
-    assert older_python.older_python(packages.requires, tmp_path) == expected
+    monkeypatch.setattr(other_python, "sys", SimpleNamespace(version_info=python))
+    assert other_python.other_python(packages.requires, tmp_path) == expected
 
 
 def test_a_locked_airflow_2_gets_an_older_python_too(tmp_path, monkeypatch):
@@ -138,8 +140,8 @@ def test_a_locked_airflow_2_gets_an_older_python_too(tmp_path, monkeypatch):
     packages = packages_of(AirflowFile(2), tmp_path, [])
     assert "./uv.lock" in packages.requires
     write_files(tmp_path, {GENERATED: packages.files[GENERATED].decode()})
-    monkeypatch.setattr(older_python, "sys", SimpleNamespace(version_info=(3, 13)))
-    assert older_python.older_python(packages.requires, tmp_path) == ">=3.11,<3.13"
+    monkeypatch.setattr(other_python, "sys", SimpleNamespace(version_info=(3, 13)))
+    assert other_python.other_python(packages.requires, tmp_path) == ">=3.11,<3.13"
 
 
 def test_a_freeze_is_installed_as_it_is(tmp_path):
@@ -253,7 +255,9 @@ def test_tasks_get_the_settings_of_xcoms_and_run_ids(tmp_path, section, option, 
 def test_tasks_get_only_the_settings_that_affect_them(tmp_path):
     write_files(tmp_path, {"config/airflow.cfg": CONFIG})
     file, notes = AirflowFile(2, env={"AIRFLOW__CORE__DEFAULT_TASK_RETRIES": "1"}), []
-    assert read_config(file, tmp_path, notes).env == {
+    env = dict(read_config(file, tmp_path, notes).env)
+    assert env.pop(SECTIONS_VARIABLE).startswith('{"team": ["share", "api_token"')
+    assert env == {
         "AIRFLOW__CORE__DEFAULT_TIMEZONE": "Asia/Tokyo",
         "AIRFLOW__TEAM__SHARE": "5%",
     }
@@ -310,3 +314,28 @@ def test_the_folders_of_airflows_server_are_found_in_the_project(
         assert folders_of(file, config, tmp_path, notes) == expected
         is_unusual = expected != ("dags", "plugins") or dags.endswith("/repo")
         assert bool(notes) == (not fields and is_unusual)
+
+
+@pytest.mark.parametrize(("written", "wanted"), [("3.20", "==3.20.*"), ('"3.11"', "")])
+def test_a_project_chooses_its_python(tmp_path, monkeypatch, written, wanted):
+    file = read(tmp_path, f"python: {written}\nrequires: [duckdb]")
+    packages = packages_of(file, tmp_path, [])
+    write_files(tmp_path, {GENERATED: packages.files[GENERATED].decode()})
+    monkeypatch.setattr(other_python, "sys", SimpleNamespace(version_info=(3, 11)))
+    assert other_python.other_python(packages.requires, tmp_path) == wanted
+    assert file.interpreter is None
+
+
+@pytest.mark.parametrize("python", ["3", "3.10", "3.12.1", "3.14"])
+def test_a_python_that_cannot_work_is_refused(tmp_path, python):
+    text = f"python: {python}\nrequires: [apache-airflow==3.1.8]"
+    with pytest.raises(InvalidInput, match=r"from 3\.11 on|up to 3\.13"):
+        packages_of(read(tmp_path, text), tmp_path, [])
+
+
+def test_tasks_get_the_own_sections_of_a_project_as_they_are_written(tmp_path):
+    write_files(tmp_path, {"airflow.cfg": "[My-etl]\nday.format = %%d\ntoken = a\npassword = b"})
+    file = AirflowFile(2, env={"AIRFLOW__MY_ETL__TOKEN": "c"})
+    conf = configparser.ConfigParser()
+    add_sections(conf, environment_of(file, [], read_config(file, tmp_path, []).env))
+    assert conf.items("My-etl") == [("day.format", "%d"), ("token", "c")]

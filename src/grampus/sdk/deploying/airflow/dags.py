@@ -19,7 +19,7 @@ from grampus.sdk.answers import DagFinding, DagReport
 from grampus.sdk.deploying.airflow import notes
 from grampus.sdk.deploying.airflow.changed_dates import CHANGED_DATES, changed_dates
 from grampus.sdk.deploying.airflow.config import read_config
-from grampus.sdk.deploying.airflow.container_files import Setting, find_settings
+from grampus.sdk.deploying.airflow.container_files import Setting, find_settings, names_in_env_file
 from grampus.sdk.deploying.airflow.earlier_runs import earlier_runs_note
 from grampus.sdk.deploying.airflow.file import AirflowFile, environment_of, read_airflow_file
 from grampus.sdk.deploying.airflow.folders import folders_of
@@ -171,8 +171,8 @@ def _with_other_settings(file: FileFacts, settings: list[Setting], folder: Folde
 def _version_note(root: Path, file: AirflowFile, packages: Packages, library: str) -> str:
     """Returns a warning if the DAGs may run on other versions than they do today, or ""."""
     if is_emulated(file.airflow, library):
-        if file.python:
-            return f"{_EMULATION_RISK}install it in {file.python}"
+        if file.interpreter:
+            return f"{_EMULATION_RISK}install it in {file.interpreter}"
         return _EMULATION_RISK + pinning_advice(root, 2)
     if packages.is_complete:
         return ""
@@ -200,14 +200,14 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
         raise InvalidInput(
             [x if Path(x.file or "").exists() else replace(x, file=at) for x in problems]
         )
-    if (root / ".env").exists():
+    if names_in_env_file(root / ".env") - file.env.keys():
         text = f"isn't used: put the variables that your tasks need under `env` in {AIRFLOW_FILE}"
         project.notes.append(Problem(text, display_path(str(root / ".env"))))
     untested = "untested_version" in file.accepted
     folder = Folder(
         Settings(file.airflow, dags, file.paths, file.prefix, untested, plugins=plugins),
         requires=packages.requires,
-        python=file.python,
+        python=file.interpreter,
         env=environment_of(file, paths, config.env),
         bundle=whole.digests(bundle).whole,
         groups=file.groups,

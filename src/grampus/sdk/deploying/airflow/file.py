@@ -31,7 +31,7 @@ _EXAMPLES = {
     "paths": "a list of folders, such as [src]",
     "requires": "a file or a list of packages, such as requirements.txt",
     "constraints": "a file or a URL, such as constraints.txt",
-    "python": "the path of a Python on the workers",
+    "python": 'a version such as "3.12", or the path of a Python on the workers',
     "prefix": "text, such as etl_",
     "exclude": "a list of patterns, such as [data/]",
     "env": "variables, such as {STAGE: prod}",
@@ -76,6 +76,15 @@ class AirflowFile(Struct, frozen=True):
     config: str | bool | None = None
 
     @property
+    def python_version(self) -> str:
+        return self.python if self.python and re.fullmatch(r"[\d.]+", self.python) else ""
+
+    @property
+    def interpreter(self) -> str | None:
+        """The Python on the workers that already has the packages."""
+        return None if self.python_version else self.python
+
+    @property
     def accepted(self) -> dict[str, list[str] | None]:
         """The ids of the DAGs for which each difference is accepted, or None for all."""
         listed: dict[str, list[str]] = {}
@@ -102,6 +111,8 @@ def read_airflow_file(root: Path) -> AirflowFile:
         elif value is not None:
             if name == "env" and isinstance(value, dict):
                 value = {k: documents[0].written.get(f"env.{k}", v) for k, v in value.items()}
+            if name == "python":
+                value = documents[0].written.get(name, value)
             is_single = name in _LISTS and not isinstance(value, list)
             try:
                 fields[name] = msgspec.convert([value] if is_single else value, types[name])
@@ -132,8 +143,10 @@ def _check(file: AirflowFile, root: Path) -> Iterator[Problem]:
             yield Problem(text, field="accept", found=repr(name), allowed=", ".join(DIFFERENCES))
     if file.project and not re.fullmatch(SOURCE_NAME, file.project):
         yield Problem(f"has to be {_EXAMPLES['project']}", field="project")
+    if file.python_version and not re.fullmatch(r"3\.(1[1-9]|[2-9]\d)", file.python_version):
+        yield Problem('has to be a minor version from 3.11 on, such as "3.12"', field="python")
     for field in ("requires", "constraints"):
-        if file.python and getattr(file, field) is not None:
+        if file.interpreter and getattr(file, field) is not None:
             yield Problem(f"can't be combined with `{field}`: remove one of them", field="python")
 
 

@@ -33,7 +33,7 @@ from grampus.tasks.installer.installer_output import find_reason, read_log
 from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.staging.environments.frozen_pins import frozen_overrides
-from grampus.worker.staging.environments.older_python import RUNNER_PACKAGES, older_python
+from grampus.worker.staging.environments.other_python import RUNNER_PACKAGES, other_python
 from grampus.worker.staging.environments.pin_files import (
     compiled_pins,
     constraints,
@@ -96,19 +96,19 @@ class Build:
     async def create(self) -> None:
         """Creates the environment with the packages of lock files. Call it first."""
         folder, requires = self._folder, self._requires
-        if older := await asyncio.to_thread(older_python, requires, self._source):
+        if other := await asyncio.to_thread(other_python, requires, self._source):
             requires = [*requires, *RUNNER_PACKAGES]
         listed = await asyncio.to_thread(_write_list, folder, requires, self._source)
-        self._steps = await asyncio.to_thread(_steps, folder, listed, requires, self._env, older)
+        self._steps = await asyncio.to_thread(_steps, folder, listed, requires, self._env, other)
         if frozen := await asyncio.to_thread(frozen_overrides, requires, self._source):
             self._frozen = self._file_options("override", self._write(_FROZEN, frozen))
         create, *syncs = self._steps.first
         try:
             await self._run(create)
         except EnvironmentFailed as error:
-            if not older:
+            if not other:
                 raise
-            text = f"your version of Airflow needs Python {older}, which uv can't find or download"
+            text = f"your DAGs need Python {other}, which uv can't find or download"
             fix = "install one on your workers, in their PATH"
             raise EnvironmentFailed(f"{text}: {fix}", error.log) from None
         try:
@@ -314,9 +314,9 @@ def find_installer(path: str | None) -> str:
 
 
 def _steps(
-    folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str], older: str
+    folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str], other: str
 ) -> _Steps:
-    """`older` has the versions of Python to choose from, if the worker's own doesn't fit."""
+    """`other` has the versions of Python to choose from, if the worker's own doesn't fit."""
     # Imported here, because few workers need it and it takes a part of their start.
     from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv, has_own_index
 
@@ -336,7 +336,7 @@ def _steps(
             "venv",
             "--allow-existing",
             "--python",
-            older or sys.executable,
+            other or sys.executable,
             str(folder),
         ]
         install = ["pip", "install", "--python", python, *more, f"--requirement={listed}"]

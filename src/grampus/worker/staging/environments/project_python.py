@@ -7,7 +7,7 @@ from pathlib import Path
 
 from grampus.domain.workflow import Notebook, Python, Task
 from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
-from grampus.worker.staging.environments.older_python import older_python
+from grampus.worker.staging.environments.other_python import other_python
 
 
 def python_warning(task: Task, bundle: str) -> str:
@@ -16,13 +16,14 @@ def python_warning(task: Task, bundle: str) -> str:
     if not uses_python or task.image or task.python:
         return ""
     warning = _warning(bundle)
-    return "" if warning and older_python(task.requires, Path(bundle)) else warning
+    if not warning or other_python(task.requires, Path(bundle)):
+        return ""
+    if task.airflow:
+        return f"{warning}: set `python` in airflow.yaml to that version"
+    return f"{warning}: start the worker with that version, or use a container image"
 
 
 @lru_cache(maxsize=64)
 def _warning(bundle: str) -> str:
     wanted = unmet_requirement(Path(bundle)) or unmet_pin(Path(bundle))
-    return wanted and (
-        f"runs with the worker's Python {THIS_PYTHON}, but {wanted}: start the worker with that"
-        " version, or use a container image"
-    )
+    return wanted and f"runs with the worker's Python {THIS_PYTHON}, but {wanted}"
