@@ -60,7 +60,7 @@ from grampus.api.routes import (
     workers,
 )
 from grampus.api.routes.access import audit, tokens, users
-from grampus.api.routes.airflow import attempts, rest, variables
+from grampus.api.routes.airflow import assets, attempts, rest, variables
 from grampus.api.routes.console import add_console
 from grampus.api.routes.datasets import datasets
 from grampus.api.routes.keys import kv, kv_holders, kv_sessions, kv_txn
@@ -175,7 +175,7 @@ MODULES = (
     login, note_lists, note_sync, notes, interpreters, notebook_server,
     note_schedules, links,
     models, model_rollback, model_files, lineage, mlflow,
-    secrets, passwords, variables, attempts, rest,
+    secrets, passwords, variables, attempts, rest, assets,
     alerts,
     packages, pools, questions, quotas, reservations, storage, expiry, held, health,
     topics, diagnostics, datasets,

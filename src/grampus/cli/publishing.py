@@ -167,6 +167,8 @@ def _schedule_change(client: Client, loaded: Loaded, before: WorkflowInfo | None
             before.definition.get("schedule") or before.definition.get("schedules")
         )
         return "; no longer scheduled" if had else ""
+    if schedule.assets is not None:
+        return f"; scheduled on assets, see: grampus schedule ticks {name}"
     if schedule.event is not None:
         return f"; events of {schedule.event} start it"
     if schedule.after:

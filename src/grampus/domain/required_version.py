@@ -115,6 +115,11 @@ def _waits_for_dag(task: Task) -> bool:
     return task.airflow is not None and not task.slots
 
 
+def _has_assets(workflow: Workflow) -> bool:
+    steps = filter(None, (task.airflow for task in workflow.tasks))
+    return any(step.inlets or step.outlets is not None for step in steps)
+
+
 def _notifies_of_warnings(workflow: Workflow) -> bool:
     return any("warning" in rule.on for rule in workflow.notify)
 
@@ -419,6 +424,8 @@ NEW_FEATURES: tuple[Feature, ...] = (
     ),
     Feature(10, "Workflow.tested_params", "type tests of params", lambda w: bool(w.tested_params)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
+    _schedule("Schedule.assets", "assets", lambda each: each.assets is not None, 11),
+    *(Feature(11, f"Airflow.{name}", "assets", _has_assets) for name in ("inlets", "outlets")),
     _operator("mapped_group", "mapped task groups"),
     _operator("max_per_dag", "`max_active_tis_per_dag`"),
     _operator("max_per_run", "`max_active_tis_per_dagrun`"),

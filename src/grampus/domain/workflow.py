@@ -355,6 +355,23 @@ class Length(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
     of: tuple[Length, ...] = ()
 
 
+class Asset(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """An asset of Airflow. A reference to one has only its `uri` or its `name`."""
+
+    uri: str = ""
+    name: str = ""
+    group: str = ""
+    extra: dict[str, Any] = {}
+
+
+class AssetCondition(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """It holds if `asset` has a new event, or else if all or any of the parts in `of` hold."""
+
+    asset: Asset | None = None
+    of: tuple[AssetCondition, ...] = ()
+    is_any: bool = False
+
+
 class Airflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The operator of an Airflow DAG that a task runs. Nothing in it is a template."""
 
@@ -383,6 +400,9 @@ class Airflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     #: How many of its attempts may run at once in all runs of the DAG, and in one run.
     max_per_dag: int | None = None
     max_per_run: int | None = None
+    inlets: tuple[Asset, ...] = ()
+    #: Unless it is None, the task needs a worker that publishes events. It may add outlets itself.
+    outlets: tuple[Asset, ...] | None = None
 
     @property
     def is_sensor(self) -> bool:
@@ -594,6 +614,8 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     paused: bool = False
     #: With `after`: as `Wait.order_only`.
     order_only: bool = False
+    #: For an Airflow DAG: the events that start a run, besides any ticks of `cron` or `every`.
+    assets: AssetCondition | None = None
 
 
 AlertKind = Literal["failed", "succeeded", "recovered", "retry", "lost", "late", "warning"]

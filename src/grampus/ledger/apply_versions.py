@@ -104,3 +104,4 @@ HEALTH_VERSION = 11  # Health conditions are recorded, and raise the alerts abou
 DATASET_VERSION = 11  # Datasets.
 LINK_VERSION = 11  # Ticks record what they have used, and can be outdated.
 READMISSION_VERSION = 11  # Endpoints don't keep a silent worker's name from a new folder.
+ASSET_VERSION = 11  # The events of Airflow's assets start DAGs.

@@ -12,6 +12,7 @@ from grampus.ledger.access.logins import LoginCommand
 from grampus.ledger.airflow.commands import AirflowCommand
 from grampus.ledger.alerts.commands import AfterAlert, AlertCommand
 from grampus.ledger.approvals.commands import AnswerTask
+from grampus.ledger.assets.commands import AssetCommand
 from grampus.ledger.backfills.commands import BackfillCommand
 from grampus.ledger.bookings.commands import BookingCommand
 from grampus.ledger.bucket.commands import BucketCommand
@@ -54,6 +55,7 @@ AnyCommand = (
     | EndTimers
     | AirflowCommand
     | AlertCommand
+    | AssetCommand
     | AnnotateAttempt
     | WarnRun
     | OutputCommand

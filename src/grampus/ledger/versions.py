@@ -26,6 +26,7 @@ from grampus.ledger.airflow import handlers as airflow
 from grampus.ledger.airflow.rules import DAG_RULES
 from grampus.ledger.alerts import handlers as alerts
 from grampus.ledger.approvals import handlers as approvals
+from grampus.ledger.assets.handlers import ASSETS, ASSETS_OF_TAKEOVER
 from grampus.ledger.backfills import handlers as backfills
 from grampus.ledger.backfills.observe import SUCCEEDED_TICKS
 from grampus.ledger.bookings import handlers as bookings
@@ -95,6 +96,7 @@ SUBJECTS: tuple[Subject, ...] = (
     RESTORES,
     DATASETS, TRIAL_GUARD,
     # These observe the events of all commands above. A subject that changes runs belongs there.
+    ASSETS,
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
     alerts.ALERTS, alerts.LABELS, CONDITIONS,
@@ -106,7 +108,7 @@ SUBJECTS: tuple[Subject, ...] = (
     topics.DELIVERIES,
     windows.WINDOWS,
     DEPENDENTS, TRIAL_GUARD_OF_DEPENDENTS,
-    DAG_RULES,
+    DAG_RULES, ASSETS_OF_TAKEOVER,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
     alerts.GPUS, alerts.TROUBLE,
@@ -202,6 +204,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.health", "schema_11.sql"),
         ("grampus.ledger.datasets", "schema_11.sql"),
         ("grampus.ledger.links", "schema_11.sql"),
+        ("grampus.ledger.assets", "schema_11.sql"),
     ),
 }
 

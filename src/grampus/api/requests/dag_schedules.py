@@ -16,6 +16,7 @@ from grampus.domain.airflow.resuming import (
     outlook,
     read_last_run,
 )
+from grampus.domain.schedules.schedule import is_planned
 from grampus.ledger.airflow.commands import TakeOverSchedule
 from grampus.ledger.runs.commands import PauseSchedule
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
@@ -27,6 +28,9 @@ async def resume_dag(backend: Backend, view: ScheduleView, last_run: str | None)
     that Airflow has left nothing undone. Raises InvalidInput and Refused."""
     assert view.dag is not None
     name, now = view.workflow, backend.clock.now()
+    if not is_planned(view.schedule):
+        unwrap_answer(await backend.propose(PauseSchedule(now, name, False, author_name())))
+        return Outlook(0, "" if last_run is None else "it has no ticks, so it needs no last run")
     ticks = Ticks.of(view.schedule, view.params, view.dag.airflow)
     command: PauseSchedule | TakeOverSchedule
     if last_run is None and view.paused_by != NEVER_RESUMED:

@@ -145,6 +145,8 @@ RULES: dict[str, Rule] = {
     # Airflow's REST API
     **_rows(GUEST, On.OPEN, "loginAsInAirflow"),
     **_rows(OPERATOR, On.DAG, "triggerDagRun"),
+    **_rows(OPERATOR, On.ANY, "postAssetEvent", "postDatasetEvent"),
+    **_rows(VIEWER, On.LIST, "listAssets"),
     **_rows(VIEWER, On.DAG, "listDagRuns", "getDagRun", "listTaskInstances", "getTaskInstance"),
     # Alerts
     **_rows(VIEWER, On.LIST, "listAlertRules", "listMutes", "listNotifications", "getNotification"),

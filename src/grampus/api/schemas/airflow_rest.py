@@ -39,6 +39,17 @@ class TriggerRequest(Request):
     partition_key: str | None = None
 
 
+class DatasetEventRequest(Request):
+    dataset_uri: str
+    extra: dict[str, Any] | None = None
+
+
+class AssetEventRequest(Request):
+    asset_id: int
+    extra: dict[str, Any] | None = None
+    partition_key: str | None = None
+
+
 class PasswordRequest(Request):
     model_config = ConfigDict(hide_input_in_errors=True)
 

@@ -90,6 +90,9 @@ def next_(
         if names := info.schedule.get("after"):
             note(f"{name} starts after {', '.join(names)}; see: grampus schedule ticks {name}")
             return
+        if info.schedule.get("assets"):
+            note(f"{name} starts with events of assets; see: grampus schedule ticks {name}")
+            return
         topic = info.schedule.get("event")
         note(f"{name} starts with {_events(topic)}" if topic else f"{name} has no further ticks")
         return

@@ -317,6 +317,13 @@ def schedule_text(schedule: dict[str, Any] | None, *, in_words: bool = False) ->
     hook/orders` or `after load, crm per day Europe/Paris`. `in_words` explains a cron line."""
     if not schedule:
         return ""
+    if schedule.get("assets"):
+        import msgspec
+
+        from grampus.domain.schedules.words import describe_schedule
+        from grampus.domain.workflow import Schedule
+
+        return describe_schedule(msgspec.convert(schedule, Schedule))
     if schedule.get("event"):
         return f"events of {schedule['event']}"
     if names := schedule.get("after"):

@@ -13,6 +13,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
+from grampus.domain.airflow.assets import RUN_TYPES
 from grampus.domain.airflow.facts import Timetable
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.schedules.schedule import check_schedule, next_tick, ticks_between, utc_offset
@@ -97,6 +98,11 @@ def dates_of(tick: int, params: Mapping[str, Any], is_planned: bool, airflow: in
     named_type = type_in(params.get("run_id") or "")
     if named_type in RESERVED_TYPES and (is_planned or airflow == 2):
         kind = named_type
+    if timetable.of_events and named_type in RUN_TYPES.values():
+        kind = named_type
+        if given and given != NO_DATE:
+            first, last = map(to_datetime, timetable.of_events)
+            return Dates(params["run_id"], kind, run_after, read_date(given), first, last)
     if given == NO_DATE:
         run_id = params.get("run_id") or f"{kind}__{run_after.isoformat()}"
         return Dates(run_id, kind, run_after, None, None, None)

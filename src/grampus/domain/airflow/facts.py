@@ -8,7 +8,7 @@ from typing import Any, Literal
 from msgspec import Struct
 
 from grampus.domain.airflow.tasks import plain_name
-from grampus.domain.workflow import Airflow, Length
+from grampus.domain.workflow import Airflow, Asset, AssetCondition, Length
 
 #: For the fork server, which gets no settings: `Settings.airflow`, and the modules to import.
 VERSION_VARIABLE = "_GRAMPUS_AIRFLOW"
@@ -33,6 +33,12 @@ class Settings(Struct, frozen=True, omit_defaults=True):
     plugins: str = "plugins"
     #: The ids of the task's groups, unless they are the prefixes of its id.
     group_ids: tuple[str, ...] | None = None
+    #: The client that has deployed it knows assets, and DAGs that variables shape.
+    assets: bool = False
+    #: By DAG id, the cron line that replaces its schedule, or None for manual runs only.
+    schedules: dict[str, str | None] = {}
+    #: If the DAG's file reads variables: `TaskFacts.shape`, or `DagFacts.options` for the last task.
+    shape: str = ""
 
 
 class Finding(Struct, frozen=True):
@@ -55,6 +61,8 @@ class Timetable(Struct, frozen=True, omit_defaults=True):
     interval: int | None = 0
     #: Only in the params of a run: its data interval, if a change of the schedule has shortened it.
     shortened: tuple[int, int] | None = None
+    #: Only in the params of a run that asset events have started: the span of their intervals.
+    of_events: tuple[int, int] | None = None
 
 
 class TaskFacts(Struct, frozen=True, omit_defaults=True):
@@ -96,6 +104,10 @@ class TaskFacts(Struct, frozen=True, omit_defaults=True):
     waits_for_dag: bool = False
     #: The arguments that it sets and other features that it uses, by their names in `tables`.
     uses: tuple[str, ...] = ()
+    inlets: tuple[Asset, ...] = ()
+    outlets: tuple[Asset, ...] = ()
+    #: The digest of the graph up to this task.
+    shape: str = ""
 
 
 class ParamFacts(Struct, frozen=True, omit_defaults=True):
@@ -128,6 +140,12 @@ class DagFacts(Struct, frozen=True, omit_defaults=True):
     uses: tuple[str, ...] = ()
     findings: tuple[Finding, ...] = ()
     params: tuple[ParamFacts, ...] = ()
+    assets: AssetCondition | None = None
+    #: Its schedule comes from `Settings.schedules`.
+    is_rescheduled: bool = False
+    #: The variables that its file reads on import, and a digest of its schedule and limits.
+    variables: tuple[str, ...] = ()
+    options: str = ""
 
 
 class FileFacts(Struct, frozen=True, omit_defaults=True):

@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
+from grampus.domain.airflow.assets import AssetEvent
 from grampus.domain.airflow.facts import Timetable
 
 PATH = "/api/v1/airflow"
@@ -38,6 +39,8 @@ class Position(Struct, frozen=True):
     #: When a task of another DAG triggered the run, or None.
     triggered: int | None = None
     run_number: int = 0
+    #: The cluster stores the events of assets.
+    has_assets: bool = False
 
 
 class Input(Struct, frozen=True, order=True):
@@ -113,8 +116,39 @@ class SetVariable(Struct, frozen=True, tag=True):
     value: str | None
 
 
+class OfferEvents(Struct, frozen=True, tag=True):
+    """The events are published when the worker reports the attempt's success."""
+
+    events: tuple[AssetEvent, ...]
+
+
+class FindAssets(Struct, frozen=True, tag=True):
+    prefix: str
+
+
+class ReadConsumed(Struct, frozen=True, tag=True):
+    """Asks for the events that have started a run."""
+
+    workflow: str
+    run_id: str
+
+
+class ReadAssetEvents(Struct, frozen=True, tag=True):
+    prefix: str
+    #: None asks for the events of all assets.
+    uri: str | None
+    after: _Time | None = None
+    before: _Time | None = None
+    limit: _Count | None = None
+    is_ascending: bool = True
+
+
 Request = (
     Declare
+    | OfferEvents
+    | FindAssets
+    | ReadConsumed
+    | ReadAssetEvents
     | ReadXComs
     | ReadStates
     | FindDags

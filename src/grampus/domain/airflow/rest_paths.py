@@ -22,7 +22,7 @@ _INSTEAD = (
     (r"/variables|/connections", "`grampus variable`"),
     (r"/pools", "`grampus pool`"),
     (r"/backfills", "`grampus backfill`"),
-    (r"/datasets|/assets", "POST …/dags/DAG/dagRuns, because assets aren't supported"),
+    (r"/datasets|/assets", "GET /api/v2/assets or `grampus schedule ticks DAG`"),
     (r"/health", "GET /readyz"),
     (r"", "the routes in /api/v1/openapi.json"),
 )

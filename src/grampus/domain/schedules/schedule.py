@@ -43,6 +43,7 @@ def check_schedule(schedule: Schedule) -> Iterator[Problem]:
     """Yields all problems of `schedule`. The names of their fields begin with `schedule`."""
     kinds = [name for name in ("cron", "every", "event") if getattr(schedule, name) is not None]
     kinds += ["after"] if schedule.after else []
+    kinds += ["assets"] if schedule.assets and not is_planned(schedule) else []
     if len(kinds) != 1:
         text = "a schedule has either `cron`, `every`, `event` or `after`"
         yield Problem(text, field="schedule", found=" and ".join(kinds) or "none of them")

@@ -6,15 +6,21 @@ import datetime
 import functools
 
 import cronsim
+from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS, format_duration
-from grampus.domain.workflow import Schedule
+from grampus.domain.workflow import AssetCondition, Schedule
 
 _UNITS = {"d": "day", "h": "hour", "m": "minute", "s": "second"}
 
 
 def describe_schedule(schedule: Schedule) -> str:
     """Returns a phrase such as `at 02:30 every day (Europe/Berlin)` or `every 15 minutes`."""
+    if schedule.assets is not None:
+        text = f"on events of {describe_assets(schedule.assets)}"
+        if schedule.cron or schedule.every:
+            text += f", and {describe_schedule(replace(schedule, assets=None))}"
+        return text
     if schedule.event is not None:
         return f"on {schedule.event} events"
     if schedule.after:
@@ -31,6 +37,14 @@ def describe_schedule(schedule: Schedule) -> str:
     if days := schedule.not_on:
         text += f", except on {days[0] if len(days) == 1 else f'{len(days)} dates'}"
     return text
+
+
+def describe_assets(condition: AssetCondition) -> str:
+    """Returns a phrase such as `orders and (eu or us)`."""
+    if condition.asset is not None:
+        return condition.asset.name or condition.asset.uri
+    parts = (f"({describe_assets(x)})" if x.of else describe_assets(x) for x in condition.of)
+    return (" or " if condition.is_any else " and ").join(parts)
 
 
 @functools.lru_cache(maxsize=1024)

@@ -18,6 +18,9 @@ _UNSUPPORTED = (
 
 
 def check_airflow(workflow: Workflow) -> Iterator[Problem]:
+    is_misplaced = workflow.schedule and workflow.schedule.assets and not workflow.airflow_rules
+    if is_misplaced or any(each.assets for each in (workflow.schedules or {}).values()):
+        yield Problem("is for the schedule of an Airflow DAG", field="schedule.assets")
     if not any(task.airflow for task in workflow.tasks):
         if workflow.max_active_tasks is not None:
             yield Problem("is for Airflow DAGs. Use a `pool` instead", field="max_active_tasks")

@@ -17,7 +17,7 @@ from grampus.domain.flow.elements import element_number, partial_index, task_ind
 from grampus.domain.run import Value
 from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.airflow.rules import find_duplicate
-from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.apply_versions import ASSET_VERSION, RERUN_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending, read_instances
 from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.run_rows import table_of
@@ -76,6 +76,7 @@ def read_position(queries: RunQueries, run: str, index: int) -> Position:
         _map_index(index), total or 0, failures + 1, looks, saved, started or 0, bool(is_planned),
         earlier, round - 1 + sum(rounds),
         _why_killed(queries, run, index) if failures and not looks else "", run_number=number,
+        has_assets=queries.has_version(ASSET_VERSION),
         triggered=_find_trigger_time(queries, run, related),
     )  # fmt: skip
 

@@ -28,6 +28,8 @@ from grampus.errors import Refused, TooLarge
 from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.airflow.deployed_dags import find_dags
 from grampus.ledger.airflow.queries import find_dag, find_runs, read_states, read_xcoms
+from grampus.ledger.assets.commands import OfferAssetEvents
+from grampus.ledger.assets.queries import list_assets, read_consumed, read_history
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import LiveAttemptView
@@ -72,7 +74,7 @@ async def answer_task(state: TheState, rights: TheRights, request: Request) -> R
 async def _answer(
     backend: Backend, rights: Rights, attempt: LiveAttemptView, asked: requests.Request
 ) -> object:
-    if isinstance(asked, requests.FindRuns | requests.StartRun):
+    if isinstance(asked, requests.FindRuns | requests.StartRun | requests.ReadConsumed):
         rights.require(asked.workflow)
     elif isinstance(asked, requests.ReadXComs | requests.ReadStates) and asked.run != attempt.run:
         found = await backend.reads.query(RunQueries.workflows_of, [asked.run])
@@ -83,6 +85,17 @@ async def _answer(
             at = backend.clock.now()
             command = DeclareEnding(at, attempt.run, attempt.task, attempt.attempt, asked)
             return unwrap_answer(await backend.propose(command))
+        case requests.OfferEvents():
+            at, events = backend.clock.now(), msgspec.json.encode(asked.events)
+            offer = OfferAssetEvents(at, attempt.run, attempt.task, attempt.attempt, events)
+            return unwrap_answer(await backend.propose(offer))
+        case requests.FindAssets():
+            known = await backend.reads.query(list_assets, rights.visible, asked.prefix)
+            return [each.asset for each in known]
+        case requests.ReadConsumed():
+            return await backend.reads.query(read_consumed, asked)
+        case requests.ReadAssetEvents():
+            return await backend.reads.query(read_history, asked, rights.visible)
         case requests.ReadXComs():
             return await _read_xcoms(backend, asked)
         case requests.ReadStates():

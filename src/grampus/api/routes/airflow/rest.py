@@ -51,7 +51,7 @@ _UNSUPPORTED = {
 }
 
 
-def _options(operation: str, summary: str, *query: str) -> dict[str, Any]:
+def route_options(operation: str, summary: str, *query: str) -> dict[str, Any]:
     parameters = [{"name": name, "in": "query"} for name in query]
     return {
         "operation_id": operation,
@@ -61,7 +61,9 @@ def _options(operation: str, summary: str, *query: str) -> dict[str, Any]:
     }
 
 
-@router.post(TOKEN_PATH, **_options("loginAsInAirflow", "Check a token for a client of Airflow 3"))
+@router.post(
+    TOKEN_PATH, **route_options("loginAsInAirflow", "Check a token for a client of Airflow 3")
+)
 async def check_token(
     request: Request, asked: Annotated[PasswordRequest, json_body(4096)]
 ) -> Response:
@@ -74,7 +76,7 @@ async def check_token(
     return JSONResponse({"access_token": asked.password}, 201)
 
 
-@router.post(_RUNS, **_options("triggerDagRun", "Start a run of a DAG, as in Airflow"))
+@router.post(_RUNS, **route_options("triggerDagRun", "Start a run of a DAG, as in Airflow"))
 async def trigger_run(
     request: Request,
     backend: TheBackend,
@@ -143,7 +145,7 @@ def _in_utc(when: datetime | None) -> datetime | None:
 
 @router.get(
     _RUNS,
-    **_options(
+    **route_options(
         "listDagRuns", "List the runs of a DAG, as in Airflow", "limit", "offset",
         *run_search.PARAMETERS,
     ),
@@ -152,11 +154,11 @@ async def list_runs(request: Request, backend: TheBackend, rights: TheRights) ->
     api, dag = await _find_dag(request, backend, rights)
     runs = await backend.reads.query(dag_runs.list_runs, dag.workflow)
     found = await asyncio.to_thread(run_search.search, runs, request.query_params.multi_items())
-    page = await _describe(backend, api, dag, _page(request, found))
+    page = await _describe(backend, api, dag, page_of(request, found))
     return JSONResponse({"dag_runs": page, "total_entries": len(found)})
 
 
-@router.get(_RUNS + "/{run_id}", **_options("getDagRun", "Show a run of a DAG, as in Airflow"))
+@router.get(_RUNS + "/{run_id}", **route_options("getDagRun", "Show a run of a DAG, as in Airflow"))
 async def get_run(request: Request, backend: TheBackend, rights: TheRights) -> Response:
     api, dag = await _find_dag(request, backend, rights)
     run = await _find_run(request, backend, dag)
@@ -165,7 +167,7 @@ async def get_run(request: Request, backend: TheBackend, rights: TheRights) -> R
 
 @router.get(
     _INSTANCES,
-    **_options(
+    **route_options(
         "listTaskInstances", "List the tasks of a run, as in Airflow", "limit", "offset", "state",
         "task_id",
     ),
@@ -175,11 +177,12 @@ async def list_instances(request: Request, backend: TheBackend, rights: TheRight
     for name in ("state", "task_id"):
         if wanted := run_search.values_of(request.query_params.multi_items(), name):
             found = [each for each in found if (each[name] or "none") in wanted]
-    return JSONResponse({"task_instances": _page(request, found), "total_entries": len(found)})
+    return JSONResponse({"task_instances": page_of(request, found), "total_entries": len(found)})
 
 
 @router.get(
-    _INSTANCES + "/{task_id}", **_options("getTaskInstance", "Show a task of a run, as in Airflow")
+    _INSTANCES + "/{task_id}",
+    **route_options("getTaskInstance", "Show a task of a run, as in Airflow"),
 )
 async def get_instance(request: Request, backend: TheBackend, rights: TheRights) -> Response:
     task_id = request.path_params["task_id"]
@@ -237,7 +240,7 @@ async def _read_instances(
     ]
 
 
-def _page(request: Request, items: Sequence[Item]) -> Sequence[Item]:
+def page_of(request: Request, items: Sequence[Item]) -> Sequence[Item]:
     """As in Airflow, a `limit` of 0 is the default, and one above the maximum is reduced."""
     numbers = []
     for name in ("offset", "limit"):

@@ -40,11 +40,13 @@ from grampus.domain.schedules.schedule import next_tick
 from grampus.domain.schedules.schedule_names import no_schedule, workflow_of
 from grampus.domain.schedules.words import describe_schedule
 from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.ledger.assets.queries import explain_wait, with_asset_runs
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.following.queries import unfinished_periods
 from grampus.ledger.following.views import describe_progress
 from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.commands import PauseSchedule
+from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import ScheduleView, TickView
 
@@ -252,10 +254,19 @@ async def list_ticks(
     if view.schedule.event is None:
         causes = await backend.reads.query(describe_ticks, name, rights.visible)
         views = await backend.reads.query(_with_outdated, name, views, causes, before, limit + 1)
+    if view.schedule.assets:
+        views = await backend.reads.query(with_asset_runs, name, views, before, limit + 1)
     more = paging.of_seq(views[limit - 1].key) if len(views) > limit else None
     items = [tick_answer(v, tz, causes.get(v.tick, "")) for v in views[:limit]]
     if view.schedule.per is not None and cursor is None:
         items = [*await _waiting_periods(backend, view), *items]
+    if view.schedule.assets and cursor is None:
+        now, why = (
+            backend.clock.now(),
+            await backend.reads.query(explain_wait, name, rights.visible),
+        )
+        wait = TickView(tick=now, last=now, count=1, outcome="waiting", run="", reason=why, at=now)
+        items.insert(0, tick_answer(wait, tz))
     return TickPage(items=items, next=more)
 
 
@@ -334,6 +345,7 @@ async def pause_schedule(backend: TheBackend, name: Name) -> SchedulePaused:
 )
 async def resume_schedule(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     last_run: Annotated[
         str | None,
@@ -348,6 +360,11 @@ async def resume_schedule(
     view = await find_schedule(backend, name)
     if view.dag is not None:
         due, outlook = await resume_dag(backend, view, last_run)
+        if view.schedule.assets:
+            parts = [outlook, await backend.reads.query(explain_wait, name, rights.visible)]
+            if view.paused_by == NEVER_RESUMED:
+                parts.append("events that were waiting in Airflow don't count here")
+            outlook = "; ".join(filter(None, parts))
         return ScheduleResumed(name=name, paused=False, due=due, outlook=outlook)
     if last_run is not None:
         text = f"is only for Airflow DAGs. If {name} is one, deploy it again first"

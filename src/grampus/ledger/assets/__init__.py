@@ -1,0 +1,1 @@
+"""The events of Airflow's assets, and the runs that they start."""
