@@ -97,4 +97,5 @@ class StagedAttempt(Struct):
             return self.port != 0
         if self.invocation.attempt <= MAX_REPEATED_ATTEMPTS:
             return False
-        return poll_interval(plan(self.invocation.spec).task) is not None
+        task = plan(self.invocation.spec).task
+        return poll_interval(task) is not None or (not task.slots and task.airflow is not None)

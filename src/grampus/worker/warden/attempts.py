@@ -265,21 +265,20 @@ class WardenAttempts:
             self._start_queued()
 
     def _count_endpoints(self) -> int:
-        running = sum(slot.launch is not None for slot in self._slot_table.endpoint_slots)
+        running = sum(not slot.launch.slots for slot in self._running.values() if slot.launch)
         return running + self._queue.endpoints
 
     def _start_queued(self) -> None:
         """Starts waiting endpoints, and other launches as long as there are free slots for them."""
-        while self._queue.endpoints:
-            queued = self._queue.pop_endpoint(monotonic_ms())
-            if queued is None:
-                break
-            self._start(queued)
         table = self._slot_table
         while table.has_free():
             queued = self._queue.pop_ready(monotonic_ms(), table.free_slots)
             if queued is None:
-                return
+                break
+            self._start(queued)
+        # These come last, or a burst of sensors would take every warm slot that becomes ready.
+        now = monotonic_ms()
+        while self._queue.endpoints and (queued := self._queue.pop_endpoint(now)):
             self._start(queued)
 
     def _on_pool_change(self) -> None:
@@ -304,7 +303,7 @@ class WardenAttempts:
             slot = table.acquire()
             slot = self._warm_pool.acquire(launch, slot) or slot
         else:
-            slot = table.add_endpoint_slot()
+            slot = self._warm_pool.acquire(launch, None) or table.add_endpoint_slot()
         channel = slot.channel
         if channel is None:
             try:

@@ -6,7 +6,7 @@ for its files) returns to its position, is tried again every RETRY_INTERVAL_MS, 
 launch meanwhile. Times are arguments, in monotonic ms.
 
 Endpoints need no slot, so they neither block other launches nor wait for them: they have a queue of
-their own, in which one stays only if the machine could not start it.
+their own, in which one stays only if the machine could not start it, or for a fork server.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 from grampus.worker.process.warden_messages import Launch
 
@@ -86,6 +87,7 @@ class LaunchQueue:
         for queued in self._endpoints:
             if queued.retry_at <= now:
                 self._endpoints.remove(queued)
+                queued.holds_slots = False
                 return queued
         return None
 
@@ -116,6 +118,9 @@ class LaunchQueue:
         for queued in self._queue:
             if queued.holds_slots:
                 queued.retry_at = 0
+        # There may be hundreds of these, and a fork server adds one slot at a time.
+        for queued in islice((each for each in self._endpoints if each.holds_slots), 2):
+            queued.retry_at = 0
 
     def remove(self, n: int) -> bool:
         """Removes launch `n`. Returns False if it is not in the queue."""

@@ -65,8 +65,11 @@ class WarmSlot(BorrowingSlot):
         proves that. Elsewhere they pass to the outer shim, so the whole fork server has to end."""
         if not (self.server.has_namespaces or self.server.is_gone):
             return False
-        if self.pidfd is not None and select.select([self.pidfd], [], [], 0)[0]:
-            self.close_pidfd()
+        if self.pidfd is not None:
+            poll = select.poll()  # `select` fails for descriptors above 1023.
+            poll.register(self.pidfd, select.POLLIN)
+            if poll.poll(0):
+                self.close_pidfd()
         return self.pidfd is None
 
     def close_pidfd(self) -> None:
@@ -123,6 +126,16 @@ class ForkServer:
         self.crashes = 0
         #: Whether its mounts or libraries are out of date. Then no attempt starts there any more.
         self.is_outdated = False
+
+    @property
+    def waiters(self) -> int:
+        """How many of its attempts occupy no slot of the worker. They may run for days."""
+        return sum(slot.home is None for slot in self.busy)
+
+    @property
+    def size(self) -> int:
+        """The number of its other warm slots."""
+        return len(self.busy) - self.waiters + len(self.idle)
 
     def find_slot(self, launch: Launch) -> WarmSlot | None:
         """Returns an idle slot that has seen no secrets of another workflow, or None."""

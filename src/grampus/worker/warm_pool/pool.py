@@ -2,7 +2,8 @@
 
 An attempt waits for a fork server that is importing its libraries, instead of repeating
 that import. It never waits for its own module. `warden/attempts` decides when an attempt may start:
-a warm slot occupies a cold one, its `home`, while an attempt runs in it.
+a warm slot occupies a cold one, its `home`, while an attempt runs in it. Airflow tasks that only
+wait have no home.
 
 Each fork server runs as the attempt of a slot of its own, and its warm slots are below that slot's
 outer shim. Ending the outer shim ends all of them, so if a fork server dies, the attempts in its
@@ -96,7 +97,7 @@ class WarmPool:
         self._demand = Demand()
         self.closed = False
 
-    def acquire(self, launch: Launch, home: Slot) -> WarmSlot | None:
+    def acquire(self, launch: Launch, home: Slot | None) -> WarmSlot | None:
         """Returns an idle warm slot for this attempt, to be used in place of `home`, or None.
 
         Without one, it may begin to prepare a slot for later attempts of the same module.
@@ -104,6 +105,8 @@ class WarmPool:
         if self.closed:
             return None
         module, libraries = _keys_of(launch)
+        if home is None and (libraries is None or libraries[0] != LIBRARIES + AIRFLOW):
+            return None
         slot = None if module is None else self._acquire(module, launch, home)
         if slot is None and libraries is not None and self._wants_libraries(launch, module):
             slot = self._acquire(libraries, launch, home)
@@ -150,7 +153,7 @@ class WarmPool:
             return f"only libraries were preloaded: {reason}"
         return "a file that its import reads has changed"
 
-    def _acquire(self, key: ModuleKey, launch: Launch, home: Slot) -> WarmSlot | None:
+    def _acquire(self, key: ModuleKey, launch: Launch, home: Slot | None) -> WarmSlot | None:
         server = self._servers.get(key)
         wanted = launch.libraries if _has_libraries(key) else None
         if server is None:
@@ -172,7 +175,7 @@ class WarmPool:
     def _make_room(self, server: ForkServer) -> None:
         """Ends an idle slot of another workflow, if the server can't have more slots."""
         slot = next((each for each in server.idle if each.channel is not None), None)
-        if slot is not None and len(server.busy) + len(server.idle) >= self._count:
+        if slot is not None and server.size >= self._count:
             server.idle.remove(slot)
             self._end_idle_slot(slot)
             # The number also names a cgroup, which the shim must have left by then.
@@ -193,6 +196,8 @@ class WarmPool:
         if self._servers.get(server.key) is not server:
             return
         server.idle.append(slot)
+        if server.size > self._count:
+            self._loop.call_later(0, lambda: self._make_room(server))
         if server.is_outdated:
             self._loop.call_later(0, self._end_outdated)
         server.crashes = server.crashes + 1 if ended.has_crashed else 0
@@ -224,6 +229,11 @@ class WarmPool:
         for server in list(self._servers.values()):
             if server.is_outdated and not server.busy:
                 self._end_server(server, "")
+            elif server.is_outdated and server.waiters:
+                # Under a key that no launch has, it leaves room for its successor.
+                del self._servers[server.key]
+                server.key = (*server.key[:3], (("", str(server.slot.number)),))
+                self._servers[server.key] = server
 
     def shim_pids(self) -> set[int | None]:
         """Returns the children of the warden that belong to the pool, so that they do not count as
@@ -265,7 +275,7 @@ class WarmPool:
         alike = [
             each
             for each in self._servers.values()
-            if _has_libraries(each.key) == _has_libraries(key)
+            if _has_libraries(each.key) == _has_libraries(key) and not each.waiters
         ]
         if len(alike) + len(self._dying) >= MAX_FORK_SERVERS:
             idle = [server for server in alike if not server.busy]
@@ -330,7 +340,7 @@ class WarmPool:
     def _request_slot(self, server: ForkServer) -> None:
         """Requests one more warm slot, unless one is requested already or the maximum is
         reached."""
-        if server.pending is not None or len(server.busy) + len(server.idle) >= self._count:
+        if server.pending is not None or server.size >= self._count:
             return
         attempts, cap = self._files
         slot = WarmSlot(self._new_number(), attempts, cap, self._instance, server)

@@ -41,9 +41,7 @@ def choose_start(task: Task, process: Process, *, never_writes: bool) -> Start:
 
 def _why_no_fork(task: Task, process: Process) -> str:
     if task.dynamic == "driver":
-        return "it drives a dynamic workflow"  # Only slots have warm processes.
-    if not task.slots:
-        return "it waits for another DAG, without a slot"
+        return "it drives a dynamic workflow"
     if task.python and task.airflow is None:
         return "it sets `python`"  # That interpreter may have another release of Grampus.
     for name in process.unrendered:
