@@ -157,6 +157,10 @@ def _has_fields(workflow: Workflow) -> bool:
     return any(each.fields for each in _declared_types(workflow))
 
 
+def _has_home(workflow: Workflow) -> bool:
+    return any(task.airflow and task.airflow.home for task in workflow.tasks)
+
+
 def _has_report(workflow: Workflow) -> bool:
     return any(isinstance(task.action, Notebook) and task.action.report for task in workflow.tasks)
 
@@ -426,6 +430,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     _schedule("Schedule.assets", "assets", lambda each: each.assets is not None, 11),
     *(Feature(11, f"Airflow.{name}", "assets", _has_assets) for name in ("inlets", "outlets")),
+    Feature(11, "Airflow.home", "Airflow's home", _has_home),
     _operator("mapped_group", "mapped task groups"),
     _operator("max_per_dag", "`max_active_tis_per_dag`"),
     _operator("max_per_run", "`max_active_tis_per_dagrun`"),

@@ -372,6 +372,19 @@ class AssetCondition(Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     is_any: bool = False
 
 
+class AirflowHome(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The folder that the tasks of a DAG have as `AIRFLOW_HOME`."""
+
+    #: The project whose tasks share it; "" if each attempt has its own.
+    project: str = ""
+    #: Where the code expects it, such as /opt/airflow.
+    paths: tuple[str, ...] = ()
+    #: What Airflow's container had there besides the project: links with their targets, and
+    #: folders that begin empty.
+    links: dict[str, str] = {}
+    folders: tuple[str, ...] = ()
+
+
 class Airflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The operator of an Airflow DAG that a task runs. Nothing in it is a template."""
 
@@ -403,6 +416,7 @@ class Airflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     inlets: tuple[Asset, ...] = ()
     #: Unless it is None, the task needs a worker that publishes events. It may add outlets itself.
     outlets: tuple[Asset, ...] | None = None
+    home: AirflowHome | None = None
 
     @property
     def is_sensor(self) -> bool:

@@ -101,6 +101,7 @@ INTERPRETER_VERSION = 11  # Interpreters go by load, and have no key while their
 HOLDER_VERSION = 11  # Changing a lock's key revokes its holder. Sessions record their user.
 DISCOVERY_VERSION = 11  # The keys of services have an address, and servers tell who is listening.
 HEALTH_VERSION = 11  # Health conditions are recorded, and raise the alerts about the cluster.
+HOME_VERSION = 11  # Airflow projects have a lasting home.
 DATASET_VERSION = 11  # Datasets.
 LINK_VERSION = 11  # Ticks record what they have used, and can be outdated.
 READMISSION_VERSION = 11  # Endpoints don't keep a silent worker's name from a new folder.

@@ -27,6 +27,7 @@ from grampus.ledger.expiry.commands import ExpiryCommand
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
+from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.lineage.commands import LineageCommand
 from grampus.ledger.links.commands import LinkCommand
 from grampus.ledger.models.commands import ModelCommand
@@ -78,6 +79,7 @@ AnyCommand = (
     | ModelCommand
     | NoteCommand
     | PackageCommand
+    | PlaceHome
     | PoolCommand
     | QuotaCommand
     | PublishingCommand

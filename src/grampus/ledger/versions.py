@@ -43,6 +43,7 @@ from grampus.ledger.expiry.handlers import EXPIRIES
 from grampus.ledger.following import handlers as following
 from grampus.ledger.health.handlers import CONDITIONS
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
+from grampus.ledger.homes.handlers import HOMES
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.lineage.handlers import LINEAGE
@@ -86,7 +87,7 @@ SUBJECTS: tuple[Subject, ...] = (
     approvals.APPROVALS,
     reservations.RESERVATIONS,
     services.SCOPES,
-    deployments.SOURCES,
+    deployments.SOURCES, HOMES,
     run_warnings.WARNINGS, run_warnings.OF_TEMPLATES,
     outputs.OUTPUTS,
     experiments.CURVES,
@@ -204,6 +205,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.health", "schema_11.sql"),
         ("grampus.ledger.datasets", "schema_11.sql"),
         ("grampus.ledger.links", "schema_11.sql"),
+        ("grampus.ledger.homes", "schema_11.sql"),
         ("grampus.ledger.assets", "schema_11.sql"),
     ),
 }

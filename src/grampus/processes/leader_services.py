@@ -26,6 +26,7 @@ from grampus.config import Config, Listen
 from grampus.consensus.interfaces import Listener, Replica
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
 from grampus.ledger.apply_versions import PARTIAL_VERSION, WARNING_VERSION
+from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -478,10 +479,7 @@ class LeaderServices:
         """Returns those of `runs` that do not exist any more."""
         # After the barrier, the ledger of this server has every run of which a worker has files.
         await self._replica.read_barrier()
-        known = await self._connections.run_readers.query_with_retries(
-            RunQueries.existing_runs, runs
-        )
-        return [run for run in runs if run not in known]
+        return await self._connections.run_readers.query_with_retries(find_deleted, runs)
 
     def _console_url(self) -> str:
         """Returns the address of the console for messages; "" before the API has started."""

@@ -12,6 +12,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from grampus.domain.airflow.homes import GivenHome
 from grampus.domain.cache.entries import CacheOffer, CacheUse
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS, Change, GivenDataset
 from grampus.domain.run import AttemptState, Value
@@ -122,6 +123,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     splits_files: bool = False
     #: One for each name in the task's `reads` and `writes`.
     datasets: tuple[GivenDataset, ...] = ()
+    #: Only for Airflow tasks that share a home.
+    home: GivenHome | None = None
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.
@@ -254,7 +257,7 @@ class Ack(Struct, frozen=True, array_like=True, tag="ack"):
 
 class Forget(Struct, frozen=True, array_like=True, tag="forget"):
     """Requests that the worker deletes the logs of these runs, which were deleted. Also the answer
-    to FindDeleted."""
+    to FindDeleted. Both also name the folders of Airflow's homes."""
 
     runs: list[str]
 

@@ -18,6 +18,7 @@ from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState
 from grampus.errors import GrampusError, NoQuorum
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.bookings.commands import ReportAttempt2
+from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import AnyCommand, Proposer
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
@@ -27,6 +28,8 @@ from grampus.ledger.runs.events import (
     RunDeleted,
     RunFinished,
     WorkerMarkedSilent,
+    WorkflowApplied,
+    WorkflowDeleted,
 )
 from grampus.ledger.runs.flow_commands import DecideTasks
 from grampus.ledger.runs.story import listed
@@ -105,6 +108,8 @@ class SchedulerDriver:
         for event in events:
             if isinstance(event, AccessChanged):
                 self._assignments.forget_users()
+            elif isinstance(event, WorkflowApplied | WorkflowDeleted):
+                self._assignments.homes.forget()
             elif isinstance(event, Event):
                 self._state_loader.forget_run(event.run)
         if any(isinstance(event, VaultChanged) for event in events):
@@ -152,9 +157,18 @@ class SchedulerDriver:
                 raise LeadershipLost("another leadership has begun")
             if decisions.commands or decisions.runs_to_reload:
                 await self._propose(decisions)
+            if self.scheduler.homes.places:
+                await self._place_homes(self.scheduler, uptime)
             if not self._inbox:
                 self._set_timer(decisions.wake_at)
                 await self._wake.wait()
+
+    async def _place_homes(self, scheduler: Scheduler, uptime: int) -> None:
+        homes = self._state_loader.homes
+        for change in homes.changes(scheduler, uptime):
+            if isinstance(change, PlaceHome):
+                await propose_or_refuse(self._proposer, [change], BUSY_RETRY_S)
+            self._inbox.append(homes.find(change.name))
 
     async def _load_state(self) -> StateLoaded:
         """Reads the state on a thread. Waits for the thread even if it is cancelled, so that the
@@ -253,13 +267,15 @@ class SchedulerDriver:
     def _on_events(self, events: list[SchedulerInput]) -> None:
         """Frees cached data of finished runs, and tells workers to delete the files of deleted
         ones. Logs silent workers and lost attempts."""
-        deleted = []
+        deleted, has_deleted_workflow = [], False
         lost: dict[tuple[str, str], list[str]] = {}
         for event in events:
             if isinstance(event, RunFinished):
                 self._assignments.forget_run(event.run)
             elif isinstance(event, RunDeleted):
                 deleted.append(event.run)
+            elif isinstance(event, WorkflowDeleted):
+                has_deleted_workflow = True
             elif isinstance(event, WorkerMarkedSilent):
                 log.warning("worker %s is unreachable: it has sent no heartbeat", event.worker)
             elif isinstance(event, AttemptFinished) and event.state == AttemptState.LOST:
@@ -267,6 +283,8 @@ class SchedulerDriver:
                 lost.setdefault((event.worker, event.error), []).append(name)
         for (worker, why), names in lost.items():
             log.warning("lost %s on worker %s: %s", listed(names), worker, why)
+        if has_deleted_workflow:
+            deleted += self._state_loader.homes.deleted_folders()
         for start in range(0, len(deleted), MAX_COMMANDS_PER_PROPOSAL):
             self._workers.send_all(Forget(deleted[start : start + MAX_COMMANDS_PER_PROPOSAL]))
 

@@ -40,6 +40,7 @@ from grampus.scheduler.core.inputs import (
     StateLoaded,
     WorkerSession,
 )
+from grampus.scheduler.home_loader import HomeLoader
 from grampus.scheduler.owner_loader import OwnerLoader
 from grampus.storage.sqlite import Database
 
@@ -111,6 +112,7 @@ class StateLoader:
         self._db = db
         self._graphs = graphs
         self.owners = OwnerLoader(db)
+        self.homes = HomeLoader(db)
         self._ahead: dict[str, _ReadAhead] = {}
         self._loaded_revision = 0
 
@@ -159,7 +161,8 @@ class StateLoader:
                 is_new = each.revision > self._loaded_revision
                 if is_new and (graph := self._graphs.get(self._db, each.workflow, each.version)):
                     failed = self._failures_of(each.run, graph) if type(each) is RunRetried else ()
-                    result.append(RunPlan(each.run, each.workflow, graph.tasks, failed))
+                    home = self.homes.of_run(each.run, graph)
+                    result.append(RunPlan(each.run, each.workflow, graph.tasks, failed, home))
             elif type(each) is StateLoaded:
                 self._loaded_revision = each.revision
             result.append(each)
@@ -176,7 +179,7 @@ class StateLoader:
             " WHERE state IN ('RUNNING', 'PAUSED', 'CANCELLING') ORDER BY seq"
         )
         return tuple(
-            RunPlan(run, workflow, graph.tasks)
+            RunPlan(run, workflow, graph.tasks, home=self.homes.of_run(run, graph))
             for run, workflow, version in rows
             if (graph := self._graphs.get(self._db, workflow, version))
         )

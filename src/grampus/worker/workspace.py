@@ -24,6 +24,7 @@ from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
 from grampus.worker.power_cuts import PowerCuts
+from grampus.worker.staging.airflow_homes import AirflowHomes
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses
@@ -94,10 +95,11 @@ class Workspace:
         )
         env |= self.gpus.hiding_variables()
         settings = LaunchSettings(env=env, warm=warm, installer=pack_settings(for_installers))
-        checkpoints = CheckpointDirectory(folder / "checkpoints", folder_id or name)
+        checkpoints = own = CheckpointDirectory(folder / "checkpoints", folder_id or name)
         if offer.checkpoint_dir is not None:
             checkpoints = CheckpointDirectory.open_shared(Path(offer.checkpoint_dir), cluster)
-        self.logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=checkpoints)
+        homes = AirflowHomes((own, checkpoints), calls.has_mounts)
+        self.logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=homes)
         history = WriteHistory(folder / "habits")
         transfer = self.transfer = BlobTransfer(blobs, calls.request)
         installer = installer_environment(settings.env, for_installers)
@@ -131,6 +133,7 @@ class Workspace:
             checkpoints=checkpoints,
             is_suspect=self.power_cuts.is_suspect,
             datasets=self.datasets,
+            homes=homes,
         )
         self._tracking = preparation.tracking
         masked = MaskedResults(folder / "attempts", self.logs, results)

@@ -52,6 +52,11 @@ class ResourcesAnswer(Answer):
     gpus: list[GpuAnswer]
     unoffered_gpus: int = Field(description="Number of its GPUs, if it runs without `--gpus`.")
     reserved: list[HolderAnswer] = Field(description="The tasks for which it keeps room.")
+    disk: str | None = Field(
+        default=None,
+        description="ID of the directory for checkpoints and Airflow's homes, which workers may"
+        " share. Empty if it has no lasting one, and null for earlier releases.",
+    )
 
 
 class QueuedAnswer(Answer):

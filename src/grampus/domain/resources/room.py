@@ -41,6 +41,8 @@ class WorkerRoom(Struct, frozen=True):
     #: Number of GPUs that it has but does not offer.
     unoffered: int = 0
     reserved: tuple[Holder, ...] = ()
+    #: The ID of its checkpoint directory; None if its release can't keep Airflow's homes there.
+    disk: str | None = None
 
 
 class Queued(Struct, frozen=True):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from grampus.domain.airflow.dates import TIMETABLE, timetable_in
 from grampus.domain.airflow.tasks import ACTION, parts_of
 from grampus.domain.airflow.trigger_rules import RULES
+from grampus.domain.definition.origin import SOURCE_NAME
 from grampus.domain.task_options import is_set
 from grampus.domain.workflow import Length, Task, Workflow
 from grampus.errors import Problem
@@ -34,11 +36,27 @@ def check_airflow(workflow: Workflow) -> Iterator[Problem]:
             timetable_in({param.name: param.default for param in workflow.params})
         except ValueError as error:
             yield Problem(str(error), field=f"params.{TIMETABLE}")
+    for text in _check_home(workflow):
+        yield Problem(text, field=f"tasks.{workflow.tasks[0].name}.airflow.home")
     names = {task.name for task in workflow.tasks}
     lengths: dict[str, Length | None] = {}
     for task in workflow.tasks:
         for text in (*_check_task(task, names), *_check_group(task, lengths)):
             yield Problem(text, field=f"tasks.{task.name}.airflow")
+
+
+def _check_home(workflow: Workflow) -> Iterator[str]:
+    home, *others = (task.airflow.home for task in workflow.tasks if task.airflow)
+    if any(each != home for each in others):
+        yield "all tasks of a DAG need the same home"
+    if home is None:
+        return
+    if home.project and not re.fullmatch(SOURCE_NAME, home.project):
+        yield f"{home.project!r} isn't the name of a project"
+    for path in (*home.paths, *(f"/{name}" for name in (*home.links, *home.folders))):
+        top, *parts = path.split("/")
+        if top or not parts or "\0" in path or not {"", ".", ".."}.isdisjoint(parts):
+            yield f"{path!r} isn't a plain path"
 
 
 def _check_group(task: Task, lengths: dict[str, Length | None]) -> Iterator[str]:

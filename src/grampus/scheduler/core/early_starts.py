@@ -52,7 +52,7 @@ def start_early(
         before.release(ended)
         pools.release(ended.claims)
     freed = 0 if ended is None else ended.slots
-    for task in ready:
+    for task in map(scheduler.homes.mark, ready):
         if task.run in scheduler.paused or task.run in scheduler.cancelling:
             continue
         if (task.run, task.index, task.attempt) in scheduler.proposed_starts:

@@ -132,6 +132,7 @@ class PartialLine(NamedTuple):
     depth: int = 0
     owner: str = ""
     detour: tuple[object, ...] = ()
+    home: str = ""
 
 
 class BookedLine(NamedTuple):
@@ -200,6 +201,8 @@ class ReadyTask(Struct, frozen=True):
     detour: tuple[object, ...] = ()
     #: The datasets that it reads or writes.
     datasets: tuple[str, ...] = ()
+    #: The Airflow home that its worker must have, or "".
+    home: str = ""
 
     @property
     def books(self) -> bool:
@@ -238,7 +241,7 @@ class ReadyTask(Struct, frozen=True):
             if self.needs_special_worker or self.definitions or is_apart:
                 return PartialLine(
                     self.group, self.spark, self.notebook, self.environment, self.secrets,
-                    self.definitions, self.claims, self.depth, self.owner, self.detour,
+                    self.definitions, self.claims, self.depth, self.owner, self.detour, self.home,
                 )  # fmt: skip
             return self.group
         return self.booked_line
@@ -269,7 +272,7 @@ class ReadyTask(Struct, frozen=True):
     def needs_special_worker(self) -> bool:
         """True if not every worker of its group that knows its definition can run it."""
         needs = self.endpoint or self.spark or self.notebook or self.environment or self.secrets
-        return bool(needs)
+        return bool(needs or self.home)
 
 
 class WorkerSession(Struct, frozen=True):
@@ -289,6 +292,17 @@ class WorkerSession(Struct, frozen=True):
     processors: int = 0
 
 
+class HomeFound(Struct, frozen=True):
+    """Where the home of an Airflow project is."""
+
+    name: str
+    #: The ID of a checkpoint directory; "" until it is placed.
+    disk: str = ""
+    #: The worker on which it was placed, and whether it is in that worker's data folder.
+    worker: str = ""
+    is_local: bool = False
+
+
 class RunPlan(Struct, frozen=True):
     """What a run executes. It comes before the first task of the run."""
 
@@ -297,6 +311,7 @@ class RunPlan(Struct, frozen=True):
     tasks: tuple[Task, ...]
     #: Where its tasks have failed in earlier rounds: index and worker, the latest last.
     failures: tuple[tuple[int, str], ...] = ()
+    home: HomeFound | None = None
 
 
 class Blame(Struct, frozen=True, array_like=True):
@@ -386,6 +401,8 @@ class Offer(Struct, frozen=True):
     task_memory: int = 0
     task_processors: int = 0
     runs_images: bool = True
+    #: Id of its data folder, which is also that of the checkpoint directory in there.
+    data_folder: str = ""
 
     @property
     def is_local(self) -> bool:
@@ -484,6 +501,7 @@ SchedulerInput = (
     | StateLoaded
     | RunLoaded
     | RunPlan
+    | HomeFound
     | TeamsLoaded
     | OwnerLoaded
     | CommandRefused

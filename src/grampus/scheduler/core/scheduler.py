@@ -63,6 +63,7 @@ from grampus.scheduler.core.inputs import (
     CommandRefused,
     EnvironmentsReported,
     GpusReported,
+    HomeFound,
     LiveAttempt,
     LoadMeasured,
     OwnerLoaded,
@@ -86,6 +87,7 @@ from grampus.scheduler.core.leases import Leases
 from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.bookings import Bookings
 from grampus.scheduler.core.placement.candidates import CandidateCache
+from grampus.scheduler.core.placement.homes import Homes
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.placement.pools import Pools, claims_of
 from grampus.scheduler.core.placement.start_commands import start_commands
@@ -122,6 +124,7 @@ class Scheduler:
         self.queue = ReadyQueue()
         self.pools = Pools()
         self.teams = Teams()
+        self.homes = Homes()
         #: Attempts that are not final, by session and number.
         self.live: dict[int, dict[int, LiveAttempt]] = {}
         self.live_by_run: dict[str, dict[tuple[int, int], None]] = {}
@@ -254,8 +257,16 @@ class Scheduler:
                 self._on_run_cancelling(event.run, event.by, event.hard is True)
             case RunPlan():
                 self.avoidance.add_run(event)
+                self.homes.add_run(event)
+                if event.home is not None:
+                    self.candidates.clear()
+            case HomeFound():
+                self.homes.update(event)
+                self.candidates.clear()
             case RunFinished():
                 self.avoidance.forget_run(event.run)
+                if self.homes.forget_run(event.run):
+                    self.candidates.clear()
                 self.teams.owners.pop(event.run, None)
                 self.cancelling.pop(event.run, None)
                 self.paused.pop(event.run, None)
@@ -352,8 +363,10 @@ class Scheduler:
         self.avoidance.load(loaded, self._uptime)
         for attempt in loaded.live:
             self._add_live(attempt)
+        for plan in loaded.plans:
+            self.homes.add_run(plan)
         for task in loaded.ready:
-            self.queue.put(now, task)
+            self.queue.put(now, self.homes.mark(task))
         self.cancelling = {run: run in loaded.hard for run in loaded.cancelling}
         self.paused = dict.fromkeys(loaded.paused)
         for run, expires in loaded.timeouts:
@@ -387,7 +400,7 @@ class Scheduler:
             session.session, session.worker, session.group, session.slots, session.next_n,
             Bookings(session.endpoints, session.memory, session.processors),
         )  # fmt: skip
-        worker.unreachable_since = now
+        worker.unreachable_since, worker.homes = now, self.homes.places
         worker.draining = bool(session.draining)
         worker.silent = bool(session.silent)
         self.leases.add_session(
@@ -422,7 +435,7 @@ class Scheduler:
             task.index,
             task.attempt,
         ) not in self.proposed_starts:
-            self.queue.put(now, self.teams.mark(task))
+            self.queue.put(now, self.teams.mark(self.homes.mark(task)))
 
     def _on_attempt_started(self, event: AttemptStarted) -> None:
         self.queue.remove(event.run, event.index, event.attempt)

@@ -63,6 +63,7 @@ from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.given_datasets import read_datasets
+from grampus.scheduler.workers.given_homes import GivenHomes
 from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
 
@@ -153,6 +154,7 @@ class AssignmentBuilder:
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks]]
         self._specs = OrderedDict()
         self._later_uses = LaterUses(queries)
+        self.homes = GivenHomes(queries)
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
         self._read: dict[tuple[str, int], tuple[frozenset[str], frozenset[str]]] = {}
         #: Values that were read since the last change of the vault, by workflow and names.
@@ -179,13 +181,15 @@ class AssignmentBuilder:
             except (SecretMissing, TooLarge) as error:
                 refusal = str(error)
         spec, named = self._spec(run, order.index)
-        seen = ""
+        seen, home = "", None
         if run.graph.is_looking(order.index):
             spec, seen = self._look(spec, order)
         if run.graph.is_airflow:
             seen = msgspec.json.encode(
                 read_position(self._queries, order.run, order.index)
             ).decode()
+            home, why = self.homes.read(order.run, run.version, run.graph, run.is_trial)
+            refusal = refusal or why
         states = {up: self._queries.task_state(order.run, up) for up in named.unsure}
         task = run.graph.task(order.index)
         workflow, context = run.graph.workflow, None
@@ -262,6 +266,7 @@ class AssignmentBuilder:
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
                 datasets=datasets,
+                home=home,
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
             ),
         )  # fmt: skip

@@ -55,6 +55,8 @@ class WorkerResources(Struct, frozen=True, kw_only=True):
     `processors`, `booked_processors`: the same in processors.
     `unoffered_gpus`: number of its GPUs, if it runs without `--gpus`.
     `reserved`: the tasks for which it keeps room.
+    `disk`: the ID of its directory for checkpoints and Airflow's homes; "" if it has no lasting
+        one, and None for earlier releases.
     """
 
     labels: dict[str, str] = {}
@@ -66,6 +68,7 @@ class WorkerResources(Struct, frozen=True, kw_only=True):
     gpus: tuple[GpuInfo, ...] = ()
     unoffered_gpus: int = 0
     reserved: tuple[Holder, ...] = ()
+    disk: str | None = None
 
 
 class QueuedTask(Struct, frozen=True, kw_only=True):

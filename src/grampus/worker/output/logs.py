@@ -206,10 +206,10 @@ class AttemptLogs:
     def remove_runs(self, runs: Iterable[str]) -> None:
         """Removes the files of all attempts of these runs."""
         for run in runs:
+            if self._also is not None:
+                self._also.remove_runs([run])
             if is_run_id(run):
                 remove(str(self._attempts / run))  # Held folders can be read-only.
-                if self._also is not None:
-                    self._also.remove_runs([run])
                 if self._scratch is not None:
                     shutil.rmtree(self._scratch / run, ignore_errors=True)
 

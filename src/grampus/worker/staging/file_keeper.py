@@ -19,6 +19,7 @@ from pathlib import PurePath
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.airflow.homes import SHARING_ADVICE
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
@@ -28,6 +29,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.changes.commands import check_saved
 from grampus.tasks.kinds.shell import SCRIPT_FILE
+from grampus.tasks.launch import plan
 from grampus.tasks.returned_paths import check_recorded_folders
 from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
 from grampus.worker.core.inputs import ResultRead
@@ -174,6 +176,9 @@ class FileKeeper:
         if not has_succeeded or not (missed := without_dbt_output(self._folder.path, leftovers)):
             return []
         names = name_files(missed, self._mask)
+        if (invocation := self._staged.invocation) and plan(invocation.spec).task.airflow:
+            text = f"its folder was deleted with {names}, so no other task sees them"
+            return [f"{text}. To keep Airflow's home, {SHARING_ADVICE}"]
         return [
             f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
             " to another task, return its Path. Write temporary ones to a temporary directory, or"

@@ -36,6 +36,7 @@ from grampus.worker.datasets import unsaved_writes
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.file_tree import TreeModified, is_top_unmodified
+from grampus.worker.staging.airflow_homes import AirflowHomes, has_home
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
 from grampus.worker.staging.booked.checkpoint_sync import (
@@ -97,6 +98,7 @@ class Preparation:
         checkpoints: CheckpointDirectory | None = None,
         is_suspect: IsSuspect = lambda written_at: False,
         datasets: DatasetLending | None = None,
+        homes: AirflowHomes | None = None,
     ) -> None:
         """`secret_folder` returns the folder in which an attempt finds secrets as files.
         `authority` is the file with which endpoints check the certificates of servers, None without
@@ -117,6 +119,7 @@ class Preparation:
         self._checkpoints = checkpoints or CheckpointDirectory(folder / "checkpoints", "")
         self._is_suspect = is_suspect
         self._datasets = datasets or DatasetLending(folder, transfer, SystemClock().now, bool)
+        self._homes = homes or AirflowHomes([self._checkpoints], bool)
         self._steps = LaunchSteps(
             folder=folder,
             settings=settings,
@@ -160,7 +163,12 @@ class Preparation:
         False if `prepare` must be called."""
         invocation = staged.invocation
         assert invocation is not None
-        if invocation.checkpoints or invocation.cache or invocation.datasets:
+        if (
+            invocation.checkpoints
+            or invocation.cache
+            or invocation.datasets
+            or has_home(invocation)
+        ):
             return False  # A network disk must not hold up the event loop.
         if invocation.bundle is not None and staged.bundle is None:
             if self._bundles.acquire(invocation.bundle) is None:
@@ -196,6 +204,7 @@ class Preparation:
                         await self._fetch_all(staged, limit)
                         await self._take_dependencies(staged, limit)
                         await self._take_datasets(staged, limit)
+                        await self._open_home(staged)
                         await self._booked.check_gpus(staged.invocation)
                         return self._build_process(staged)
                     except OSError as error:
@@ -302,6 +311,27 @@ class Preparation:
                 assert staged.datasets is not None
                 staged.datasets.warnings[unsaved_writes.describe_gap(writes.values())] = None
 
+    async def _open_home(self, staged: StagedAttempt) -> None:
+        invocation = staged.invocation
+        assert invocation is not None
+        if not (staged.bundle and staged.folder and has_home(invocation)):
+            return
+        hash = invocation.home.bundle if invocation.home else staged.bundle
+        deployed = await self._unpack(staged, hash)
+        try:
+            staged.home = await asyncio.to_thread(
+                self._homes.open, invocation, staged.folder, deployed
+            )
+        finally:
+            self._bundles.release(hash)
+
+    async def _unpack(self, staged: StagedAttempt, hash: str) -> str:
+        """Returns the folder of a bundle, which has one more user then."""
+        assert staged.invocation is not None
+        if not self._bundles.is_unpacked(hash):
+            await self._needed.fetch_for(staged.n, needed_bundle(staged.invocation, hash))
+        return await self._bundles.unpack(hash, Path(self._transfer.path(hash)))
+
     async def note_writes(self, staged: StagedAttempt, *, is_saved: bool) -> None:
         """Records beside an ended attempt's checkpoints whether they are ahead of its datasets."""
         if staged.checkpoints and staged.datasets is not None:
@@ -352,11 +382,7 @@ class Preparation:
         invocation = staged.invocation
         assert invocation is not None
         if invocation.bundle is not None and staged.bundle is None:
-            if not self._bundles.is_unpacked(invocation.bundle):
-                await self._needed.fetch_for(staged.n, needed_bundle(invocation, invocation.bundle))
-            await self._bundles.unpack(
-                invocation.bundle, Path(self._transfer.path(invocation.bundle))
-            )
+            await self._unpack(staged, invocation.bundle)
             staged.bundle = invocation.bundle
         if staged.bundle is not None and staged.folder is None:
             staged.folder = await self._take_folder(

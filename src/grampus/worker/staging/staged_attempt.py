@@ -14,6 +14,7 @@ from grampus.tasks.masking.masks import Masks
 from grampus.worker.cache.task_cache import Miss
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
+from grampus.worker.homes.shown_home import ShownHome
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
 from grampus.worker.staging.environments.dependencies import Dependencies
@@ -36,6 +37,7 @@ class StagedAttempt(Struct):
     #: Its working directory: a copy of the bundle, or an empty folder.
     folder: str | None = None
     datasets: AttemptDatasets | None = None
+    home: ShownHome | None = None
     #: Its environment and model, as soon as it uses them.
     dependencies: Dependencies | None = None
     #: Its process was started and has ended by itself.

@@ -232,7 +232,7 @@ class StagedAttempts:
             libraries=staged.libraries,
             cold_reason=staged.cold_reason,
             writes_dataset=bool(task.writes),
-            mounts=() if staged.datasets is None else staged.datasets.mounts,
+            mounts=shown.mounts if (shown := staged.datasets or staged.home) else (),
         )
 
     def read(self, n: int, ended: Ended) -> None:

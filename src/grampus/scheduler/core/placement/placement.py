@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
-from grampus.scheduler.core.inputs import LiveAttempt, PartialLine, ReadyTask
+from grampus.scheduler.core.inputs import HomeFound, LiveAttempt, PartialLine, ReadyTask
 from grampus.scheduler.core.placement.bookings import Bookings
 from grampus.scheduler.core.placement.worker_environments import WorkerEnvironments
 
@@ -86,6 +86,8 @@ class WorkerCapacity:
         #: attempts meanwhile, because they may be for the very tasks that it has finished.
         self.has_results = False
         self.environments = WorkerEnvironments()
+        #: Where the homes of Airflow projects are. All workers share this table.
+        self.homes: Mapping[str, HomeFound] = {}
         #: What attempts wait for before they start, by number. See `protocol.Load`.
         self.preparing: dict[int, str] = {}
         #: True if a user is draining the worker: it gets no new attempts.
@@ -161,6 +163,10 @@ class WorkerCapacity:
         self.held_slots = slots
         self.on_freed(self)
 
+    def has_home(self, name: str) -> bool:
+        home, offer = self.homes.get(name), self.bookings.offer
+        return bool(home and home.disk and home.disk in (offer.folder, offer.data_folder))
+
     @property
     def is_available(self) -> bool:
         """Returns True if the worker may get new attempts."""
@@ -202,6 +208,8 @@ def suitable_workers(
     able = with_definitions(workers, line.definitions)
     if line.spark:
         able = [worker for worker in able if worker.bookings.newest_replica(line.spark) > 0]
+    if line.home:
+        able = [worker for worker in able if worker.has_home(line.home)]
     if line.secrets:
         able = with_secrets(able)
     return with_jupyter(able, group) if line.needs_jupyter else able

@@ -28,6 +28,7 @@ from grampus.scheduler.core.placement.placement import (
 )
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.endpoints import waits_for_room
+from grampus.scheduler.core.waiting_reasons.homes import waits_for_home
 from grampus.scheduler.core.waiting_reasons.other_worker import waits_for_other_worker
 from grampus.scheduler.core.waiting_reasons.pools import waits_for_places
 from grampus.scheduler.core.waiting_reasons.room import (
@@ -83,6 +84,10 @@ def explain_placement(
         yield cannot_start(troubled, task) if troubled else draining(group, connected, task)
     elif not (available := with_definitions(available, task.definitions)):
         yield too_old(group, task)
+    elif (
+        entry and entry.home and not (available := [w for w in available if w.has_home(entry.home)])
+    ):
+        yield waits_for_home(scheduler.homes.places[entry.home], task.group)
     elif task.secrets and scheduler.secrets_locked:
         yield secrets_locked()
     elif task.secrets and not (available := with_secrets(available)):

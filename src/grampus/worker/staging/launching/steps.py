@@ -116,6 +116,7 @@ class LaunchSteps:
             (made.is_booked, self._add_resources),
             (task.endpoint is None, self._add_metrics),
             (staged.datasets, self._add_datasets),
+            (staged.home, self._add_home),
             (task.files or task.mlflow or max_kept(task.env), self._keep_files),
             (task.mlflow, self._add_mlflow),
             (staged.miss, self._add_cache_watcher),
@@ -145,7 +146,7 @@ class LaunchSteps:
             environment=used.environment,
             secret_files=staged.secret_files,
             scratch=self.tracking.scratch_folder(staged.stem),
-            as_shown=None if staged.datasets is None else staged.datasets.as_shown,
+            as_shown=shown.as_shown if (shown := staged.datasets or staged.home) else None,
         )
         if used.image is None:
             return build(self.settings)
@@ -246,6 +247,13 @@ class LaunchSteps:
             staged.has_files_folder = True
         # A fork server has imported its modules from another path, and has other mounts.
         return replace(process, why_no_fork="it uses a dataset")
+
+    def _add_home(self, attempt: _Attempt, process: Process) -> Process:
+        assert attempt.staged.home is not None
+        process.env.update(attempt.staged.home.variables)
+        for text in attempt.staged.home.warnings:
+            append_warning(process.env["GRAMPUS_METRICS"], text)
+        return process
 
     def _keep_files(self, attempt: _Attempt, process: Process) -> Process:
         staged = attempt.staged

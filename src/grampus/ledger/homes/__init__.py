@@ -1,0 +1,1 @@
+"""Which disk has the home of each Airflow project."""

@@ -1,0 +1,18 @@
+"""The command for homes. The rules of `ledger.runs.commands` apply."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class PlaceHome(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="place-home"):
+    """Starts an empty home on a disk, for a run that waits for it. Answer: "placed".
+
+    Compare-and-set: refused unless `number` is the next one."""
+
+    name: str
+    number: int
+    disk: str
+    worker: str
+    is_local: bool
+    run: str

@@ -1,0 +1,49 @@
+"""Reads the home that an Airflow task gets with its assignment."""
+
+from __future__ import annotations
+
+from grampus.domain.airflow.homes import GivenHome, folder_of, project_of, trial_home
+from grampus.ledger.homes import queries
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.queries.queries import RunQueries
+
+
+class GivenHomes:
+    def __init__(self, reads: RunQueries) -> None:
+        self._reads = reads
+        #: For each project: a DAG with its newest files, and the revision at which that was read.
+        self._newest: dict[str, tuple[Graph | None, int]] = {}
+
+    def forget(self) -> None:
+        """Call it when a workflow is published or deleted."""
+        self._newest.clear()
+
+    def read(
+        self, run: str, version: int, graph: Graph, is_trial: bool
+    ) -> tuple[GivenHome | None, str]:
+        """Returns the home, if the run has one, and why the attempt has to fail, or ""."""
+        if not (project := project_of(graph.tasks)):
+            return None, ""
+        db = self._reads.database
+        if is_trial:
+            folder, revision = trial_home(run), 0
+            row = queries.read_home(db, folder)
+        elif queries.belongs_to(db, graph.workflow.name, version, project):
+            row = queries.read_home(db, project)
+            newest, revision = self._newest.get(project) or self._read_newest(project)
+            folder, graph = folder_of(project, row.number), newest or graph
+        else:
+            return None, f"only DAGs of the project {project} can use its home: run grampus deploy"
+        if not row.disk:
+            return None, f"its home was deleted with the project {project}: start a new run"
+        step, bundle = graph.tasks[0].airflow, graph.workflow.bundle or ""
+        links = step.home.links if step and step.home else {}
+        return GivenHome(row.disk, folder, bundle, links, revision, queries.was_used(db, row)), ""
+
+    def _read_newest(self, project: str) -> tuple[Graph | None, int]:
+        db = self._reads.database
+        revision = db.value("SELECT value FROM meta WHERE key = 'revision'")
+        graphs = (self._reads.graph(*each) for each in queries.deployed_versions(db, project))
+        newest = next((each for each in graphs if each and project_of(each.tasks) == project), None)
+        self._newest[project] = newest, revision
+        return newest, revision

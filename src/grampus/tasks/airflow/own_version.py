@@ -1,0 +1,79 @@
+"""Gives a run the Python code and templates of its own version, although its home has the newest.
+
+`__file__` is always in the home, so that paths beside a module lead to what tasks have written.
+"""
+
+from __future__ import annotations
+
+import filecmp
+import os
+from importlib.machinery import SourceFileLoader
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from grampus.domain.airflow.homes import CODE_VARIABLE, RECORD_VARIABLE
+from grampus.tasks.airflow.home_record import ABSENT, content_of, read_record
+
+
+class OwnVersion:
+    def __init__(self, home: Path, code: Path, record: Path) -> None:
+        """`code` has the files of the run's version."""
+        self.home, self.code, self._record = home, code, record
+
+    @classmethod
+    def of_attempt(cls, home: Path) -> OwnVersion | None:
+        if CODE_VARIABLE not in os.environ:
+            return None
+        return cls(home, Path(os.environ[CODE_VARIABLE]), Path(os.environ[RECORD_VARIABLE]))
+
+    def source_of(self, path: str) -> str:
+        """Returns the run's own copy of a file if a deployment has replaced or removed it."""
+        if not os.path.abspath(path).startswith(f"{self.home}/"):
+            return path
+        name = os.path.relpath(os.path.realpath(path), os.path.realpath(self.home))
+        own = self.code / name
+        if not own.is_file() or (os.path.isfile(path) and filecmp.cmp(path, own, shallow=False)):
+            return path
+        deployed = read_record(self._record).get(name, [ABSENT])
+        return str(own) if content_of(self.home / name, deployed) in deployed else path
+
+    def pin_modules(self) -> None:
+        """Airflow uses this loader directly for DAG files and plugins, so a finder wouldn't do."""
+        loader: Any = SourceFileLoader
+        get_code, exec_module = loader.get_code, loader.exec_module
+
+        def get_own_code(this: SourceFileLoader, name: str) -> Any:
+            source = self.source_of(this.path)
+            return get_code(this if source == this.path else loader(this.name, source), name)
+
+        def exec_in_home(this: SourceFileLoader, module: ModuleType) -> None:
+            self._move_home(module, str(this.path))
+            exec_module(this, module)
+
+        loader.get_code, loader.exec_module = get_own_code, exec_in_home
+
+    def _move_home(self, module: ModuleType, path: str) -> None:
+        for top in (self.code, self.home):
+            if path.startswith(f"{top}/"):
+                name = Path(path).relative_to(top)
+                module.__file__ = str(self.home / name)
+                if hasattr(module, "__path__"):
+                    module.__path__ = [str(self.home / name.parent), str(self.code / name.parent)]
+
+    def pin_templates(self) -> None:
+        from jinja2 import FileSystemLoader
+
+        loader: Any = FileSystemLoader
+        get_source = loader.get_source
+
+        def get_own_source(this: FileSystemLoader, environment: Any, template: str) -> Any:
+            for folder in this.searchpath:
+                source = self.source_of(path := f"{folder}/{template}")
+                if source != path:
+                    return Path(source).read_text(this.encoding), path, lambda: True
+                if os.path.isfile(path):
+                    break
+            return get_source(this, environment, template)
+
+        loader.get_source = get_own_source

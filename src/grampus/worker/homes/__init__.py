@@ -1,0 +1,1 @@
+"""The lasting homes of Airflow projects on this worker."""
