@@ -24,7 +24,7 @@ from grampus.sdk.loading.dag_files import AIRFLOW_FILE
 
 OTHER_SETTINGS = "other_settings"
 #: Airflow 3's defaults. For Airflow 2, the tasks' environment overrides them.
-_DATE_DEFAULTS = {
+DATE_DEFAULTS = {
     TIME_ZONE: "utc",
     CATCHUP: "false",
     CRON_INTERVALS: "false",
@@ -38,11 +38,11 @@ def unapplied(
 ) -> list[Setting]:
     """Returns the first place at which each variable differs from `env`, which tasks get. The
     team has decided on the variables in `explicit`."""
-    current = {**_DATE_DEFAULTS, **env}
+    current = {**DATE_DEFAULTS, **env}
     found: dict[str, Setting] = {}
     for each in settings:
         value = current.get(each.variable)
-        if value is not None and each.variable in _DATE_DEFAULTS:
+        if value is not None and each.variable in DATE_DEFAULTS:
             is_same = _normalized(value) == _normalized(each.value)
         else:
             is_same = value == each.value
@@ -75,7 +75,7 @@ def notes_about(settings: Sequence[Setting], with_dates: bool) -> Iterator[Probl
     needed: dict[str, list[str]] = defaultdict(list)
     unused: dict[str, list[str]] = defaultdict(list)
     for each in settings:
-        if each.variable not in _DATE_DEFAULTS:
+        if each.variable not in DATE_DEFAULTS:
             by_file = needed if affects_tasks(each.variable) else unused
             by_file[each.file].append(each.variable)
         elif with_dates:
