@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from grampus.domain.airflow.waiting import MAX_WAITERS
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVERS_PER_DEPTH, REPLAY_EXIT, Changes
 from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.parking import MAX_KEPT, SUSPENDED, patience_of
@@ -14,7 +15,6 @@ from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH
 from grampus.ledger.runs.commands import CancelRun, PauseRun, ReportAttempt, ResumeRun
 from grampus.ledger.runs.flow_commands import EndCleanup
-from grampus.scheduler.core.placement.placement import MAX_WAITERS
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from grampus.scheduler.work.sub_run_driver import SubRunDriver
 from grampus.scheduler.work.wake_driver import WakeDriver

@@ -399,6 +399,14 @@ class Vault(Protocol):
         """Returns a connection that the server itself uses. Raises SecretMissing, VaultLocked."""
         ...
 
+    async def seal_wait(self, run: str, state: str) -> tuple[str, bytes]:
+        """Encrypts the state of a deferred task. Returns the id of the key, and the result."""
+        ...
+
+    def open_wait(self, run: str, key: str, sealed: bytes) -> str:
+        """Decrypts the state of a deferred task. Raises VaultLocked."""
+        ...
+
     async def seal_password(self, user: str, hashed: str) -> tuple[str, bytes]:
         """Encrypts the hash of a user's password. Returns the id of the key, and the result."""
         ...

@@ -24,6 +24,7 @@ from grampus.ledger.access import handlers as access
 from grampus.ledger.access import logins
 from grampus.ledger.airflow import handlers as airflow
 from grampus.ledger.airflow.rules import DAG_RULES
+from grampus.ledger.airflow.waits import AIRFLOW_WAITS
 from grampus.ledger.alerts import handlers as alerts
 from grampus.ledger.approvals import handlers as approvals
 from grampus.ledger.assets.handlers import ASSETS, ASSETS_OF_TAKEOVER
@@ -109,6 +110,7 @@ SUBJECTS: tuple[Subject, ...] = (
     topics.DELIVERIES,
     windows.WINDOWS,
     DEPENDENTS, TRIAL_GUARD_OF_DEPENDENTS,
+    AIRFLOW_WAITS,
     DAG_RULES, ASSETS_OF_TAKEOVER,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
@@ -205,6 +207,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.health", "schema_11.sql"),
         ("grampus.ledger.datasets", "schema_11.sql"),
         ("grampus.ledger.links", "schema_11.sql"),
+        ("grampus.ledger.airflow", "schema_11_waits.sql"),
         ("grampus.ledger.homes", "schema_11.sql"),
         ("grampus.ledger.assets", "schema_11.sql"),
     ),

@@ -19,6 +19,10 @@ from grampus.ledger.apply_versions import (
     LEASE_VERSION,
 )
 from grampus.ledger.bookings.queries import read_booking
+from grampus.ledger.runs.airflow_waits import (
+    current_task,
+    pool_claims,
+)
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
@@ -362,7 +366,8 @@ class StateLoader:
             attempt = LiveAttempt(
                 session, n, run, index, number, slots, token, lease, needs, cleanup,
                 bool(cancelled),
-                graph.claims_of(index) + scheduler_claims(self._db, graph, run, index),
+                pool_claims(self._db, graph, run, index)
+                + scheduler_claims(self._db, graph, run, index),
                 started if may_grow and has_growing_lease(graph.task(index)) else None,
                 needs=graph.needs_of(index), name=graph.label(index), started=started,
             )  # fmt: skip
@@ -414,7 +419,7 @@ def _ready_task(
     priority: int,
 ) -> ReadyTask:
     """Returns the scheduler's entry for a task that can start. `priority` is that of the run."""
-    task = graph.task(index)
+    task = current_task(db, graph, run, index)
     return ReadyTask(
         run, index, attempt, due, task.group, task.slots, priority + task.priority, retrying,
         longest_wait(task), graph.endpoints.get(index), task.spark or "",

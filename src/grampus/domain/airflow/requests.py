@@ -8,6 +8,7 @@ from msgspec import Meta, Struct
 
 from grampus.domain.airflow.assets import AssetEvent
 from grampus.domain.airflow.facts import Timetable
+from grampus.domain.airflow.waiting import MAX_STATE, Held, Phase
 
 PATH = "/api/v1/airflow"
 Ending = Literal["success", "skipped", "failed", "failed_for_good", "later"]
@@ -39,6 +40,14 @@ class Position(Struct, frozen=True):
     #: When a task of another DAG triggered the run, or None.
     triggered: int | None = None
     run_number: int = 0
+    #: What an earlier try has saved.
+    saved_before: str = ""
+    #: Whether it may send `HandOver`, and what the attempt before it has sent.
+    can_hand_over: bool = False
+    phase: Phase = ""
+    due: int = 0
+    #: So many tasks wait on its worker that it should only take a turn.
+    is_crowded: bool = False
     #: The cluster stores the events of assets.
     has_assets: bool = False
 
@@ -62,6 +71,21 @@ class Declare(Struct, frozen=True, tag=True):
     due: _Count = 0
     saved: Annotated[str, Meta(max_length=65536)] = ""
     inputs: Annotated[tuple[Input, ...], Meta(max_length=MAX_INPUTS)] = ()
+
+
+class HandOver(Struct, frozen=True, tag=True):
+    """Says how the try goes on once this attempt has ended, in whichever way."""
+
+    phase: Phase
+    reason: Annotated[str, Meta(max_length=1000)] = ""
+    due: _Count = 0
+    holds: tuple[Held, ...] = ()
+    #: The servers store it encrypted.
+    state: Annotated[str, Meta(max_length=MAX_STATE)] = ""
+
+
+class ReadHandOver(Struct, frozen=True, tag=True):
+    """The answer is the last `HandOver` of the try."""
 
 
 class ReadXComs(Struct, frozen=True, tag=True):
@@ -149,6 +173,8 @@ Request = (
     | FindAssets
     | ReadConsumed
     | ReadAssetEvents
+    | HandOver
+    | ReadHandOver
     | ReadXComs
     | ReadStates
     | FindDags

@@ -1,10 +1,10 @@
-"""The commands for Airflow DAGs. `DeclareEnding` belongs to apply version 9, the others to 10."""
+"""The commands for Airflow DAGs."""
 
 from __future__ import annotations
 
 from msgspec import Struct
 
-from grampus.domain.airflow.requests import Declare
+from grampus.domain.airflow.requests import Declare, HandOver
 from grampus.domain.airflow.run_names import RunName
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.windows.commands import WithWindows
@@ -21,6 +21,21 @@ class DeclareEnding(
     task: str
     attempt: int
     ending: Declare
+
+
+class HandOverTry(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="hand-over-try"
+):
+    """Records how a try goes on after its live attempt. It belongs to apply version 11."""
+
+    at: int
+    run: str
+    task: str
+    attempt: int
+    #: Its state is in `sealed` instead, encrypted with the vault's `key`.
+    hand_over: HandOver
+    key: str = ""
+    sealed: bytes = b""
 
 
 class StartDagRun(
@@ -58,4 +73,4 @@ class TakeOverSchedule(
     is_given: bool
 
 
-AirflowCommand = DeclareEnding | StartDagRun | TakeOverSchedule
+AirflowCommand = DeclareEnding | HandOverTry | StartDagRun | TakeOverSchedule

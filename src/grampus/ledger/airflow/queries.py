@@ -13,12 +13,19 @@ from grampus.domain.airflow.requests import (
     RunStatus,
     TaskStatus,
 )
+from grampus.domain.airflow.waiting import GOES_ON
 from grampus.domain.flow.elements import element_number, partial_index, task_index
 from grampus.domain.run import Value
 from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.airflow.rules import find_duplicate
+from grampus.ledger.airflow.waits import is_crowded
 from grampus.ledger.apply_versions import ASSET_VERSION, RERUN_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending, read_instances
+from grampus.ledger.runs.airflow_waits import (
+    can_hand_over,
+    is_being_stopped,
+    read_wait,
+)
 from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.run_rows import table_of
 from grampus.ledger.runs.graph import Graph
@@ -35,7 +42,10 @@ IS_PLANNED = "EXISTS (SELECT 1 FROM run_tick t WHERE t.run = run.id)"
 #: How many runs from a time on are searched for an interval that starts then.
 _MAX_FOLLOWING = 1_000
 #: A sensor's checks count once, because each replaces the attempt before it.
-_TRIES = "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND ended IS NOT NULL"
+_TRIES = (
+    "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND ended IS NOT NULL"
+    f" AND error NOT LIKE '%{GOES_ON}'"
+)
 _RELATED_RUNS = (
     "WITH RECURSIVE related (id) AS (SELECT ?1"
     " UNION SELECT source FROM related JOIN rerun ON run = id"
@@ -72,10 +82,20 @@ def read_position(queries: RunQueries, run: str, index: int) -> Position:
     rounds = [db.value("SELECT round FROM run WHERE id = ?", (each,)) or 1 for each in related]
     if round > 1:
         earlier += max(db.value(_TRIES, key) - failures, 0)
+    saved_before = db.value(
+        "SELECT saved FROM airflow_ending WHERE run = ? AND idx = ? AND round = ? AND failures < ?",
+        (*key, round, failures),
+    )
+    graph = find_dag(queries, run)
+    wait = None if graph is None else read_wait(db, graph, run, index)
+    is_able = graph is not None and can_hand_over(db, graph, index)
     return Position(
         _map_index(index), total or 0, failures + 1, looks, saved, started or 0, bool(is_planned),
         earlier, round - 1 + sum(rounds),
-        _why_killed(queries, run, index) if failures and not looks else "", run_number=number,
+        _why_killed(queries, run, index) if failures and not (looks or wait) else "",
+        run_number=number, saved_before=saved_before or "", can_hand_over=is_able,
+        phase=wait.phase if wait else "", due=wait.hand_over.due if wait else 0,
+        is_crowded=is_able and is_crowded(queries, run, index),
         has_assets=queries.has_version(ASSET_VERSION),
         triggered=_find_trigger_time(queries, run, related),
     )  # fmt: skip
@@ -171,7 +191,13 @@ def read_states(queries: RunQueries, asked: ReadStates) -> list[TaskStatus]:
                 unreported = (
                     state == "failed" and each.attempt > 0 and not declared.startswith("failed")
                 )
-                tries = db.value(_TRIES, (asked.run, each.idx)) + (state == "running")
+                assert graph is not None
+                wait = read_wait(db, graph, asked.run, each.idx)
+                tries = db.value(_TRIES, (asked.run, each.idx)) + bool(wait or state == "running")
+                # A trigger that is interrupted cancels its job unless its task is still deferred.
+                is_deferred = wait is not None and wait.hand_over.phase == "trigger"
+                if is_deferred and not is_being_stopped(db, graph, asked.run, each.idx):
+                    state = "deferred"
                 if related:
                     tries += _tries_in_other_runs(queries, asked.run, each.idx, related)
                 started, ended = db.one(

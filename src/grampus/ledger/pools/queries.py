@@ -10,6 +10,9 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.ledger.apply_versions import POOL_VERSION
+from grampus.ledger.runs.airflow_waits import (
+    pool_claims,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of listed holders of a pool, and of ready tasks that are examined.
@@ -101,7 +104,7 @@ def _read_holders(queries: RunQueries, visible: Visible) -> Iterator[tuple[str, 
             continue
         graph = queries.graph(workflow, version)
         assert graph is not None
-        for claim in graph.claims_of(index):
+        for claim in pool_claims(queries.database, graph, run, index):
             label = graph.label(index)
             yield claim.pool, HolderView(run, label, attempt, worker, started, claim.places)
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.domain.airflow.tasks import limit_claims
 from grampus.domain.datasets.claims import writer_claims
 from grampus.domain.datasets.versions import Content
 from grampus.domain.flow.elements import task_index
 from grampus.domain.workflow import PoolClaim
+from grampus.ledger.runs.airflow_waits import (
+    read_wait,
+)
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -130,4 +134,7 @@ def scheduler_claims(db: Database, graph: Graph, run: str, index: int) -> tuple[
     them: the limits of an Airflow DAG, and the datasets that it writes."""
     if graph.has_datasets and (task := graph.task(index)).writes:
         return writer_claims(task, trial_of(db, run))
+    if (wait := read_wait(db, graph, run, index)) and wait.phase == "trigger":
+        own = limit_claims(graph.workflow.name, run, graph.task(index))
+        return own if "limits" in wait.holds else ()
     return graph.run_claims(run, index)

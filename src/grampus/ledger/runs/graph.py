@@ -203,10 +203,6 @@ class Graph:
         """Returns True for the members of a gang, except member 0, which has the task's index."""
         return index >= FIRST_ELEMENT and task_index(index) in self.gangs
 
-    def claims_of(self, index: int) -> tuple[PoolClaim, ...]:
-        """Returns the places in pools that an attempt holds. Those of a gang are with member 0."""
-        return () if self.is_member(index) else self.task(index).claims
-
     def run_claims(self, run: str, index: int) -> tuple[PoolClaim, ...]:
         """Returns what an attempt holds under the limits of an Airflow DAG. Only the scheduler
         counts these places."""

@@ -8,7 +8,15 @@ from grampus.domain.graph import references_of
 from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.workflow import Python, Task
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION, PARKING_VERSION, SPLIT_VERSION
+from grampus.ledger.apply_versions import (
+    DEFERRAL_VERSION,
+    LARGE_VALUE_VERSION,
+    PARKING_VERSION,
+    SPLIT_VERSION,
+)
+from grampus.ledger.runs.airflow_waits import (
+    read_wait,
+)
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -26,6 +34,8 @@ _SPLIT_ARCHIVE = (
 def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
     """Like `Graph.definitions_of`, but also considers the task's inputs in this run."""
     needed = graph.definitions_of(index)
+    if read_wait(db, graph, run, index):
+        return max(needed, DEFERRAL_VERSION)
     if graph.is_dynamic and _is_new_driver(graph.task(index)) and _version(db) >= PARKING_VERSION:
         return max(needed, PARKING_VERSION)
     if splits_files(graph.task(index)) and _resumes_split_files(db, run, index):

@@ -47,6 +47,9 @@ from grampus.ledger.calls.queries import CallArguments, read_arguments
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
 from grampus.ledger.notes.queries import run_note
 from grampus.ledger.notes.rights_queries import refuse_note
+from grampus.ledger.runs.airflow_waits import (
+    current_task,
+)
 from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.large_inputs import splits_files
@@ -190,6 +193,10 @@ class AssignmentBuilder:
             ).decode()
             home, why = self.homes.read(order.run, run.version, run.graph, run.is_trial)
             refusal = refusal or why
+            current = current_task(self._queries.database, run.graph, order.run, order.index)
+            if current.slots != run.graph.task(order.index).slots:
+                declared = msgspec.json.decode(spec, type=Task)
+                spec = msgspec.json.encode(msgspec.structs.replace(declared, slots=current.slots))
         states = {up: self._queries.task_state(order.run, up) for up in named.unsure}
         task = run.graph.task(order.index)
         workflow, context = run.graph.workflow, None

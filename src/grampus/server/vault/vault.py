@@ -193,6 +193,16 @@ class Vault:
             self.keys.open(item.key, item.sealed, (name, item.scope, item.kind))
         )
 
+    async def seal_wait(self, run: str, state: str) -> tuple[str, bytes]:
+        """Encrypts the state of a deferred task, whose trigger may have credentials. Returns the id
+        of the key, and the result. Raises VaultLocked."""
+        key = await self.keys.newest()
+        return key, self.keys.seal(key, state.encode(), ("wait", run))
+
+    def open_wait(self, run: str, key: str, sealed: bytes) -> str:
+        """Decrypts the state of a deferred task. Raises VaultLocked."""
+        return self.keys.open(key, sealed, ("wait", run)).decode()
+
     async def seal_password(self, user: str, hashed: str) -> tuple[str, bytes]:
         """Encrypts the hash of a user's password, so that a snapshot gives nothing to crack.
         Returns the id of the key, and the result. Raises VaultLocked."""

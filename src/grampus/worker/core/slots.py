@@ -7,7 +7,7 @@ from collections import deque
 #: How many endpoints a worker runs beside its slots.
 MAX_ENDPOINTS = 200
 #: The same, plus all drivers of dynamic runs and waiting Airflow tasks that it can be given.
-MAX_WITHOUT_SLOT = 580
+MAX_WITHOUT_SLOT = 772
 
 
 class Slots:

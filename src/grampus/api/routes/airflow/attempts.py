@@ -15,6 +15,7 @@ from grampus.api.requests.bodies import read_body
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.airflow.starts import trigger
 from grampus.api.routes.airflow.variables import find_scopes, read_item, store_item
+from grampus.api.routes.airflow.waits import open_hand_over, store_hand_over
 from grampus.api.routes.runs.runs import RAW
 from grampus.domain.access.roles import Role
 from grampus.domain.airflow import requests
@@ -96,6 +97,10 @@ async def _answer(
             return await backend.reads.query(read_consumed, asked)
         case requests.ReadAssetEvents():
             return await backend.reads.query(read_history, asked, rights.visible)
+        case requests.HandOver():
+            return await store_hand_over(backend, attempt, asked)
+        case requests.ReadHandOver():
+            return await open_hand_over(backend, attempt)
         case requests.ReadXComs():
             return await _read_xcoms(backend, asked)
         case requests.ReadStates():

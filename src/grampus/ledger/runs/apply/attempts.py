@@ -16,12 +16,19 @@ from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import CLEAR_REASON_VERSION, LEASE_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
+from grampus.ledger.runs.airflow_waits import (
+    close_waits,
+    current_task,
+    pool_claims,
+    read_wait,
+)
 from grampus.ledger.runs.apply import endpoints
 from grampus.ledger.runs.apply.booked.ends import BookedEnd, end_booking, grow_memory, was_preempted
 from grampus.ledger.runs.apply.booked.gangs import end_member
 from grampus.ledger.runs.apply.calls.suspension import is_suspension, suspend
 from grampus.ledger.runs.apply.datasets import attempts as datasets
 from grampus.ledger.runs.apply.flow import may_start
+from grampus.ledger.runs.apply.hand_overs import KEPT_ATTEMPTS, go_on, judge_report
 from grampus.ledger.runs.apply.late_success import take_late_success, why_again
 from grampus.ledger.runs.apply.leases import NO_LEADER, has_growing_lease, is_lost_without_leader
 from grampus.ledger.runs.apply.looks import delete_last_look, end_look, says_not_yet
@@ -113,7 +120,9 @@ def start_attempts(tx: RunTransaction, command: StartAttempts) -> list[int] | Re
         refusal := datasets.check_writers(tx, row.id, graph, (index for index, _ in command.tasks))
     ):
         return refusal
-    claims = [claim for index, _ in command.tasks for claim in graph.task(index).claims]
+    claims = [
+        claim for index, _ in command.tasks for claim in pool_claims(tx.db, graph, row.id, index)
+    ]
     if claims and (refusal := take_places(tx, claims)):
         return refusal
     numbers = list(range(room.n, room.n + len(command.tasks)))
@@ -153,7 +162,7 @@ def check_worker(tx: RunTransaction, command: StartAttempts, graph: Graph) -> Ro
     needed = endpoint_count = 0
     for index, attempt in command.tasks:
         task = _read_task(tx, command.run, index)
-        declared = graph.task(index)
+        declared = current_task(tx.db, graph, command.run, index)
         if task is None or not _is_due(task, attempt, command.at, declared):
             return Refusal("not-due", f"{command.run} task {index} attempt {attempt}: not due")
         if declared.group != group:
@@ -198,9 +207,11 @@ def _is_due(task: TaskRow, attempt: int, at: int, declared: Task) -> bool:
     return task.state == TaskState.READY
 
 
-def _is_stored(graph: Graph, index: int) -> bool:
+def _is_stored(tx: RunTransaction, graph: Graph, run: str, index: int, attempt: int) -> bool:
     """Returns False if a task can have thousands of attempts. Then the events of their starts are
     not stored."""
+    if attempt > KEPT_ATTEMPTS and read_wait(tx.db, graph, run, index):
+        return False
     return index not in graph.looking if index < FIRST_ELEMENT else graph.is_member(index)
 
 
@@ -214,7 +225,8 @@ def start_attempt(
     booking: Booking | UnsetType = UNSET,
 ) -> None:
     """Creates one attempt. Its fencing token is the revision of the event."""
-    task, n, worker, is_member = graph.task(index), room.n, room.worker, graph.is_member(index)
+    task = current_task(tx.db, graph, command.run, index)
+    n, worker, is_member = room.n, room.worker, graph.is_member(index)
     lease = lease_of(declared_lease(task)) if room.leased else KEEP
     if graph.is_looking(index):
         delete_last_look(tx, command.run, index, attempt - 1)
@@ -230,8 +242,8 @@ def start_attempt(
         datasets.give_versions(tx, command.at, command.run, graph, index, (command.session, n))
     claims = task.pools + scheduler_claims(tx.db, graph, command.run, index)
     event = tx.emit(
-        AttemptStarted, at=command.at, keep=_is_stored(graph, index), run=command.run,
-        task=graph.label(index), index=index,
+        AttemptStarted, at=command.at, keep=_is_stored(tx, graph, command.run, index, attempt),
+        run=command.run, task=graph.label(index), index=index,
         attempt=attempt, session=command.session, n=n, worker=worker, slots=task.slots, lease=lease,
         endpoint=graph.endpoints.get(index, UNSET), needs=graph.needs_of(index) or UNSET,
         cleanup=(graph.is_ruled and task_index(index) in graph.rules.cleaners) or UNSET,
@@ -310,7 +322,7 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
             (command.state, when, command.session, command.n),
         )
         tx.emit(
-            AttemptRunning, at=command.at, keep=_is_stored(graph, index), run=run,
+            AttemptRunning, at=command.at, keep=_is_stored(tx, graph, run, index, attempt), run=run,
             task=graph.label(index), index=index,
             attempt=attempt, session=command.session, n=command.n, worker=worker,
         )  # fmt: skip
@@ -332,7 +344,11 @@ def _finish(
     """Ends an attempt whose state was `before`, and decides what happens to its task."""
     if suspends := graph.is_dynamic and is_suspension(tx, command, row):
         command = replace(command, state=AttemptState.SUCCEEDED, exit=0, error="")
+    goes_on = False
+    if wait := read_wait(tx.db, graph, row.id, index):
+        command, goes_on = judge_report(tx, command, row, graph, index, wait)
     at, state, not_yet = command.at, command.state, says_not_yet(graph, index, command)
+    is_repeated = not_yet or (goes_on and attempt > KEPT_ATTEMPTS)
     is_member = booked is not None and graph.is_member(index)
     tx.db.execute(
         "UPDATE attempt SET state = ?, running = coalesce(?, running, ?), ended = ?, exit = ?,"
@@ -344,7 +360,7 @@ def _finish(
         ),
     )  # fmt: skip
     tx.emit(
-        AttemptFinished, at=at, keep=(index < FIRST_ELEMENT and not not_yet) or is_member,
+        AttemptFinished, at=at, keep=(index < FIRST_ELEMENT and not is_repeated) or is_member,
         run=row.id,
         task=graph.label(index), index=index, attempt=attempt, session=command.session,
         n=command.n, worker=worker, state=state, exit=command.exit, error=command.error,
@@ -356,10 +372,15 @@ def _finish(
         is_kept = graph.is_airflow or keeps_partial(tx, graph, index)
         if (is_kept or keeps_exception(tx, row.id, graph, index)) and not is_member:
             store_partial(tx, row.id, index, value)
-    for claim in graph.claims_of(index):
+    for claim in pool_claims(tx.db, graph, row.id, index):
         release_places(tx, claim)
     if graph.has_datasets:
         datasets.release_datasets(tx, command.session, command.n)
+    if wait and goes_on:
+        go_on(tx, command, row, graph, index, attempt, wait)
+        return
+    if wait:
+        close_waits(tx.db, graph, row.id, [index])
     if suspends:
         suspend(tx, at, row, graph)
         return

@@ -21,6 +21,11 @@ from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, Ta
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Approve, Wait
 from grampus.ledger.runs.airflow_rows import read_element
+from grampus.ledger.runs.airflow_waits import (
+    current_task,
+    pool_claims,
+    waiting_reason,
+)
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -151,7 +156,7 @@ def _with_waiting_elements(
         yield row
         index, task = row[0], graph.task(row[0])
         claims = task.claims + scheduler_claims(db, graph, run, index)
-        may_wait = claims or task.poll or graph.needs_of(index)
+        may_wait = claims or task.poll or task.airflow or graph.needs_of(index)
         is_grouped = index in graph.group_upstream
         if index in graph.maps and (
             may_wait or is_grouped or isinstance(task.action, Wait) or _is_idle(db, run, index)
@@ -181,7 +186,7 @@ def _read_task(
 ) -> TaskStatus:
     """Returns the status of the task of a row of `task_run`."""
     index, state, reason, attempt, due, started, ended, waits = row
-    task = graph.task(index)
+    task = current_task(db, graph, view.id, index)
     upstream: list[Upstream] = []
     if state == TaskState.WAITING and index < FIRST_ELEMENT:
         for up in graph.upstream[index]:
@@ -240,6 +245,8 @@ def _read_task(
         if task_index(index) in graph.starts
         else None,
         waits_for=waits_for,
+        handed_over=waiting_reason(db, graph, view.id, index),
+        is_waiter=task.airflow is not None and not task.slots,
         approve=task.action if isinstance(task.action, Approve) else None,
         flow=read_flow_status(db, graph, view, index, TaskState(state)),
         claims=task.claims + scheduler_claims(db, graph, view.id, index),
@@ -293,7 +300,7 @@ def _occupants(db: Database, graphs: GraphCache) -> tuple[Occupant, ...]:
     ):
         graph = graphs.get(db, workflow, version)
         assert graph is not None
-        claims = graph.claims_of(index) + scheduler_claims(db, graph, run, index)
+        claims = pool_claims(db, graph, run, index) + scheduler_claims(db, graph, run, index)
         pools = tuple(claim.pool for claim in claims)
         label, operator = graph.label(index), operator_of(graph.task(index))
         found.append(Occupant(session, n, run, label, attempt, slots, started, pools, operator))

@@ -19,6 +19,7 @@ import heapq
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from grampus.domain.airflow.waiting import is_holding
 from grampus.domain.workflow import PoolClaim
 from grampus.scheduler.core.booking.booked_placement import BookedPlacement
 from grampus.scheduler.core.booking.selection import first_cohort
@@ -176,6 +177,8 @@ class Walk:
     def _place_plain(self, line: str | PartialLine, task: ReadyTask, workers: Candidates) -> bool:
         """Returns True if the next task of the line may try."""
         if task.slots > workers.largest or not (task.slots or workers.pick(0, self._now)):
+            if is_holding(task.priority):
+                self._kept.update({claim.pool: claim.places for claim in task.claims})
             self._aside.append(self._queue.set_aside(line))
             return True
         if workers not in self._left:

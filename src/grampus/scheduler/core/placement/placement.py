@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 
+from grampus.domain.airflow.waiting import MIN_WAITERS, max_waiters
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
+from grampus.ledger.apply_versions import DEFERRAL_VERSION
 from grampus.scheduler.core.inputs import HomeFound, LiveAttempt, PartialLine, ReadyTask
 from grampus.scheduler.core.placement.bookings import Bookings
 from grampus.scheduler.core.placement.worker_environments import WorkerEnvironments
@@ -24,9 +26,8 @@ TINY_ATTEMPT_MS, ELEMENTS_AHEAD_PER_SLOT, MAX_ELEMENTS_AHEAD = 5, 31, 512
 _ELEMENTS_AHEAD_VERSION = 8
 #: If the oldest attempt of a worker runs for longer than this, in ms, no attempt counts as short.
 MAX_SHORT_AGE_MS = 200
-#: Airflow tasks that wait for another DAG have a process but no slot. A worker runs as many of them
-#: as it has slots, within these bounds.
-MIN_WAITERS, MAX_WAITERS = 32, 128
+#: Workers of earlier releases have room for this many Airflow tasks without a slot.
+_MAX_OLD_WAITERS = 128
 
 
 class WorkerCapacity:
@@ -53,9 +54,8 @@ class WorkerCapacity:
         self.busy_slots = 0
         #: How many drivers of dynamic runs it has, by their level of nesting.
         self.drivers = Counter[int]()
-        #: How many Airflow tasks without a slot it has, and how many it takes.
+        #: How many Airflow tasks without a slot it has.
         self.waiters = 0
-        self.max_waiters = min(max(slots, MIN_WAITERS), MAX_WAITERS)
         #: Called when it may have more free slots than before.
         self.on_freed: Callable[[WorkerCapacity], None] = lambda worker: None
         #: Called when its bookings have changed, or slots that a booked task waits for.
@@ -166,6 +166,12 @@ class WorkerCapacity:
     def has_home(self, name: str) -> bool:
         home, offer = self.homes.get(name), self.bookings.offer
         return bool(home and home.disk and home.disk in (offer.folder, offer.data_folder))
+
+    @property
+    def max_waiters(self) -> int:
+        if self.definitions < DEFERRAL_VERSION:
+            return min(max(self.slots, MIN_WAITERS), _MAX_OLD_WAITERS)
+        return max_waiters(self.slots, self.bookings.memory)
 
     @property
     def is_available(self) -> bool:

@@ -8,6 +8,7 @@ from typing import Literal, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from grampus.domain.airflow.waiting import is_holding
 from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.domain.resources.quota import Quota
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask, TeamsLoaded
@@ -51,7 +52,7 @@ class Teams:
             asked = work.booking.priority if work.booking else 0
             return replace(work, owner=owner, excess_priority=self._excess(owner, asked))
         asked = work.priority + work.excess_priority
-        excess = self._excess(owner, asked)
+        excess = 0 if is_holding(asked) else self._excess(owner, asked)
         return replace(work, owner=owner, priority=asked - excess, excess_priority=excess)
 
     def _excess(self, owner: str, priority: int) -> int:

@@ -204,7 +204,10 @@ def _explain_open_task(
             yield Reason(code="looking", text=text, until=task.due)
             return
         elif is_retrying(task, now):
-            if task.gives_up is not None:
+            if task.handed_over:
+                text = f"{task.name} waits without a process: {task.handed_over}"
+                yield Reason(code="looking", text=text, until=task.due)
+            elif task.gives_up is not None:
                 yield _looking(task, task.gives_up, now)
             else:
                 yield _retry(task, now) if task.endpoint is None else starts_again(task, now)
@@ -349,6 +352,8 @@ def _live_attempt(
         names, missing = describe_members(scheduler, task, members)
     where = listed(list(names), MAX_NAMES)
     text = f"{task.name}/{last.attempt} runs on {where} for {span(max(now - since, 0))}{missing}"
+    if task.is_waiter:
+        text += f", without a slot: {task.handed_over or 'it waits for its condition'}"
     yield Reason(code="running", text=text, since=since, names=names[:MAX_NAMES])
 
 

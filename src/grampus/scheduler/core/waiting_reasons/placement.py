@@ -127,8 +127,9 @@ def explain_placement(
         )
         yield Reason(code="drivers-full", text=text, names=(task.group,))
     elif entry and is_waiter(entry) and all(w.waiters >= w.max_waiters for w in available):
-        count_text = f"{sum(w.waiters for w in available)} tasks that wait for another DAG"
+        count_text = f"{sum(w.waiters for w in available)} sensors and triggers"
         text = f"group {task.group} already runs {count_text}, which is the limit of its workers"
+        text += ". This one starts when another ends or has had its turn. Add a worker for more"
         yield Reason(code="no-free-slot", text=text, names=(task.group,))
     elif task.environment and not (having := with_environment(available, task.environment)):
         yield _no_environment(available, task, now)

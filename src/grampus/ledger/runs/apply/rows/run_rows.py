@@ -15,6 +15,10 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import FLOW_VERSION, NOTEBOOK_NEEDS_VERSION
+from grampus.ledger.runs.airflow_waits import (
+    close_waits,
+    current_task,
+)
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
@@ -172,7 +176,7 @@ def emit_ready(
 ) -> None:
     """Notifies the scheduler that a task or element can start. Events of elements are not
     stored."""
-    task = graph.task(index)
+    task = current_task(tx.db, graph, row.id, index)
     restart = read_restart(tx.db, row.id, index) if task_index(index) in graph.booked else None
     tx.emit(
         TaskReady, at=at, keep=index < FIRST_ELEMENT and keep, run=row.id,
@@ -218,6 +222,8 @@ def finish_tasks(
         "UPDATE task_run SET state = ?, reason = ?, ended = ? WHERE run = ? AND idx = ?",
         [(after, reason, ended_at or at, row.id, index) for index, _, after in ended],
     )
+    if graph.is_airflow:
+        close_waits(tx.db, graph, row.id, [index for index, _, _ in ended])
     if graph.looking:
         close_looks(tx, row.id, [index for index, _, _ in ended if index in graph.looking])
     for index, _, after in ended:
