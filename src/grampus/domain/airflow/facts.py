@@ -37,7 +37,7 @@ class Settings(Struct, frozen=True, omit_defaults=True):
     assets: bool = False
     #: By DAG id, the cron line that replaces its schedule, or None for manual runs only.
     schedules: dict[str, str | None] = {}
-    #: If the DAG's file reads variables: `TaskFacts.shape`, or `DagFacts.options` for the last task.
+    #: If its file reads variables: `TaskFacts.shape`, or `DagFacts.options` for the last task.
     shape: str = ""
 
 

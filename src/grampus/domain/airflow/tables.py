@@ -13,6 +13,7 @@ from grampus.domain.airflow.versions import is_emulated
 DIFFERENCES = (
     "late_start", "other_ticks", "deferred_keeps_slot", "no_effect", "no_asset_events",
     "missing_dag", "may_fail", "untested_version", "changed_dates", "other_settings", "no_email",
+    "reads_variables", "other_schedule",
 )  # fmt: skip
 
 #: Arguments that become part of the workflow.
@@ -56,13 +57,14 @@ DIFFERENT = {
         for rule in _LATE_RULES
     },
     "deferrable": ("deferred_keeps_slot", "it keeps its slot and its pool while it's deferred"),
-    "outlets": ("no_asset_events", "assets aren't supported, so its outlets publish no events"),
+    "outlets": ("no_asset_events", "its outlets publish no events until you pin your Airflow"),
     "mail": ("no_email", "no email is sent until you add the connection smtp_default"),
     "mail in Airflow 2": (
         "no_email",
         "no email is sent until you set AIRFLOW__SMTP__SMTP_HOST under `env` in airflow.yaml",
     ),
 }
+REPLACE_SCHEDULE = 'replace it in airflow.yaml, as in `schedules: {DAG_ID: "0 6 * * *"}`'
 #: What to do instead.
 REFUSED = {
     "deadline": "use an alert rule",
@@ -77,7 +79,12 @@ REFUSED = {
     "an operator that asks a person": "use an `approve` task in a Grampus workflow",
     "a task's own end_date": "raise AirflowSkipException after that date",
     "@asset": "use @dag and @task",
-    "a schedule on assets": "use TriggerDagRunOperator or ExternalTaskSensor",
+    "a schedule on assets": "pin your version of Airflow",
+    "a schedule on an asset alias": f"schedule on the assets themselves, or {REPLACE_SCHEDULE}",
+    "a schedule with asset partitions": REPLACE_SCHEDULE,
+    "a schedule on datasets with an end_date or a future start_date": "remove that date",
+    "an asset watcher": f"post the events to the REST API, or {REPLACE_SCHEDULE}",
+    "an asset alias as an inlet": "list the assets themselves",
 }
 
 #: Names in a DAG file that stand for something that fails an attempt.
@@ -130,7 +137,7 @@ def starts_late(rule: str, upstream: int, after_mapped: bool) -> bool:
     return rule in _LATE_RULES and (after_mapped or upstream > (0 if rule == "always" else 1))
 
 
-def likely_failures(tree: ast.AST, library: str = "") -> list[Finding]:
+def likely_failures(tree: ast.AST, library: str = "", has_assets: bool = False) -> list[Finding]:
     """Warns of code that fails when it runs. This is only an early notice: the attempt checks."""
     found: dict[str, Finding] = {}
     for node in ast.walk(tree):
@@ -145,6 +152,8 @@ def likely_failures(tree: ast.AST, library: str = "") -> list[Finding]:
                 pass
             case _:
                 continue
+        if has_assets and _UNAVAILABLE.get(name) == "asset events":
+            continue
         if name in _UNAVAILABLE and not library.startswith("2."):
             text = f"{name} needs {_UNAVAILABLE[name]}, so code that uses it fails"
             found.setdefault(name, Finding(text, node.lineno, difference="may_fail"))

@@ -121,12 +121,13 @@ def _run_id(workflow: Workflow, tick: int) -> str:
 
 def _params(workflow: Workflow, tick: int, events: list[AssetEvent]) -> bytes:
     starts, ends = zip(*(each.interval or (each.at, each.at) for each in events), strict=True)
+    params = {param.name: param.default for param in workflow.params}
     own = {
         "run_id": _run_id(workflow, tick),
         "logical_date": to_datetime(tick).isoformat() if workflow.airflow_rules == 2 else NO_DATE,
-        TIMETABLE: {"of_events": (min(starts), max(ends))},
+        TIMETABLE: {**(params.get(TIMETABLE) or {}), "of_events": (min(starts), max(ends))},
     }
-    return msgspec.json.encode({param.name: param.default for param in workflow.params} | own)
+    return msgspec.json.encode(params | own)
 
 
 def forget_consumed(tx: RunTransaction, run: str) -> None:

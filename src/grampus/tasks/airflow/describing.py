@@ -7,15 +7,18 @@ import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from functools import cache
+from types import SimpleNamespace
 from typing import Any
 
 from airflow.timetables.base import TimeRestriction
 from msgspec.structs import replace
 
+from grampus.domain.airflow.assets import assets_in, key_of
 from grampus.domain.airflow.dates import schedule_of, to_ms
 from grampus.domain.airflow.facts import DagFacts, Finding, TaskFacts, Timetable, prefixes_of
-from grampus.domain.airflow.tables import SUPPORTED
+from grampus.domain.airflow.tables import REPLACE_SCHEDULE, SUPPORTED
 from grampus.domain.schedules.schedule import check_schedule, next_tick
+from grampus.tasks.airflow import asset_facts
 from grampus.tasks.airflow.expansion import expansion_of, is_mapped, mapped_group_id
 from grampus.tasks.airflow.library import is_airflow_2
 from grampus.tasks.airflow.names import (
@@ -26,7 +29,7 @@ from grampus.tasks.airflow.names import (
     conf,
     core_timetable,
 )
-from grampus.tasks.airflow.parsing import graph_digest, rule_of
+from grampus.tasks.airflow.shapes import digest, graph_digest, rule_of, task_digests
 
 #: The line of each task by DAG id and task id, which is "" for the DAG itself.
 Lines = Mapping[tuple[str, str], int | None]
@@ -44,7 +47,7 @@ def arguments_of(kind: Any) -> list[str]:
     return [x for x in inspect.signature(kind.__init__).parameters if x not in ("self", "kwargs")]
 
 
-def describe(dag: Any, lines: Lines, now: int) -> DagFacts:
+def describe(dag: Any, lines: Lines, now: int, has_assets: bool = False) -> DagFacts:
     deciding = deciding_tasks(dag)
     weights = {x.task_id: x.priority_weight - 1 for x in dag.tasks if x.priority_weight != 1}
     uses = [x for x in arguments_of(DAG) if x not in SUPPORTED and getattr(dag, x, None)]
@@ -65,7 +68,40 @@ def describe(dag: Any, lines: Lines, now: int) -> DagFacts:
         has_callbacks=bool(reports or dag.on_success_callback or dag.on_failure_callback),
         uses=tuple(uses),
     )
-    return _with_schedule(facts, dag, now)
+    return _with_assets(facts, dag, now) if has_assets else _with_schedule(facts, dag, now)
+
+
+def _with_assets(facts: DagFacts, dag: Any, now: int) -> DagFacts:
+    facts = replace(facts, tasks=tuple(map(asset_facts.with_assets, facts.tasks, dag.tasks)))
+    timetable = dag.timetable
+    if asset_facts.is_on_assets(timetable):
+        facts = asset_facts.with_condition(facts, dag, now)
+        if (timetable := getattr(timetable, "timetable", None)) is None:
+            return facts
+    if asset_facts.is_partitioned(timetable):
+        return replace(facts, uses=(*facts.uses, "a schedule with asset partitions"))
+    dates = {name: getattr(dag, name) for name in ("start_date", "end_date", "catchup", "tasks")}
+    return _with_schedule(facts, SimpleNamespace(timetable=timetable, **dates), now, True)
+
+
+def with_variables(facts: DagFacts, dag: Any, variables: tuple[str, ...]) -> DagFacts:
+    """Adds the digests with which attempts notice that these variables have changed the DAG."""
+    shapes = task_digests(dag)
+    tasks = tuple(replace(task, shape=shapes[task.id]) for task in facts.tasks)
+    return replace(facts, tasks=tasks, variables=variables, options=options_digest(facts))
+
+
+def options_digest(facts: DagFacts) -> str:
+    """Leaves out whatever may depend on the current time."""
+    timetable = facts.timetable and replace(facts.timetable, phase=0)
+    assets = sorted(map(key_of, assets_in(facts.assets)))
+    limits = facts.catchup, facts.max_active_runs, facts.max_active_tasks, facts.timeout
+    tasks = [
+        (x.id, x.empty, x.retries, x.retry_delay, x.timeout, x.pool, x.pool_slots, x.queue,
+         x.max_parallel, x.max_per_dag)
+        for x in facts.tasks
+    ]  # fmt: skip
+    return digest([timetable, assets, limits, sorted(tasks)])
 
 
 def deciding_tasks(dag: Any) -> set[str]:
@@ -78,15 +114,16 @@ def deciding_tasks(dag: Any) -> set[str]:
     return last or {task.task_id for task in dag.leaves}
 
 
-def _with_schedule(facts: DagFacts, dag: Any, now: int) -> DagFacts:
+def _with_schedule(facts: DagFacts, dag: Any, now: int, is_replaceable: bool = False) -> DagFacts:
     def refused(what: str) -> DagFacts:
         text = f"{what} isn't supported: use a cron line with five fields, or a timedelta"
+        text += f", or {REPLACE_SCHEDULE}" if is_replaceable else ""
         return replace(facts, findings=(Finding(text, facts.line),))
 
     kind = type(dag.timetable).__name__
     if kind in ("NullTimetable", "OnceTimetable"):
         return replace(facts, once=kind == "OnceTimetable")
-    if "Asset" in kind or "Dataset" in kind:
+    if not is_replaceable and ("Asset" in kind or "Dataset" in kind):
         return replace(facts, uses=(*facts.uses, "a schedule on assets"))
     if kind not in _PERIODIC or not type(dag.timetable).__module__.startswith(_BUILT_IN):
         return refused(f"the timetable {kind}")

@@ -10,6 +10,7 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from grampus.clock import SystemClock
+from grampus.domain.airflow.assets import AssetEvent
 from grampus.domain.airflow.dates import (
     NO_DATE,
     Dates,
@@ -42,6 +43,8 @@ class DagRun(NamedTuple):
     clear_number: int = 0
     #: Runs that were created later have higher numbers.
     number: int = 0
+    #: The asset events that have started it, if they have been read.
+    events: tuple[AssetEvent, ...] = ()
 
 
 class Runs:

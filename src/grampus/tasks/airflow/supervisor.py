@@ -17,6 +17,8 @@ from airflow.sdk.execution_time import comms, task_runner
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import to_datetime, to_ms
 from grampus.domain.airflow.facts import Settings, name_of
+from grampus.tasks.airflow.asset_requests import answer_about_assets, consumed_model, published_by
+from grampus.tasks.airflow.engine.assets import Assets
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.engine.rendered_fields import record_fields
 from grampus.tasks.airflow.other_runs import DagRun, Runs
@@ -31,7 +33,7 @@ IGNORED = ("SetRenderedMapIndex", "SetExecutionTimeout")
 #: Parts of the names of refused requests, and the feature that sends them.
 REFUSED = {
     "StateStore": "Airflow's state store",
-    "GetAsset": "assets",
+    "Alias": "reading asset aliases",
     "HITL": "operators that ask a person",
     "AwaitInputTask": "operators that ask a person",
     "GetDag": "reading a DAG's record",
@@ -65,7 +67,7 @@ def run_model(run: DagRun, kind: Any = models.DagRun) -> Any:
         end_date=to_datetime(run.ended) if run.ended else None,
         conf=run.conf,
         clear_number=run.clear_number,
-        consumed_asset_events=[],
+        consumed_asset_events=list(map(consumed_model, run.events)),
     )
 
 
@@ -75,6 +77,8 @@ class Supervisor:
         self.settings = settings
         self.cluster = attempt.cluster
         self.runs = Runs(attempt, settings)
+        self.assets = Assets(attempt, settings)
+        self.runs.own = self._with_events(self.runs.own)
         self.xcom: dict[str, Any] = {}
         self.lengths: dict[str, int] = {}
         self.skips: list[str] = []
@@ -102,6 +106,8 @@ class Supervisor:
         name = type(msg).__name__
         if name in ENDS:
             self.end = msg
+            if name == "SucceedTask" and self.assets.is_enabled:
+                self._publish(msg)
         elif name in ANSWERS:
             try:
                 return ANSWERS[name](self, msg)
@@ -216,6 +222,21 @@ class Supervisor:
     def _get_first_look(self, request: Any) -> Any:
         return make(comms.TaskRescheduleStartDate, start_date=self.first_look)
 
+    def _with_events(self, run: DagRun) -> DagRun:
+        events = self.assets.consumed(run.dag, run.dates.run_id, run.dates.run_type)
+        return run._replace(events=tuple(events))
+
+    def _publish(self, success: Any) -> None:
+        try:
+            self.assets.publish(published_by(success, self.assets), self.runs.own.dates)
+        except TaskFailure as error:
+            self.refusal = self.refusal or str(error)
+
+    def _get_assets(self, request: Any) -> Any:
+        if not self.assets.is_enabled:
+            self._refuse("assets in this deployment: pin your version of Airflow, and deploy again")
+        return answer_about_assets(request, self.assets)
+
     def _validate_assets(self, request: Any) -> Any:
         return make(comms.InactiveAssetsResult, inactive_assets=[])
 
@@ -235,7 +256,7 @@ class Supervisor:
         return run
 
     def _get_run(self, request: Any) -> Any:
-        return run_model(self._find_run(request), comms.DagRunResult)
+        return run_model(self._with_events(self._find_run(request)), comms.DagRunResult)
 
     def _get_run_state(self, request: Any) -> Any:
         return make(comms.DagRunStateResult, state=run_model(self._find_run(request)).state)
@@ -250,7 +271,9 @@ class Supervisor:
 
     def _get_previous_run(self, request: Any) -> Any:
         runs = self.runs.before(request.dag_id, request.logical_date)
-        found = (run_model(run) for run in runs if request.state in (None, run.state))
+        found = (
+            run_model(self._with_events(run)) for run in runs if request.state in (None, run.state)
+        )
         return make(comms.PreviousDagRunResult, dag_run=next(found, None))
 
     def _get_previous_success(self, request: Any) -> Any:
@@ -322,6 +345,9 @@ ANSWERS: dict[str, Callable[[Supervisor, Any], Any]] = {
     "SkipDownstreamTasks": Supervisor._skip,
     "GetTaskRescheduleStartDate": Supervisor._get_first_look,
     "ValidateInletsAndOutlets": Supervisor._validate_assets,
+    "GetAssetByName": Supervisor._get_assets,
+    "GetAssetByUri": Supervisor._get_assets,
+    "GetAssetEventByAsset": Supervisor._get_assets,
     "TriggerDagRun": Supervisor._trigger,
     "GetDagRun": Supervisor._get_run,
     "GetDagRunState": Supervisor._get_run_state,

@@ -33,10 +33,10 @@ def params_of(dag: DagFacts) -> tuple[Param, ...]:
         Param("run_id", default="", description="Airflow's run id. By default, the tick decides."),
         Param("logical_date", default="", description="An ISO time. By default, the tick decides."),
     )
-    if not dag.timetable or dag.timetable.interval == 0:
+    if not dag.assets and (not dag.timetable or dag.timetable.interval == 0):
         return params
     text = "Defines the data interval. Leave it as it is."
-    timetable = msgspec.json.decode(msgspec.json.encode(dag.timetable))
+    timetable = msgspec.json.decode(msgspec.json.encode(dag.timetable or {}))
     return (*params, Param(TIMETABLE, "dict", timetable, description=text))
 
 

@@ -12,7 +12,7 @@ from grampus.domain.workflow import Schedule
 def dag_schedule(dag: DagFacts) -> Schedule | None:
     """It begins paused, because Airflow is probably still running the DAG."""
     if dag.timetable is None:
-        return None
+        return dag.assets and Schedule(overlap="allow", paused=True, assets=dag.assets)
     plain = schedule_of(dag.timetable)
     return replace(
         plain,
@@ -21,4 +21,5 @@ def dag_schedule(dag: DagFacts) -> Schedule | None:
         missed="all" if dag.catchup else "latest",
         overlap="allow" if dag.catchup else "latest",
         paused=True,
+        assets=dag.assets,
     )

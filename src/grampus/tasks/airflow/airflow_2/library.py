@@ -56,7 +56,7 @@ def load_airflow_2() -> None:
     sys.path[:] = [each for each in sys.path if not each.startswith(home)]
     settings.PLUGINS_FOLDER = os.devnull
     DAG.validate_executor_field = lambda dag: None  # A task's `executor` is reported as ignored.
-    # Outlets publish no events, and an alias would need rows from Airflow's scheduler.
+    # The original needs rows from Airflow's scheduler. `Supervisor` publishes the events instead.
     TaskInstance._register_dataset_changes = lambda ti, **options: None
     task_log = logging.getLogger("airflow.task")
     task_log.handlers.clear()

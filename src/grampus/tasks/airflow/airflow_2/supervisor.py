@@ -12,17 +12,18 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from airflow.models import Connection, Variable
+from airflow.models import Connection, TaskInstance, Variable
 from airflow.models.crypto import get_fernet
 
 from grampus.domain.airflow.facts import Settings
 from grampus.domain.airflow.requests import ItemKind
-from grampus.tasks.airflow.airflow_2 import database, history, other_dags, rows
+from grampus.tasks.airflow.airflow_2 import asset_rows, database, history, other_dags, rows
 from grampus.tasks.airflow.airflow_2.changes import BOOKKEEPING, XCOMS_STAY, Change, Owner, plan_of
 from grampus.tasks.airflow.airflow_2.children import serve_children
 from grampus.tasks.airflow.airflow_2.database import Statement
 from grampus.tasks.airflow.airflow_2.needs import Filter, Need, needs_of, newest_rows_wanted
 from grampus.tasks.airflow.airflow_2.secrets import install_backend
+from grampus.tasks.airflow.engine.assets import Assets
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.other_runs import Runs
 from grampus.tasks.failure import TaskFailure, one_line
@@ -47,6 +48,7 @@ class Supervisor:
         self.settings = settings
         self.cluster = attempt.cluster
         self.runs = Runs(attempt, settings)
+        self._assets = Assets(attempt, settings)
         own = self.runs.own
         self.owner = Owner(own.dag, own.dates.run_id, attempt.step.task, attempt.map_index)
         #: Why the task has to fail, even if its code has caught the exception.
@@ -63,6 +65,12 @@ class Supervisor:
         database.open_database(self._folder / "airflow.db", self)
         install_backend(self._read_item, self.cluster.mask)
         serve_children(self._folder, self._read_item)
+        if self._assets.is_enabled:
+            TaskInstance._register_dataset_changes = lambda ti, **given: self._publish(ti, given)
+
+    def _publish(self, ti: Any, given: dict[str, Any]) -> None:
+        events = asset_rows.published_by(ti.task, given.get("events"))
+        self._assets.publish(events, self.runs.own.dates)
 
     def enter_run(self, dag: Any) -> None:
         self.history.dag = self._dags.own = dag
@@ -102,8 +110,9 @@ class Supervisor:
             if not self._is_own_instance(needs[0]):
                 self._warn_once(XCOMS_STAY)
             return
+        of_assets = statement.tables & asset_rows.TABLES if self._assets.is_enabled else set()
         if "dagrun_dataset_event" not in statement.tables:
-            for name in sorted(statement.tables - _KNOWN):
+            for name in sorted(statement.tables - _KNOWN - of_assets):
                 self._warn_once(f"it used Airflow's table {name}, which is always empty in Grampus")
         wanted = newest_rows_wanted(statement.element)
         with self._remembering_failure():
@@ -117,6 +126,8 @@ class Supervisor:
                 if not wanted:
                     raise
                 self._warn_once(f"{error}. It saw only the latest ones")
+            if of_assets:
+                asset_rows.load(connection, statement, self._assets)
 
     def _within(self, subquery: Need, outer: Need) -> Need:
         """For `include_prior_dates`, Airflow looks a run up by its id alone. It means a run of the

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from contextlib import closing
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
 from grampus.domain.airflow import requests
+from grampus.domain.airflow.assets import AssetEvent
 from grampus.domain.airflow.requests import Input, Item, ItemKind, RunStatus, Started, TaskStatus
 from grampus.errors import (
     GrampusError,
@@ -18,6 +19,7 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.secret_values import held
 
+T = TypeVar("T")
 _BINARY = {"Content-Type": "application/octet-stream"}
 
 
@@ -30,6 +32,12 @@ class Cluster:
         self._secrets: set[str] = set()
         #: What the attempt has read of other DAGs.
         self.inputs: set[Input] = set()
+        #: The variables that it has asked for, and the events that its success publishes.
+        self.variables: set[str] = set()
+        self.asset_events: list[AssetEvent] = []
+
+    def read(self, request: requests.Request, kind: type[T]) -> T:
+        return msgspec.json.decode(self._ask(request), type=kind)
 
     def xcoms(
         self, task: str, run: str | None = None, index: int | None = None
@@ -80,6 +88,7 @@ class Cluster:
         return msgspec.json.decode(answer, type=Started)
 
     def variable(self, key: str) -> str | None:
+        self.variables.add(key)
         return self._read("variable", key)
 
     def set_variable(self, key: str, value: str) -> None:
@@ -110,7 +119,7 @@ class Cluster:
             text = text.replace(secret, "***")
         return text
 
-    def declare(self, ending: requests.Declare) -> None:
+    def declare(self, ending: requests.Declare | requests.OfferEvents) -> None:
         self._ask(ending)
 
     def _read(self, kind: ItemKind, name: str) -> str | None:

@@ -9,7 +9,7 @@ from importlib import import_module
 
 import msgspec
 
-from grampus.domain.airflow.requests import MAX_INPUTS, Declare, Position
+from grampus.domain.airflow.requests import MAX_INPUTS, Declare, OfferEvents, Position
 from grampus.domain.run import OUTPUT_NOT_KEPT, SECRET_IN_RESULT
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
 from grampus.tasks.airflow.engine.cluster import Cluster
@@ -44,6 +44,8 @@ def run_attempt(spec: Spec) -> bytes:
     finally:
         masked.finish()
     reason, xcom = as_utf8(masked.mask(outcome.reason)), _encode(outcome, masked)
+    if outcome.state == "success" and cluster.asset_events:
+        _offer_events(cluster, masked)
     # A sensor that is still waiting will see repaired data by itself.
     inputs = () if outcome.state == "later" else tuple(sorted(cluster.inputs))
     if len(inputs) > MAX_INPUTS:
@@ -65,6 +67,13 @@ def run_attempt(spec: Spec) -> bytes:
         with open(path, "wb") as file:
             file.write(xcom)
     raise TaskFailure(reason or "the operator failed")
+
+
+def _offer_events(cluster: Cluster, masked: MaskedOutput) -> None:
+    if name := masked.find_secret(msgspec.json.encode([x.extra for x in cluster.asset_events])):
+        text = f"the extra of an asset event contains a secret from the {name}"
+        raise TaskFailure(f"{text}. Read it in the task that needs it", (SECRET_IN_RESULT,))
+    cluster.declare(OfferEvents(tuple(cluster.asset_events)))
 
 
 def _encode(outcome: Outcome, masked: MaskedOutput) -> bytes:
