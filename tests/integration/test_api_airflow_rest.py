@@ -10,6 +10,7 @@ from grampus.domain.workflow import Airflow, Param, Workflow
 from grampus.http_client.transport import USER_AGENT
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, upgrade
+from tests.unit.test_ledger_assets import A, definition, on
 
 NOON = "2026-01-14T12:00:00+00:00"
 
@@ -162,5 +163,30 @@ def test_a_token_is_the_password_and_its_roles_apply(tmp_path):
             response = await node.client.post("/auth/token", json=body)
             assert response.status_code == status
             assert response.json().get("access_token") == (password if status == 201 else None)
+
+    play(tmp_path, scenario)
+
+
+def test_a_posted_event_needs_a_role_on_every_consumer(tmp_path):
+    async def scenario(node):
+        root = await upgrade(node)
+        await root.apply(msgspec.to_builtins(definition("etl_c", assets=on(A))))
+        assert "waits for a" in (await root.do("POST", "/schedules/etl_c/resume"))["outlook"]
+        send = sender(node, (await add_user(node, "ada", "operator", "etl_*")).token)
+        (asset,) = (await send("GET", "v2/assets?name_pattern=a"))[1]["assets"]
+        by_id, by_uri = {"asset_id": asset["id"], "extra": {"n": 1}}, {"dataset_uri": A.uri}
+        for path, body, status in (
+            ("v2/assets", by_id, 200), ("v1/datasets", by_uri, 200),
+            ("v2/assets", {"asset_id": 1}, 404), ("v1/datasets", {"dataset_uri": "x"}, 404),
+            ("v2/assets", by_id | {"partition_key": "eu"}, 422),
+        ):  # fmt: skip
+            assert (await send("POST", f"{path}/events", body))[0] == status
+        await root.apply(msgspec.to_builtins(definition("hr_c", assets=on(A))))
+        status, refusal = await send("POST", "v2/assets/events", by_id)
+        assert (status, "hr_c" in str(refusal)) == (403, False)
+        runs = (await send("GET", "v2/dags/etl_c/dagRuns"))[1]["dag_runs"]
+        assert [run["run_type"] for run in runs] == ["asset_triggered"] * 2
+        ticks = (await root.get("/schedules/etl_c/ticks"))["items"]
+        assert [tick["outcome"] for tick in ticks] == ["waiting", "run", "run"]
 
     play(tmp_path, scenario)

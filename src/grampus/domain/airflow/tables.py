@@ -152,6 +152,9 @@ def likely_failures(tree: ast.AST, library: str = "", has_assets: bool = False) 
                 pass
             case _:
                 continue
+        if has_assets and name == "created_dagruns":
+            text = "the created_dagruns of an asset event may be empty, even if it has started runs"
+            found.setdefault(name, Finding(text, node.lineno, difference="no_effect"))
         if has_assets and _UNAVAILABLE.get(name) == "asset events":
             continue
         if name in _UNAVAILABLE and not library.startswith("2."):

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from grampus.domain.airflow.assets import MAX_EXTRA_BYTES, RUN_TYPES, AssetEvent, key_of, keys_of
-from grampus.domain.airflow.dates import Dates, to_datetime, to_ms
+from grampus.domain.airflow.dates import Dates, to_datetime, to_ms, type_in
 from grampus.domain.airflow.facts import Settings, name_of
 from grampus.domain.airflow.requests import FindAssets, ReadAssetEvents, ReadConsumed
 from grampus.domain.workflow import Asset
@@ -43,10 +43,12 @@ class Assets:
         return self._cluster.read(ReadAssetEvents(self.prefix, uri, **limits), list[AssetEvent])
 
     def consumed(self, dag: str, run_id: str, run_type: str) -> list[AssetEvent]:
-        if run_type not in RUN_TYPES.values():
+        """A rerun keeps its events even if the DAG is no longer scheduled on assets."""
+        if not (self.is_enabled and type_in(run_id) in RUN_TYPES.values()):
             return []
         asked = ReadConsumed(name_of(self.prefix + dag), run_id)
-        if events := self._cluster.read(asked, list[AssetEvent]):
+        events = self._cluster.read(asked, list[AssetEvent])
+        if events or run_type not in RUN_TYPES.values():
             return events
         raise TaskFailure(f"the asset events of {run_id} are gone: start a new run")
 
