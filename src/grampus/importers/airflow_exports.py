@@ -22,22 +22,26 @@ _KINDS = ("connection", "variable", "pool")
 class Exports:
     items: dict[tuple[ItemKind, str], str] = field(default_factory=dict)
     pools: dict[str, int] = field(default_factory=dict)
+    #: The secrets for `env`, which only a capture has.
+    secrets: dict[str, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
 def read_exports(files: Sequence[str]) -> Exports:
     """Raises UsageError, so that nothing is stored if any entry is invalid."""
     found = Exports()
     for file in files:
+        entries = _read(file)
         # A variable can look like a connection or a pool, so the content can't tell.
         kinds = [kind for kind in _KINDS if kind[:3] in Path(file).name.lower()]
         if len(kinds) != 1:
             raise UsageError(f"rename {file} to connections.json, variables.json or pools.json")
-        for name, entry in _read(file).items():
+        for name, entry in entries.items():
             if kinds == ["pool"]:
-                _add_pool(found, name, entry)
+                add_pool(found, name, entry)
             else:
-                _add_item(found, "variable" if kinds == ["variable"] else "connection", name, entry)
+                add_item(found, "variable" if kinds == ["variable"] else "connection", name, entry)
     return found
 
 
@@ -53,7 +57,7 @@ def _read(file: str) -> dict[str, Any]:
     return entries
 
 
-def _add_item(found: Exports, kind: ItemKind, name: str, entry: Any) -> None:
+def add_item(found: Exports, kind: ItemKind, name: str, entry: Any) -> None:
     if kind == "variable" and isinstance(entry, dict) and entry.keys() == {"value", "description"}:
         entry = entry["value"]
     value = stored_value(kind, name, as_text(entry))
@@ -61,7 +65,7 @@ def _add_item(found: Exports, kind: ItemKind, name: str, entry: Any) -> None:
         raise UsageError(f"two files have different values for the {kind} {name}")
 
 
-def _add_pool(found: Exports, original: str, entry: Any) -> None:
+def add_pool(found: Exports, original: str, entry: Any) -> None:
     name, slots = plain_name(original), entry.get("slots") if isinstance(entry, dict) else None
     if not isinstance(slots, int) or not -1 <= slots <= MAX_PLACES:
         raise UsageError(f"the pool {original} needs `slots`, from -1 to {MAX_PLACES}")

@@ -41,10 +41,10 @@ def format_draft(draft: Draft) -> str:
     comments = (re.sub(f"[^{_PRINTABLE}]", " ", line) for line in [*lines, *draft.comments])
     head = "".join(f"# {line}".rstrip() + "\n" for line in comments)
     base = draft.base.rstrip("\n") + "\n" if draft.base.strip() else ""
-    return head + _format({"workflow": draft.name}) + base + _format(draft.fields)
+    return head + format_fields({"workflow": draft.name}) + base + format_fields(draft.fields)
 
 
-def _format(fields: dict[str, Any]) -> str:
+def format_fields(fields: dict[str, Any]) -> str:
     if not fields:
         return ""
     text: str = yaml.serialize(_node(fields), Dumper=_Dumper, allow_unicode=True, width=10**9)

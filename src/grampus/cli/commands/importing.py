@@ -66,42 +66,57 @@ def crontab(
 def airflow(
     connect: Connect,
     files: Annotated[
-        list[str], typer.Argument(metavar="FILE", help="JSON files from `airflow ... export`.")
+        list[str],
+        typer.Argument(metavar="FILE", help="A capture, or JSON files from `airflow ... export`."),
     ],
+    capture: Annotated[
+        str | None,
+        typer.Option(
+            metavar="COMMAND",
+            help="Only write a capture to FILE. COMMAND starts Python where your scheduler runs.",
+        ),
+    ] = None,
+    script: Annotated[
+        bool, typer.Option("--script", help="Only write the script that takes a capture to FILE.")
+    ] = False,
+    to: Annotated[
+        str, typer.Option("--to", metavar="DIR", help="The repository of the captured DAGs.")
+    ] = ".",
     workflows: Workflows = "*",
     force: Annotated[bool, typer.Option("--force", help="Replace those that exist.")] = False,
 ) -> None:
-    """Store Airflow's connections, variables and pools.
+    """Capture an Airflow installation, and turn it into a project.
 
-    The name of each file says what it contains. DAG files need no import: publish them with
-    `grampus deploy`.
+    Importing a capture writes airflow.yaml and a list of packages, and stores credentials,
+    connections, variables and pools in Grampus. Publish the DAGs with `grampus deploy`.
+
+    You can also import Airflow's own exports: connections.json, variables.json and pools.json.
 
     \b
     Example:
-      grampus import airflow connections.json variables.json pools.json
+      grampus import airflow ~/capture.json --capture 'docker exec scheduler python'
+      grampus import airflow ~/capture.json
     """
-    from grampus.cli.commands.variable import warn_if_short
-    from grampus.importers.airflow_exports import read_exports
+    from grampus.cli.commands import airflow_import
+    from grampus.importers.airflow.capture import is_capture
 
-    found = read_exports(files)
-    wanted = [*(("pool", name) for name in found.pools), *found.items]
-    with connect() as client:
-        taken = {(x.kind, x.name) for x in client.variables.list() if x.workflows == workflows}
-        taken |= {("pool", pool.name) for pool in client.pools.list()}
-        if not force and (both := [" ".join(each) for each in wanted if each in taken]):
-            text = f"{len(both)} of them already exist, such as the {both[0]}"
-            raise UsageError(f"nothing was stored: {text}. To replace them, add --force")
-        # Pools come first, because only admins can create them.
-        for name, places in found.pools.items():
-            client.pools.set(name, places)
-            print(f"pool {name}", flush=True)
-        for (kind, name), value in found.items.items():
-            client.variables.put(name, value, workflows=workflows, kind=kind)
-            print(f"{kind} {escape(name)}", flush=True)
-            warn_if_short(kind, name, value)
-    for text in found.notes:
-        note(f"note: {escape(text)}")
-    note(f"stored {len(wanted)}. Delete the files if they contain passwords")
+    paths = list(map(Path, files))
+    is_writing = script or capture is not None
+    has_capture = not is_writing and any(map(is_capture, paths))
+    if (is_writing or has_capture) and len(paths) > 1:
+        raise UsageError("name only one file for a capture, and put the command in quotes")
+    if (script and capture is not None) or (is_writing and workflows != "*"):
+        raise UsageError("--capture, --script and --for can't be combined")
+    if to != "." and not has_capture:
+        raise UsageError("--to only applies when you import a capture")
+    if script:
+        airflow_import.write_script(paths[0], force)
+    elif capture is not None:
+        airflow_import.capture(capture, paths[0])
+    elif has_capture:
+        airflow_import.import_capture(connect, paths[0], to, workflows, force)
+    else:
+        airflow_import.import_exports(connect, files, workflows, force)
 
 
 @app.command()

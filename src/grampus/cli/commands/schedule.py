@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -12,6 +13,7 @@ from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import note, print_json, print_table
 from grampus.cli.task_names import workflow_name
 from grampus.clock import SystemClock
+from grampus.errors import UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.client import Client
@@ -178,12 +180,27 @@ def resume(
             " after it.",
         ),
     ] = None,
+    capture: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE",
+            help="Take --last-run from a capture in which the DAG is paused.",
+        ),
+    ] = None,
 ) -> None:
     """Resume a paused schedule, from its next tick on.
 
     An Airflow DAG also runs the ticks of the pause: all of them with catchup=True, otherwise the
-    latest. Its first resume runs no past ticks, unless you pass --last-run."""
+    latest. Its first resume runs no past ticks, unless you pass --last-run or --capture."""
+    if capture is not None and last_run is not None:
+        raise UsageError("pass either --capture or --last-run")
     with connect() as client:
+        if capture is not None:
+            from grampus.importers.airflow.capture import read_capture
+            from grampus.importers.airflow.handover import captured_last_run
+
+            found = read_capture(Path(capture))
+            last_run = captured_last_run(client, name, found, SystemClock().now())
         outlook = client.resume_schedule(name, last_run=last_run).outlook
     note(f"the schedule of {name} is resumed" + (f": {outlook}" if outlook else ""))
 

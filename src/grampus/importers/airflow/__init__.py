@@ -1,0 +1,1 @@
+"""Captures a running installation of Airflow, and turns it into a project."""

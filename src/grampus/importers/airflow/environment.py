@@ -1,0 +1,118 @@
+"""Turns the settings and variables of an installation into `env`, with secrets for credentials."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Collection
+
+from grampus.domain.airflow.own_sections import sections_variable, variable_of
+from grampus.domain.airflow.variables import secrets_in
+from grampus.domain.secrets.secret import MIN_VALUE_BYTES, check_value, is_secret_name
+from grampus.domain.secrets.url_passwords import has_password
+from grampus.importers.airflow.capture import Capture
+from grampus.importers.airflow.plan import Plan
+from grampus.importers.templates import literal
+from grampus.sdk.checkout.file_rule import listed
+from grampus.sdk.deploying.airflow.config import affects_tasks, is_own_section, may_be_secret
+from grampus.sdk.deploying.airflow.file import FOLDER_VARIABLES
+
+_PADDING = "(padding)"
+#: Libraries read these without the project naming them.
+_OF_LIBRARIES = re.compile(
+    r"(AIRFLOW|AWS|AZURE|GOOGLE|GCP|GCLOUD|DBT|SNOWFLAKE|DATABRICKS|MLFLOW|OPENAI|OPENLINEAGE"
+    r"|SPARK|PYSPARK|VAULT|KAGGLE|SOURCES|DESTINATION)_.*|PG[A-Z]+|TZ"
+)
+_SECRET_NAME = re.compile(r"^airflow_conn_|(^|_)(pw|psw|pat|pin|sas|salt|cookie|jwt|creds?)(_|$)")
+#: Names that say what a credential is for, or where it is.
+_ABOUT_SECRET = re.compile(r"_(conn_id|backend|type|method|names|prefix|dir|folder)$")
+#: Signs that only passwords have, a UUID, or a word that mixes cases and digits.
+_RANDOM = re.compile(
+    r"[!#$^&\n]|[\da-f]{8}-[\da-f]{4}-|(?<![^\W_])(?=[^\W_]*[a-z])(?=[^\W_]*[A-Z])"
+    r"(?=[^\W_]*\d)[^\W_]{8}"
+)
+
+
+def task_environment(plan: Plan, capture: Capture, words: Collection[str]) -> dict[str, str]:
+    """Returns `env` for airflow.yaml, and adds its secrets to the plan. `words` are those of the
+    repository's files."""
+    settings, own = _settings(plan, capture)
+    values = settings | _variables(plan, capture, words)
+    known = {text for key, value in plan.items.items() for text in secrets_in(*key, value)}
+    known |= {value for name, value in values.items() if _is_secret(name, value)}
+    known = {each for each in known if len(each) >= MIN_VALUE_BYTES and not each.isalpha()}
+    env = {}
+    for name, value in sorted(values.items()):
+        if name in capture.key_files:
+            env[name] = f"{{{{ {_store(plan, name, capture.key_files[name])} | file }}}}"
+        elif _is_secret(name, value) or any(each in value for each in known):
+            env[name] = f"{{{{ {_store(plan, name, value)} }}}}"
+        else:
+            env[name] = literal(value)
+    return env | sections_variable(own)
+
+
+def _settings(plan: Plan, capture: Capture) -> tuple[dict[str, str], list[tuple[str, str]]]:
+    found, own, unused = {}, [], []
+    for section, options in capture.settings.items():
+        for option, value in options.items():
+            name = variable_of(section, option)
+            if is_own_section(section.lower().replace("common_", "common.")):
+                found[name] = value
+                own.append((section, option))
+            elif value and name not in FOLDER_VARIABLES:
+                if affects_tasks(name):
+                    found[name] = value
+                else:
+                    unused.append(f"{section}.{option}")
+    if unused:
+        plan.notes.append(f"these settings have no effect: {', '.join(unused)}")
+    for name in ("AIRFLOW__SECRETS__BACKEND", "AIRFLOW__WORKERS__SECRETS_BACKEND"):
+        if name in found:
+            plan.notes.append(f"tasks keep using {found[name]}, so your workers need access to it")
+    return found, own
+
+
+def _variables(plan: Plan, capture: Capture, words: Collection[str]) -> dict[str, str]:
+    """A shell also has its user's own variables, which don't belong in a project."""
+    found = {
+        name: value
+        for name, value in capture.env.items()
+        if re.fullmatch(r"[A-Za-z]\w*", name, re.ASCII)
+        and (capture.saw_scheduler or name in words or _OF_LIBRARIES.fullmatch(name))
+    }
+    if others := sorted(capture.env.keys() - found.keys()):
+        text = "left out these environment variables. If tasks need one, add it to `env`"
+        plan.warnings.append(f"{text}: {', '.join(others)}")
+    if capture.withheld:
+        text = "left out these environment variables, which have Airflow's own keys or database"
+        plan.notes.append(f"{text}: {listed(capture.withheld)}")
+    return found
+
+
+def _is_secret(name: str, value: str) -> bool:
+    name = name.lower()
+    if value.strip().lower() in ("", "true", "false", "0", "1"):
+        return False
+    if name.startswith("airflow__"):
+        _, section, name = name.split("__", 2)
+        if not is_own_section(section) and not re.search("password|kwarg|transport", name):
+            return has_password(value)
+    if _SECRET_NAME.search(name) or _RANDOM.search(value) or secrets_in("variable", "", value):
+        return True
+    return may_be_secret("" if _ABOUT_SECRET.search(name) else name, value)
+
+
+def _store(plan: Plan, variable: str, value: str) -> str:
+    """Returns the expression that gives the value."""
+    name = variable if variable.startswith("AIRFLOW_") else f"airflow_{variable}"
+    if not is_secret_name(name):
+        name = f"{name[:54]}_{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+    if len(value.encode()) < MIN_VALUE_BYTES:
+        # The template keeps working once the secret is replaced with a longer one.
+        plan.secrets[name] = _PADDING + value
+        plan.warnings.append(f"{variable} is too short to mask in logs")
+        return f"secrets.{name} | replace('{_PADDING}', '')"
+    check_value(value, variable)
+    plan.secrets[name] = value
+    return f"secrets.{name}"
