@@ -72,10 +72,24 @@ def test_paths_of_airflows_image_get_one_warning(cli, monkeypatch):
     homes = {f"helper.py:{line}": "/opt/airflow" for line in range(1, 6)}
     files = [replace(facts(name), missing_homes=homes) for name in "ab"]
     monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
-    Path("airflow.yaml").write_text("airflow: 3")
+    Path("airflow.yaml").write_text("airflow: 3\nhome: private")
     code, _, error = cli("deploy")
     assert (code, error.count("/opt/airflow doesn't exist")) == (0, 1)
     assert "in helper.py:1, helper.py:2, helper.py:3 and 2 more" in error
+
+
+def test_a_deployed_project_keeps_its_kind_of_home_until_it_asks(cli, monkeypatch):
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: [facts("a")])
+
+    def deploy(line, *options):
+        Path("airflow.yaml").write_text(f"airflow: 3\n{line}")
+        code, _, error = cli("deploy", *options)
+        assert code == 0
+        return '"home"' in cli("workflow", "show", "a", "-o", "json")[1], "home: shared" in error
+
+    assert deploy("home: private") == (False, False)
+    assert deploy("") == deploy("project: renamed", "--take-over") == (False, True)
+    assert deploy("home: shared", "--take-over") == deploy("") == (True, False)
 
 
 def test_code_that_reads_earlier_runs_gets_a_note_when_its_dag_is_new(cli, monkeypatch):

@@ -174,7 +174,7 @@ def test_an_import_error_names_the_files_in_which_it_happened(
 
 def test_paths_of_airflows_image_are_found_in_code_that_a_dag_imports(tmp_path, monkeypatch):
     gone, there = f"{tmp_path}/gone", f"{tmp_path}/dags"
-    monkeypatch.setattr(image_paths, "_HOMES", (gone, there))
+    monkeypatch.setattr(image_paths, "IMAGE_PATHS", (gone, there))
     files = {
         "dags/a.py": f'"{gone}"\nrun("cd {gone}/dbt")\nrun("{gone}-2", "{there}")  # {gone}',
         "helper.py": f'folder = f"{gone}/{{name}}"',

@@ -12,7 +12,8 @@ IDLE_PERCENT = 5
 def offer_of(worker: Register) -> Offer:
     return Offer(
         worker.labels, worker.machine, worker.address, worker.checkpoint_folder, worker.limits,
-        worker.task_memory, worker.task_processors, worker.runs_images, worker.folder or worker.name,
+        worker.task_memory, worker.task_processors, worker.runs_images,
+        worker.folder or worker.name,
     )  # fmt: skip
 
 

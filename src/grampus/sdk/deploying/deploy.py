@@ -73,7 +73,7 @@ def deploy(
     take_over: bool,
     confirmed: bool,
     skip_refused: bool,
-    load_dags: Callable[[], Dags],
+    load_dags: Callable[[Mapping[str, str | None]], Dags],
 ) -> Deployment:
     """See `Client.deploy`."""
     file, git_notes = project.file, check_repository(project.root)
@@ -86,7 +86,7 @@ def deploy(
     try:
         loaded, dags = load_project(project), Dags()
         if has_airflow_file(project.root):
-            dags = load_dags()
+            dags = load_dags({each.name: each.bundle for each in source.members})
             loaded = finish([*loaded, *dags.loaded], [])
         refusals = [] if not dags.problems or (skip_refused and loaded) else [dags.refusal()]
         if refusals and not dry_run:

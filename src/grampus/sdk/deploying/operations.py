@@ -60,7 +60,7 @@ class DeploymentOperations(WorkflowOperations):
         return deploy(
             self._transport, project, dry_run=dry_run, prune=prune, take_over=take_over,
             confirmed=yes, skip_refused=skip_refused,
-            load_dags=lambda: reader.load(project, progress or (lambda text: None)),
+            load_dags=lambda known: reader.load(project, progress or (lambda text: None), known),
         )  # fmt: skip
 
     def diff_workflow(

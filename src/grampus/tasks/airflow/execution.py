@@ -18,7 +18,9 @@ from grampus.domain.airflow.versions import is_emulated
 from grampus.tasks.airflow import library
 from grampus.tasks.airflow.airflow_2.library import load_airflow_2
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
+from grampus.tasks.airflow.image_paths import complete_home
 from grampus.tasks.airflow.links import link_to_console
+from grampus.tasks.airflow.own_version import OwnVersion
 from grampus.tasks.failure import TaskFailure, one_line
 
 
@@ -46,6 +48,12 @@ def run(attempt: Attempt) -> Outcome:
     root = Path(attempt.spec.bundle or ".").absolute()
     # Without a fork server, importing Airflow may need the project's code: an XCom backend, say.
     library.import_from(root, settings)
+    if own := OwnVersion.of_attempt(root):
+        library.import_from(own.code, settings)  # For modules that a deployment has removed.
+        own.pin_modules()
+        own.pin_templates()
+    if attempt.step.file:
+        complete_home(root, attempt.step.home, with_links=own is None)
     _load()
     from grampus.tasks.airflow import parsing, reading, runtime
 

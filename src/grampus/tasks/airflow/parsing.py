@@ -13,13 +13,13 @@ from airflow import settings as airflow_settings
 from airflow.utils import file as airflow_files
 
 from grampus.domain.airflow.facts import Settings
+from grampus.domain.airflow.homes import USUAL_PATH
 from grampus.domain.workflow import Airflow
 from grampus.tasks.airflow.expansion import expansion_of
 from grampus.tasks.airflow.import_errors import read_traceback
 from grampus.tasks.airflow.names import forget_plugins, new_dag_bag, parsing_context
+from grampus.tasks.airflow.own_version import OwnVersion
 from grampus.tasks.failure import TaskFailure
-
-_USUAL_HOME = "/opt/airflow"
 
 
 class BrokenFile(TaskFailure):
@@ -29,7 +29,7 @@ class BrokenFile(TaskFailure):
 
 
 def enter(root: Path, settings: Settings) -> None:
-    """Makes the bundle Airflow's home, with its `dags`, `plugins` and `config`."""
+    """Makes `root` Airflow's home, with its `dags`, `plugins` and `config`."""
     dags = str(root / settings.dags)
     plugins = str(root / settings.plugins) if settings.plugins else os.devnull
     os.environ["AIRFLOW_HOME"] = airflow_settings.AIRFLOW_HOME = str(root)
@@ -49,7 +49,7 @@ def _name_modules_without(root: Path) -> None:
 
     def module_name(file_path: str) -> Any:
         if file_path.startswith(f"{root}/"):
-            file_path = _USUAL_HOME + file_path.removeprefix(str(root))
+            file_path = USUAL_PATH + file_path.removeprefix(str(root))
         return original(file_path)
 
     for module in [each for name, each in sys.modules.items() if name.startswith("airflow.")]:
@@ -69,8 +69,12 @@ def parse(root: Path, path: Path) -> dict[str, Any]:
 
 def deployed_dag(root: Path, step: Airflow, settings: Settings) -> Any:
     """Returns the DAG of a task. Raises TaskFailure if it isn't the one that was deployed."""
+    path = root / step.file
+    if not path.is_file() and (own := OwnVersion.of_attempt(root)):
+        path = own.code / step.file
+        _name_modules_without(own.code)
     with parsing_context(dag_id=step.dag, task_id=step.task):
-        dag = parse(root / settings.dags, root / step.file).get(step.dag)
+        dag = parse(root / settings.dags, path).get(step.dag)
     if dag is None:
         raise TaskFailure(f"{step.file} no longer creates {step.dag}: run `grampus deploy` again")
     if graph_digest(dag) != settings.graph:

@@ -29,7 +29,7 @@ from grampus.domain.airflow.tables import likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
 from grampus.tasks.airflow.describing import Lines, describe
 from grampus.tasks.airflow.engine.attempt import Supervising
-from grampus.tasks.airflow.image_paths import uses_of_missing_homes
+from grampus.tasks.airflow.image_paths import complete_home, uses_of_missing_homes
 from grampus.tasks.airflow.library import is_before, version
 from grampus.tasks.airflow.names import DAG, TaskGroup, conf, get_listener_manager
 from grampus.tasks.airflow.parsing import BrokenFile, parse
@@ -48,6 +48,8 @@ class _Fork(NamedTuple):
 
 def read_folder(root: Path, supervisor: Supervising) -> list[FileFacts]:
     paths = list_py_file_paths(root / supervisor.settings.dags)
+    # Airflow would follow the links, and list files twice.
+    complete_home(root, supervisor.attempt.step.home, with_links=True)
     todo = deque(os.path.relpath(path, root) for path in paths)
     timeout = conf.getfloat("core", "dagbag_import_timeout")
     limit = timeout + _GRACE_S if timeout > 0 else 600

@@ -48,7 +48,8 @@ class AirflowHomes:
         """`copy` is the attempt's own folder, and `deployed` has the project's newest files. Raises
         CannotStartHere, TaskFailure, and OSError if the disk is full."""
         task, given = plan(invocation.spec).task, invocation.home
-        assert task.airflow is not None and task.airflow.home is not None
+        assert task.airflow is not None
+        assert task.airflow.home is not None
         folder, is_new, warnings, variables = copy, True, [], {}
         if given is not None:
             home = self._create(given)

@@ -4,7 +4,7 @@ connections that they need are on the workers."""
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -13,7 +13,7 @@ import msgspec
 
 from grampus.domain.airflow.facts import FileFacts, Settings
 from grampus.domain.airflow.versions import is_emulated
-from grampus.errors import GrampusError, InvalidInput, Problem, Refused
+from grampus.errors import GrampusError, InvalidInput, NotFound, Problem, Refused
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers import DagFinding, DagReport
 from grampus.sdk.deploying.airflow import notes
@@ -23,6 +23,8 @@ from grampus.sdk.deploying.airflow.container_files import Setting, find_settings
 from grampus.sdk.deploying.airflow.earlier_runs import earlier_runs_note
 from grampus.sdk.deploying.airflow.file import AirflowFile, environment_of, read_airflow_file
 from grampus.sdk.deploying.airflow.folders import folders_of
+from grampus.sdk.deploying.airflow.home_choice import HomeChoice, homes_in
+from grampus.sdk.deploying.airflow.home_layout import find_layout
 from grampus.sdk.deploying.airflow.other_settings import (
     OTHER_SETTINGS,
     date_findings,
@@ -47,6 +49,7 @@ from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.loading.project.whole import WholeProject
 from grampus.sdk.loading.required_files import with_digests
+from grampus.sdk.operations.cluster import ClusterOperations
 from grampus.sdk.operations.outputs import OutputOperations
 from grampus.sdk.operations.recent_runs import StartedRuns
 from grampus.sdk.operations.starts import StartOperations
@@ -90,15 +93,28 @@ class Dags:
         return [(name, file) for name, file in gone if file not in self.files]
 
 
-class DagReader(StartOperations, OutputOperations):
+class DagReader(StartOperations, OutputOperations, ClusterOperations):
     def __init__(self, transport: Transport, started: StartedRuns) -> None:
         super().__init__(transport)
         self._started = started
 
-    def load(self, project: Project, progress: Callable[[str], None]) -> Dags:
+    def load(
+        self, project: Project, progress: Callable[[str], None], members: Mapping[str, str | None]
+    ) -> Dags:
+        """`members` has the bundle of each workflow that the project has deployed."""
         file = read_airflow_file(project.root)
         packages = packages_of(file, project.root, project.notes)
         folder, bundle = _pack(project, file, packages)
+        choice = HomeChoice(
+            project.file.name,
+            file.home,
+            find_layout(project.root, bundle, folder.settings, folder.env),
+            self._deployed_homes(members),
+            self.workers(),
+            is_emulated=file.airflow == 2 and packages.has_default,
+        )
+        choice.check_release()
+        folder = replace(folder, home=choice.home)
         reading = Loaded(reading_workflow(folder), bundle, project.root)
         try:
             files = self._read_dags(reading, progress)
@@ -111,7 +127,22 @@ class DagReader(StartOperations, OutputOperations):
             project.notes.append(Problem(text))
         pools = {*project.file.pools, *(pool.name for pool in Pools(self._transport).list())}
         workflows = {each.name for each in self.workflows()}
-        folder = replace(folder, pools=pools, workflows=workflows)
+        names = {folder.workflow_name(dag.id) for each in files for dag in each.dags}
+        joining = (self.workflow(name).definition for name in names & workflows - set(members))
+        choice = replace(
+            choice,
+            deployed={*choice.deployed, *homes_in(joining)},
+            workers=self.workers(),
+            is_emulated=is_emulated(file.airflow, library),
+        )
+        folder, assumed = (
+            replace(folder, pools=pools, workflows=workflows, home=choice.home),
+            folder.home,
+        )
+        if folder.home != assumed and choice.layout.paths:
+            files = self._read_dags(
+                Loaded(reading_workflow(folder), bundle, project.root), progress
+            )
         files = [self._with_changed_dates(each, folder, file.env) for each in files]
         others = unapplied(find_settings(project.rule), folder.env, file.env)
         project.notes += notes_about(others, with_dates=not folder.lists(OTHER_SETTINGS, ""))
@@ -120,7 +151,19 @@ class DagReader(StartOperations, OutputOperations):
         if CHANGED_DATES in file.accepted:
             text = f"after this deployment, remove {CHANGED_DATES} from `accept`"
             project.notes.append(Problem(f"{text}, so that the next change doesn't go unnoticed"))
-        return collect(project, files, folder, bundle)
+        dags = collect(project, files, folder, bundle)
+        choice.check({task.group for each in dags.loaded for task in each.workflow.tasks})
+        project.notes += map(Problem, choice.notes())
+        return dags
+
+    def _deployed_homes(self, members: Mapping[str, str | None]) -> set[str]:
+        """Reads one DAG of each deployment."""
+        homes: dict[str | None, set[str]] = {}
+        for name, bundle in members.items():
+            if bundle and not homes.get(bundle):
+                with suppress(NotFound):
+                    homes[bundle] = homes_in([self.workflow(name).definition])
+        return set().union(*homes.values())
 
     def _with_changed_dates(
         self, file: FileFacts, folder: Folder, explicit: Collection[str]
@@ -144,6 +187,9 @@ class DagReader(StartOperations, OutputOperations):
             raise
         if (task := self.task(id, READING_TASK)).state != "SUCCEEDED":
             raise Refused(f"the DAG files can't be read: {task.reason}. See: grampus run logs {id}")
+        for warning in self.run(id).warnings:
+            if warning.text.startswith("/"):  # It's about a path of the home.
+                progress(warning.text)
         return msgspec.convert(self.result(id, READING_TASK)["files"], list[FileFacts])
 
     def _wait_for_reading(self, id: str, progress: Callable[[str], None]) -> None:
@@ -235,7 +281,8 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
             dags.problems += [report.describe(x) for x in report.findings if not x.accepted]
     project.notes += map(Problem, notes.missing_variables(files, project.root))
     project.notes += map(Problem, notes.lost_emails(verdicts, folder))
-    project.notes += map(Problem, notes.missing_homes(files))
+    if folder.home is None:
+        project.notes += map(Problem, notes.missing_homes(files))
     has_new = any(each.workflow.name not in folder.workflows for each in dags.loaded)
     if has_new and (text := earlier_runs_note(bundle)):
         project.notes.append(Problem(text))

@@ -32,6 +32,7 @@ _EXAMPLES = {
     "requires": "a file or a list of packages, such as requirements.txt",
     "constraints": "a file or a URL, such as constraints.txt",
     "python": 'a version such as "3.12", or the path of a Python on the workers',
+    "home": "shared or private",
     "prefix": "text, such as etl_",
     "exclude": "a list of patterns, such as [data/]",
     "env": "variables, such as {STAGE: prod}",
@@ -74,6 +75,7 @@ class AirflowFile(Struct, frozen=True):
     constraints: tuple[str, ...] | None = None
     plugins: str | bool | None = None
     config: str | bool | None = None
+    home: Literal["shared", "private"] | None = None
 
     @property
     def python_version(self) -> str:

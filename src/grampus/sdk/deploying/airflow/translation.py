@@ -19,6 +19,7 @@ from grampus.domain.validation.workflow import finish
 from grampus.domain.workflow import (
     DEFAULT_GROUP,
     Airflow,
+    AirflowHome,
     PoolClaim,
     Retry,
     Task,
@@ -47,6 +48,7 @@ class Folder:
     #: The pools and workflows that the cluster has.
     pools: Collection[str] = ()
     workflows: Collection[str] = ()
+    home: AirflowHome | None = None
 
     def accepts(self, finding: Finding, dag: str) -> bool:
         """Projects that were deployed before a difference got its name keep deploying."""
@@ -237,7 +239,7 @@ def _task(
 ) -> Task:
     return airflow_task(
         name,
-        step,
+        replace(step, home=folder.home),
         upstream=tuple(map(name_of, upstream)),
         requires=folder.requires,
         python=folder.python,
