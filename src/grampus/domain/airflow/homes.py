@@ -18,13 +18,18 @@ HOMES = "airflow"
 #: For an attempt in a lasting home: its own version's files, and the record of the deployed ones.
 CODE_VARIABLE, RECORD_VARIABLE = "GRAMPUS_AIRFLOW_CODE", "GRAMPUS_AIRFLOW_RECORD"
 SHARING_ADVICE = "add the line `home: shared` to airflow.yaml"
+UNUSED_HOME = (
+    "this version of the DAG has a private home, so it doesn't see the files that the project's"
+    " other DAGs share. To change that, deploy it again"
+)
 _FOLDER = re.compile(rf"{HOMES}/(?P<project>{SOURCE_NAME[1:-1]})\.(?P<number>[0-9]{{1,9}})")
 
 
 class GivenHome(Struct, frozen=True, array_like=True):
     """The home of an attempt."""
 
-    #: The ID of a checkpoint directory, and the folder in it.
+    #: The ID of a checkpoint directory, and the folder in it. Both are "" if the run's version
+    #: doesn't use the home that its project has now.
     disk: str
     folder: str
     #: What the project has deployed, as of the ledger's `revision`.

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from grampus.domain.airflow.homes import GivenHome, folder_of, project_of, trial_home
+from grampus.ledger.apply_versions import HOME_VERSION
+from grampus.ledger.deployments.queries import source_of
 from grampus.ledger.homes import queries
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -23,14 +25,20 @@ class GivenHomes:
     ) -> tuple[GivenHome | None, str]:
         """Returns the home, if the run has one, and why the attempt has to fail, or ""."""
         if not (project := project_of(graph.tasks)):
-            return None, ""
+            source = "" if is_trial else source_of(self._reads, graph.workflow.name)
+            has_homes = source and self._reads.has_version(HOME_VERSION)
+            is_placed = has_homes and queries.read_home(self._reads.database, source).disk
+            is_left_out = is_placed and self._newest_of(source)[0] is not None
+            return GivenHome(
+                "", "", graph.workflow.bundle or "", {}, 0
+            ) if is_left_out else None, ""
         db = self._reads.database
         if is_trial:
             folder, revision = trial_home(run), 0
             row = queries.read_home(db, folder)
         elif queries.belongs_to(db, graph.workflow.name, version, project):
             row = queries.read_home(db, project)
-            newest, revision = self._newest.get(project) or self._read_newest(project)
+            newest, revision = self._newest_of(project)
             folder, graph = folder_of(project, row.number), newest or graph
         else:
             return None, f"only DAGs of the project {project} can use its home: run grampus deploy"
@@ -40,7 +48,9 @@ class GivenHomes:
         links = step.home.links if step and step.home else {}
         return GivenHome(row.disk, folder, bundle, links, revision, queries.was_used(db, row)), ""
 
-    def _read_newest(self, project: str) -> tuple[Graph | None, int]:
+    def _newest_of(self, project: str) -> tuple[Graph | None, int]:
+        if project in self._newest:
+            return self._newest[project]
         db = self._reads.database
         revision = db.value("SELECT value FROM meta WHERE key = 'revision'")
         graphs = (self._reads.graph(*each) for each in queries.deployed_versions(db, project))

@@ -78,6 +78,7 @@ class HomeFolder:
             for name in sorted({*own, *record})
             if not (deployed := record.get(name, [ABSENT])[0]).startswith(LINK)
             and deployed != own.get(name, ABSENT)
+            and _may_be_opened((code if name in own else self.path) / name)
         ]
         text = (
             f"Airflow's home has another deployment's {_names(names)}. This run imports modules and"
@@ -192,6 +193,14 @@ def _contents(folder: Path) -> dict[str, str]:
         for path in (Path(parent, each) for each in files):
             found[str(path.relative_to(folder))] = content_of(path)
     return found
+
+
+def _may_be_opened(path: Path) -> bool:
+    """Returns False for prose, settings, and Airflow code that is only ever imported."""
+    if path.suffix == ".py" and path.is_file():
+        text = path.read_bytes()
+        return b"__main__" in text or not (b"from airflow" in text or b"import airflow" in text)
+    return path.suffix != ".md" and path.name != "airflow.yaml"
 
 
 def _is_being_written(path: Path) -> bool:

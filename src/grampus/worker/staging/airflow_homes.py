@@ -51,7 +51,7 @@ class AirflowHomes:
         assert task.airflow is not None
         assert task.airflow.home is not None
         folder, is_new, warnings, variables = copy, True, [], {}
-        if given is not None:
+        if given is not None and given.disk:
             home = self._create(given)
             folder, is_new = str(home.path), not home.path.exists()
             variables = {CODE_VARIABLE: copy, RECORD_VARIABLE: str(home.record)}
@@ -66,7 +66,7 @@ class AirflowHomes:
         needed = (folder, copy, __file__, sys.executable, task.python or sys.executable)
         shown = show_home(
             task.airflow.home, folder, needed,
-            has_mounts=self._has_mounts(), is_lasting=given is not None, is_new=is_new,
+            has_mounts=self._has_mounts(), is_lasting=folder != copy, is_new=is_new,
         )  # fmt: skip
         return ShownHome(shown.path, copy, shown.mounts, warnings + shown.warnings, variables)
 

@@ -59,7 +59,8 @@ class HomeChoice:
         who = f"the workers of group {listed(sorted(groups))}"
         is_new = self.project not in self.deployed
         # The worker that has a deployed project's home may only be away.
-        if is_new and disks and not any(set.intersection(*disks)):
+        is_complete = len(disks) > 1 and all(x.connected and not x.draining for x in self.workers)
+        if (is_new or is_complete) and disks and not any(set.intersection(*disks)):
             text = f"{who} have no lasting disk in common for Airflow's home"
             raise _refusal(f"{text}: {_SHARED_DISK}, or set {_PRIVATE}")
         is_unknown = any(not self._disks(each) for each in groups if each != DEFAULT_GROUP)
@@ -75,6 +76,12 @@ class HomeChoice:
             yield (
                 "each task gets a temporary copy of Airflow's home, so no other task sees the files"
                 f" that it writes. To share them, {SHARING_ADVICE}. Otherwise add `home: private`"
+            )
+        empty = [each for each in self.layout.folders if each not in ("logs", "config")]
+        if empty and self.is_shared and self.project not in self.deployed:
+            yield (
+                "these folders of Airflow's container aren't among the deployed files, so they begin"
+                f" empty: {listed(empty)}. If tasks need what is in them today, copy it to the home"
             )
         for name in sorted(filter(None, self.deployed)):
             if name != self.project or not self.is_shared:

@@ -18,6 +18,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.spark import bare_submit_warning
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
@@ -229,6 +230,8 @@ class LaunchSteps:
         )
         if text := bare_submit_warning(attempt.task):
             append_warning(path, text)
+        if invocation.home is not None and not invocation.home.disk:
+            append_warning(path, UNUSED_HOME)
         for lost in invocation.lost_attempts:
             append_warning(path, f"resumes without the files of attempt {lost}, which was lost")
         if attempt.bundle and (text := python_warning(attempt.task, attempt.bundle)):

@@ -1,0 +1,171 @@
+"""What a deployment does to a home, and what the tasks of each version then see."""
+
+import os
+import shutil
+import sys
+from importlib import import_module
+from importlib.machinery import SourceFileLoader
+from itertools import count, product
+
+import pytest
+from jinja2 import Environment, FileSystemLoader
+
+from grampus.domain.airflow.homes import GivenHome
+from grampus.domain.workflow import AirflowHome
+from grampus.tasks.airflow.image_paths import complete_home
+from grampus.tasks.airflow.own_version import OwnVersion
+from grampus.worker.homes import deployed_files, shown_home
+from grampus.worker.homes.deployed_files import HomeFolder
+
+
+def write(root, files):
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        if text is None:
+            (root / name).unlink(missing_ok=True)
+        else:
+            (root / name).write_text(text)
+
+
+class Home(HomeFolder):
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.numbers = count(1)
+
+    def deploy(self, files, links=None, revision=None, was_used=False):
+        number = next(self.numbers)
+        self.source = self.path.with_name(str(number))
+        write(self.source, {"airflow.yaml": str(number), **files})
+        self.given = GivenHome("", "", str(number), links or {}, revision or number, was_used)
+        return self.again()
+
+    def again(self):
+        return " ".join(self.update(self.given, self.source))
+
+    def files(self):
+        found = (x for x in self.path.rglob("*") if x.is_file() and x.name != "airflow.yaml")
+        return {str(each.relative_to(self.path)): each.read_text() for each in found}
+
+
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "fsync", lambda descriptor: None)
+    return Home(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("old", "task", "new"), [*product([None, "a"], *[[None, "a", "b", "c"]] * 2)]
+)
+def test_a_change_of_one_side_wins_and_a_conflict_is_reported(home, old, task, new):
+    home.deploy({"d/f": old})
+    write(home.path, {"d/f": task})
+    warning = home.deploy({"d/f": new})
+    is_conflict = len({old, task, new}) == 3
+    assert home.files().get("d/f") == (new if task == old or (is_conflict and not task) else task)
+    assert ("d/f" in warning) == is_conflict
+    assert ("d/f" in home.again()) == bool(is_conflict and task and new)
+    if is_conflict:
+        write(home.path, {"d/f": None} if task else {})
+        home.again()
+        assert (home.files().get("d/f"), home.again()) == (new, "")
+
+
+@pytest.mark.parametrize("after", [0, 1, 2])
+def test_any_version_can_follow_a_crash_at_any_step(tmp_path, monkeypatch, after):
+    versions = [{"a": "0", "b": "0", "c/d": "0"}, {"a": "1", "b/x": "1", "c": "1"}, {"a": "2"}]
+
+    def sync(path):
+        if next(steps) == crash:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(deployed_files, "_sync", sync)
+    for crash in range(100):
+        home, steps = Home(tmp_path / str(crash)), count(100)
+        home.deploy(versions[0])
+        write(home.path, {"own": "task"})
+        steps = count()
+        try:
+            home.deploy(versions[1])
+            break
+        except KeyboardInterrupt:
+            assert home.deploy(versions[after]) == ""
+            assert home.files() == {**versions[after], "own": "task"}
+    assert 8 < crash < 99
+
+
+def test_files_that_are_in_use_or_behind_a_link_stay(home, tmp_path):
+    names = ("logged.db", "open", "linked/f")
+    home.deploy(dict.fromkeys(names, "old"))
+    write(home.path, {"logged.db-wal": "rows"})
+    (home.path / "linked").symlink_to((home.path / "linked").rename(tmp_path / "outside"))
+    with open(home.path / "open", "a"):
+        assert "linked/f, logged.db, open," in home.deploy(dict.fromkeys(names, "new"))
+    home.again()
+    assert [(home.path / name).read_text() for name in names] == ["old", "new", "old"]
+
+
+def test_late_assignments_links_modes_and_a_missing_home(home):
+    home.deploy({"etl/a": "1", "run": ""}, {"dags": "etl"}, revision=5)
+    home.deploy({"etl/a": "0"}, revision=4)
+    assert (home.path / "dags/a").read_text() == "1"
+    assert home.deploy({"dags/a": "1", "run": ""}, revision=6) == ""
+    assert sorted(os.listdir(home.path)) == ["airflow.yaml", "dags", "run"]
+    (home.source / "run").chmod(0o700)
+    home.update(GivenHome("", "", "next", {}, 7), home.source)
+    assert os.access(home.path / "run", os.X_OK)
+    shutil.rmtree(home.path)
+    assert "was missing" in home.deploy({"dags/a": "1"}, was_used=True)
+    assert home.files() == {"dags/a": "1"}
+    complete_home(
+        home.path, AirflowHome(links={"x/y": "../dags"}, folders=("z", "dags")), with_links=True
+    )
+    assert (os.listdir(home.path / "x/y"), os.listdir(home.path / "z")) == (["a"], [])
+
+
+def test_a_run_keeps_its_modules_and_templates_unless_a_task_wrote_them(home, monkeypatch):
+    modules = ("etl/__init__.py", "etl/changed.py", "etl/removed.py", "etl/written.py", "gone.py")
+    home.deploy({**dict.fromkeys(modules, "V = 1 # from airflow"), "a.sql": "1", "b.sql": "1"})
+    own = OwnVersion(home.path, home.source, home.record)
+    assert home.describe_differences(own.code) == []
+    home.deploy({**dict.fromkeys(modules[:2], "V = 2 # from airflow"), "a.sql": "2", "job.py": ""})
+    assert "'s a.sql, b.sql, job.py. " in home.describe_differences(own.code)[0]
+    write(home.path, {"etl/written.py": "V = 3"})
+    for name in ("get_code", "exec_module"):
+        monkeypatch.setattr(SourceFileLoader, name, getattr(SourceFileLoader, name))
+    monkeypatch.setattr(FileSystemLoader, "get_source", FileSystemLoader.get_source)
+    monkeypatch.setattr(sys, "path", [str(home.path), str(own.code), *sys.path])
+    own.pin_modules()
+    own.pin_templates()
+    names = ("etl", "etl.changed", "etl.removed", "etl.written", "gone")
+    for name in names:
+        monkeypatch.setitem(sys.modules, name, None)
+        del sys.modules[name]
+    found = [import_module(name) for name in names]
+    assert [each.V for each in found] == [1, 1, 1, 3, 1]
+    assert [each.__file__ for each in found] == [str(home.path / each) for each in modules]
+    jinja = Environment(loader=FileSystemLoader(home.path))
+    assert [jinja.get_template(name).render() for name in ("a.sql", "b.sql")] == ["1", "1"]
+
+
+def test_the_images_path_is_shown_or_the_reason_is_given(tmp_path, monkeypatch):
+    path, folder = tmp_path / "opt/airflow", str(tmp_path / "home")
+    monkeypatch.setattr(shown_home, "USUAL_PATH", str(path))
+
+    def show(project="shop", paths=(str(path),), needed=(), has_mounts=True):
+        shown = shown_home.show_home(
+            AirflowHome(project, paths), folder, needed,
+            has_mounts=has_mounts, is_lasting=bool(project), is_new=True,
+        )  # fmt: skip
+        assert shown.mounts == (() if shown.path == folder else ((folder, str(path)),))
+        return bool(shown.mounts), " ".join(shown.warnings)
+
+    assert show() == show(paths=()) == show("") == (True, "")
+    assert show(paths=(), has_mounts=False) == (False, "")
+    assert f"ln -sfn {folder} {path}" in show(has_mounts=False)[1]
+    assert "no folder /no-such-top" in show("", ("/no-such-top/airflow",))[1]
+    write(path, {"venv/python": ""})
+    assert show("") == (False, "")
+    assert "has files on the worker" in show()[1]
+    assert "would hide" in show(needed=[f"{path}/venv/python"])[1]
+    path.symlink_to(path.rename(folder))
+    assert show(has_mounts=False) == (False, "")
