@@ -92,7 +92,7 @@ def main(
     except SystemExit as error:
         code = _exit(output, error)
     except NotYet as error:
-        if poll_interval(spec.task) is None:
+        if poll_interval(spec.task) is None and spec.task.airflow is None:
             text = f"{one_line(error)}: only a task with `poll` checks again"
             _failed(output, text, class_names(error), f"{text}\n")
         else:

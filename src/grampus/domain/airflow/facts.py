@@ -39,6 +39,10 @@ class Settings(Struct, frozen=True, omit_defaults=True):
     schedules: dict[str, str | None] = {}
     #: If its file reads variables: `TaskFacts.shape`, or `DagFacts.options` for the last task.
     shape: str = ""
+    #: Whether a deferred or rescheduled try goes on in further attempts. The ledger reads this too.
+    frees_slots: bool = False
+    #: The pools in which deferred tasks keep their places.
+    include_deferred: tuple[str, ...] = ()
 
 
 class Finding(Struct, frozen=True):
@@ -102,6 +106,8 @@ class TaskFacts(Struct, frozen=True, omit_defaults=True):
     other_dag: str = ""
     #: Its process only waits for another DAG, which may need its slot.
     waits_for_dag: bool = False
+    #: It is a sensor that sleeps between its checks.
+    pokes: bool = False
     #: The arguments that it sets and other features that it uses, by their names in `tables`.
     uses: tuple[str, ...] = ()
     inlets: tuple[Asset, ...] = ()

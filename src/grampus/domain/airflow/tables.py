@@ -14,6 +14,7 @@ DIFFERENCES = (
     "late_start", "other_ticks", "deferred_keeps_slot", "no_effect", "no_asset_events",
     "missing_dag", "may_fail", "untested_version", "changed_dates", "other_settings", "no_email",
     "reads_variables", "other_schedule",
+    "mapped_branches",
 )  # fmt: skip
 
 #: Arguments that become part of the workflow.
@@ -56,6 +57,18 @@ DIFFERENT = {
         rule: ("late_start", f"with trigger_rule {rule}, it still waits for all upstream tasks")
         for rule in _LATE_RULES
     },
+    "a mapped branch in Airflow 2": (
+        "mapped_branches",
+        "it decides for each map index, while Airflow 2 may apply one decision to all of them",
+    ),
+    "a mapped branch in Airflow 3": (
+        "mapped_branches",
+        "it skips tasks for each map index, while Airflow 3 may ignore that and run them all",
+    ),
+    "a mapped one_ rule": (
+        "mapped_branches",
+        "its trigger rule looks at its own map index, while Airflow 2 may look at all of them",
+    ),
     "deferrable": ("deferred_keeps_slot", "it keeps its slot and its pool while it's deferred"),
     "outlets": ("no_asset_events", "its outlets publish no events until you pin your Airflow"),
     "mail": ("no_email", "no email is sent until you add the connection smtp_default"),

@@ -41,28 +41,32 @@ def send_failure_email(task: Any, context: Any, error: BaseException, log: Any) 
         task_runner._send_error_email_notification(task, context["ti"], context, error, log)
 
 
-def trigger_arguments(request: Any) -> dict[str, Any]:
-    """Returns the arguments of a `DeferTask`'s trigger, as the triggerer would get them."""
+def deferred_arguments(request: Any) -> tuple[Any, Any]:
+    """Returns the serialized arguments of a `DeferTask`'s trigger, and those of its method."""
     if is_before(3, 2):
         from airflow.serialization.serialized_objects import BaseSerialization
 
-        return dict(BaseSerialization.deserialize(request.model_dump()["trigger_kwargs"]))
+        of_method = BaseSerialization.serialize(request.next_kwargs or {})
+        return request.model_dump()["trigger_kwargs"], of_method
+    return request.trigger_kwargs, request.next_kwargs or {}
+
+
+def read_arguments(serialized: Any) -> dict[str, Any]:
+    if is_before(3, 2):
+        from airflow.serialization.serialized_objects import BaseSerialization
+
+        return dict(BaseSerialization.deserialize(serialized))
     from airflow.sdk import serde
 
-    return dict(serde.deserialize(request.trigger_kwargs))
+    return dict(serde.deserialize(serialized))
 
 
 def resume_arguments(given: dict[str, Any], **more: Any) -> Any:
-    """Returns the `next_kwargs` with which a task resumes. `given` are those of its `DeferTask`."""
+    """Returns the `next_kwargs` with which a task resumes. `given` are serialized already."""
     if is_before(3, 2):
         from airflow.serialization.serialized_objects import BaseSerialization
 
-        return BaseSerialization.serialize(given | more)
+        return BaseSerialization.serialize((read_arguments(given) if given else {}) | more)
     from airflow.sdk import serde
 
     return given | {name: serde.serialize(value) for name, value in more.items()}
-
-
-async def kill_trigger(trigger: Any) -> None:
-    if hasattr(trigger, "on_kill"):  # Since 3.3.
-        await trigger.on_kill()

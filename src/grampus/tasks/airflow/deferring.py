@@ -1,58 +1,70 @@
-"""Runs the trigger of a deferred task in the task's own process."""
+"""Converts between a `Deferral` and the requests and events of Airflow 3."""
 
 from __future__ import annotations
 
 import asyncio
 import pkgutil
 import traceback
-from contextlib import suppress
 from typing import Any
 
 from airflow.sdk.bases.operator import TRIGGER_FAIL_REPR, TriggerFailureReason
+from msgspec.structs import replace
 
 from grampus.clock import SystemClock
-from grampus.tasks.airflow.compatibility import kill_trigger, resume_arguments, trigger_arguments
-from grampus.tasks.airflow.engine.term_watch import cancelling_on_term, end_if_terminated
+from grampus.domain.airflow.dates import to_datetime, to_ms
+from grampus.tasks.airflow.compatibility import deferred_arguments, read_arguments, resume_arguments
+from grampus.tasks.airflow.engine.attempt import Attempt
+from grampus.tasks.airflow.engine.deferral import Deferral, stay
+from grampus.tasks.airflow.engine.term_watch import end_if_terminated
+from grampus.tasks.airflow.supervisor import Supervisor
+from grampus.tasks.airflow.triggers import TriggerTimeout, first_event, held_by, moment_of
 
 
-def wait_for_trigger(request: Any, ti: Any) -> tuple[str, dict[str, Any]]:
-    """Returns the task's state, and the fields of `TIRunContext` with which the operator resumes.
-    There are none if the trigger has ended the task."""
-    limits = [] if request.trigger_timeout is None else [request.trigger_timeout.total_seconds()]
+def deferral_of(ti: Any, supervisor: Supervisor) -> Deferral:
+    request, now = supervisor.end, to_datetime(SystemClock().now())
+    limits = [] if request.trigger_timeout is None else [now + request.trigger_timeout]
     if ti.task.execution_timeout:
-        end = (ti.start_date + ti.task.execution_timeout).timestamp()
-        limits.append(end - SystemClock().now() / 1000)
+        limits.append(ti.start_date + ti.task.execution_timeout)
+    of_trigger, of_method = deferred_arguments(request)
+    return Deferral(
+        trigger=request.classpath,
+        trigger_arguments=of_trigger,
+        method=request.next_method,
+        arguments=of_method,
+        started=to_ms(ti.start_date),
+        limit=min(map(to_ms, limits), default=None),
+        moment=moment_of(request.classpath, lambda: read_arguments(of_trigger)),
+        holds=held_by(ti.task, supervisor.settings),
+        xcom=supervisor.xcom,
+        skips=supervisor.skips,
+    )
+
+
+def wait_for_trigger(deferral: Deferral, ti: Any, attempt: Attempt) -> Deferral | str:
+    """Returns how the operator resumes, or the task's state if the trigger has ended it."""
     try:
-        event = asyncio.run(_first_event(request, ti, min(limits, default=None)))
-    except TimeoutError:
-        return _failure(TriggerFailureReason.TRIGGER_TIMEOUT)
-    except (Exception, asyncio.CancelledError):
+        event = asyncio.run(_first_event(deferral, ti, attempt))
+        if not (state := getattr(event, "task_instance_state", None)):
+            arguments = resume_arguments(deferral.arguments, event=event.payload)
+            return replace(deferral, arguments=arguments, has_fired=True)
+    except TriggerTimeout:
+        return _failure(deferral, error=TriggerFailureReason.TRIGGER_TIMEOUT.value)
+    except (Exception, asyncio.CancelledError) as error:
         end_if_terminated()
-        traceback.print_exc()
-        return _failure(TriggerFailureReason.TRIGGER_FAILURE)
-    if state := getattr(event, "task_instance_state", None):
-        for key, value in (event.xcoms or {}).items():
-            ti.xcom_push(key, value)
-        return state.value, {}
-    arguments = resume_arguments(request.next_kwargs or {}, event=event.payload)
-    return "deferred", {"next_method": request.next_method, "next_kwargs": arguments}
+        lines = traceback.format_exception(error)
+        return _failure(deferral, error=TriggerFailureReason.TRIGGER_FAILURE.value, traceback=lines)
+    stay(attempt)
+    for key, value in (event.xcoms or {}).items():
+        ti.xcom_push(key, value)
+    return str(state.value)
 
 
-def _failure(reason: Any) -> tuple[str, dict[str, Any]]:
-    arguments = resume_arguments({}, error=reason.value)
-    return "deferred", {"next_method": TRIGGER_FAIL_REPR, "next_kwargs": arguments}
+def _failure(deferral: Deferral, **why: Any) -> Deferral:
+    arguments = resume_arguments({}, **why)
+    return replace(deferral, method=TRIGGER_FAIL_REPR, arguments=arguments, has_fired=True)
 
 
-async def _first_event(request: Any, ti: Any, seconds: float | None) -> Any:
-    trigger = pkgutil.resolve_name(request.classpath)(**trigger_arguments(request))
+async def _first_event(deferral: Deferral, ti: Any, attempt: Attempt) -> Any:
+    trigger = pkgutil.resolve_name(deferral.trigger)(**read_arguments(deferral.trigger_arguments))
     trigger.task_instance = ti
-    try:
-        with cancelling_on_term():
-            async with asyncio.timeout(seconds):
-                return await anext(trigger.run())
-    except asyncio.CancelledError:
-        await kill_trigger(trigger)
-        raise
-    finally:
-        with suppress(Exception):  # As in Airflow's triggerer.
-            await trigger.cleanup()
+    return await first_event(trigger, deferral, attempt)

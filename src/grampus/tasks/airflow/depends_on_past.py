@@ -11,7 +11,7 @@ from grampus.tasks.airflow.other_runs import Runs
 
 def wait_for_past(task: Any, attempt: Attempt, runs: Runs, now: int) -> Outcome | None:
     """Returns when to look again, or None if the task may run."""
-    if attempt.saved or not task.depends_on_past:
+    if attempt.saved or attempt.phase or not task.depends_on_past:
         return None
     skips_manual_runs = task.dag.catchup and task.dag.timetable.can_be_scheduled
     for run in runs.before(runs.own.dag, runs.own.dates.logical_date):

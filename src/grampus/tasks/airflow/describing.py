@@ -19,7 +19,12 @@ from grampus.domain.airflow.facts import DagFacts, Finding, TaskFacts, Timetable
 from grampus.domain.airflow.tables import REPLACE_SCHEDULE, SUPPORTED
 from grampus.domain.schedules.schedule import check_schedule, next_tick
 from grampus.tasks.airflow import asset_facts
-from grampus.tasks.airflow.expansion import expansion_of, is_mapped, mapped_group_id
+from grampus.tasks.airflow.expansion import (
+    branches_by_element,
+    expansion_of,
+    is_mapped,
+    mapped_group_id,
+)
 from grampus.tasks.airflow.library import is_airflow_2
 from grampus.tasks.airflow.names import (
     DAG,
@@ -200,6 +205,7 @@ def _task(task: Any, lines: Lines, decides: bool, weights: Mapping[str, int]) ->
         description=_summary(task.doc_md or task.doc),
         other_dag=other if is_needed else "",
         waits_for_dag=_waits_for_dag(task),
+        pokes=_pokes(task),
         uses=tuple(_uses(task)),
     )
 
@@ -221,8 +227,13 @@ def group_path(group: Any) -> str:
     return ".".join(names)
 
 
+def _pokes(task: Any) -> bool:
+    kind = task.operator_class if is_mapped(task) else type(task)
+    is_sensor = any(each.__name__ == "BaseSensorOperator" for each in kind.__mro__)
+    return is_sensor and _argument(task, "mode") != "reschedule"
+
+
 def _waits_for_dag(task: Any) -> bool:
-    """Deferrable tasks don't count: there may be hundreds, and only slots limit their processes."""
     kind = task.operator_class if is_mapped(task) else type(task)
     classes = {each.__name__ for each in kind.__mro__}
     if _argument(task, "deferrable") or _argument(task, "mode") == "reschedule":
@@ -230,6 +241,12 @@ def _waits_for_dag(task: Any) -> bool:
     if "TriggerDagRunOperator" in classes:
         return bool(_argument(task, "wait_for_completion"))
     return "ExternalTaskSensor" in classes
+
+
+def _starts_after_one_element(task: Any) -> bool:
+    if not rule_of(task).startswith("one_") or not (group := mapped_group_id(task)):
+        return False
+    return any(mapped_group_id(each) == group for each in task.upstream_list)
 
 
 def _is_empty(task: Any) -> bool:
@@ -279,6 +296,8 @@ def _uses(task: Any) -> Iterator[str]:
         "deferrable": _argument(task, "deferrable") or kind.__name__.endswith("Async"),
         "mail in Airflow 2" if is_airflow_2() else "mail": sends_mail and not _can_mail(),
         "a mapped task group inside another": len(list(task.iter_mapped_task_groups())) > 1,
+        f"a mapped branch in Airflow {2 if is_airflow_2() else 3}": branches_by_element(task),
+        "a mapped one_ rule": is_airflow_2() and _starts_after_one_element(task),
         "an operator that asks a person": "HITLOperator" in classes,
         "the clearing by ExternalTaskMarker": "ExternalTaskMarker" in classes,
         "a custom weight_rule": _weight_rule(task) not in _WEIGHT_RULES,

@@ -49,6 +49,16 @@ def skipped_by_element(task: Any, xcom: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(sorted(map(name_of, skipped)))
 
 
+def branches_by_element(task: Any) -> bool:
+    """Returns True if each element of a task decides about the downstream ones with its number."""
+    kind = task.operator_class if is_mapped(task) else type(task)
+    # In Airflow 2, every sensor has the SkipMixin.
+    is_sensor = any(each.__name__ == "BaseSensorOperator" for each in kind.__mro__)
+    if is_sensor or not (_branches(task) and _is_expanded(task)):
+        return False
+    return any(map(mapped_group_id, task.downstream_list))
+
+
 def _is_expanded(task: Any) -> bool:
     return is_mapped(task) or task.get_closest_mapped_task_group() is not None
 

@@ -28,10 +28,12 @@ from grampus.tasks.airflow.child_requests import serve_child
 from grampus.tasks.airflow.compatibility import allow_classes_in_xcoms, mapped_group_fields
 from grampus.tasks.airflow.depends_on_past import wait_for_past
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
+from grampus.tasks.airflow.engine.deferral import Deferral, pass_on, stay, take_over
 from grampus.tasks.airflow.engine.term_watch import end_if_terminated
 from grampus.tasks.airflow.expansion import skipped_by_element
 from grampus.tasks.airflow.other_runs import DagRun
 from grampus.tasks.airflow.parsing import parse
+from grampus.tasks.airflow.poking import take_one_turn, why_later
 from grampus.tasks.airflow.supervisor import Supervisor, make, run_model
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.run_warnings import warn
@@ -106,29 +108,39 @@ def run_task(task: Any, supervisor: Supervisor) -> Outcome:
     supervisor.upstream = task.get_flat_relative_ids(upstream=True)
     supervisor.first_look = read_date(attempt.saved) if attempt.saved else to_datetime(clock.now())
     looks = attempt.looks if attempt.saved else 0
+    if deferral := take_over(attempt):
+        supervisor.xcom, supervisor.skips = deferral.xcom, deferral.skips
+    elif attempt.is_crowded:
+        from airflow.sdk.bases.sensor import AirflowRescheduleException
+
+        take_one_turn(task, AirflowRescheduleException)
     while True:
-        state, error = _execute(task, supervisor, looks)
+        state, error = _execute(task, supervisor, looks, deferral)
         if state != "up_for_reschedule":
             return _outcome(task, supervisor, state, error)
         due = to_ms(supervisor.end.reschedule_date)
-        if attempt.spec.task.poll is not None:
+        if attempt.spec.task.poll is not None or attempt.can_hand_over:
             saved = supervisor.first_look.isoformat()
-            return Outcome("later", "the sensor's condition isn't met", due=due, saved=saved)
-        # An operator that reschedules itself without declaring it has to keep its slot.
+            return Outcome("later", why_later(attempt), due=due, saved=saved)
         time.sleep(max(due - clock.now(), 0) / 1000)
         supervisor.xcom.clear()
         looks += 1
 
 
-def _execute(task: Any, supervisor: Supervisor, looks: int) -> tuple[str, BaseException | None]:
+def _execute(
+    task: Any, supervisor: Supervisor, looks: int, deferral: Deferral | None = None
+) -> tuple[str, BaseException | None]:
     """Runs the operator, its triggers and its callbacks. Returns Airflow's state."""
     attempt, retries, log = supervisor.attempt, supervisor.settings.retries, RunnerLog()
     allow_classes_in_xcoms(task.dag, log)
     task_runner.get_listener_manager().hook.on_starting(component=task_runner.TaskRunnerMarker())
     failure = "up_for_retry" if attempt.try_number <= retries else "failed"
-    started = SystemClock().now()
-    resume: dict[str, Any] = {}
+    started = deferral.started if deferral else SystemClock().now()
+    error: BaseException | None = None
     while True:
+        resume: dict[str, Any] = {}
+        if deferral:
+            resume = {"next_method": deferral.method, "next_kwargs": deferral.arguments}
         ti = instance_of(
             task, supervisor.runs.own, attempt.map_index,
             attempt.earlier_tries + attempt.try_number, attempt.earlier_tries + retries,
@@ -136,15 +148,22 @@ def _execute(task: Any, supervisor: Supervisor, looks: int) -> tuple[str, BaseEx
         )  # fmt: skip
         ti.start_date = to_datetime(started)
         context = ti.get_template_context()
-        state, _, error = task_runner.run(ti, context, log)
-        end_if_terminated()
-        if state != "deferred" or supervisor.refusal:
+        if deferral is None or deferral.has_fired:
+            state, _, error = task_runner.run(ti, context, log)
+            end_if_terminated()
+            if state != "deferred" or supervisor.refusal:
+                break
+            pass_on(attempt, deferral := deferring.deferral_of(ti, supervisor))
+            log.info("The task keeps its slot while it's deferred.")
+        fired = deferring.wait_for_trigger(deferral, ti, attempt)
+        if isinstance(fired, str):
+            state = failure if fired == "failed" else fired
             break
-        log.info("The task keeps its slot while it's deferred.")
-        state, resume = deferring.wait_for_trigger(supervisor.end, ti)
-        if not resume:
-            state = failure if state == "failed" else state
-            break
+        deferral = fired
+        if supervisor.refusal:
+            stay(attempt)
+        elif attempt.phase == "trigger":
+            pass_on(attempt, deferral)
     if supervisor.refusal:
         state, error = "failed" if state == "failed" else failure, TaskFailure(supervisor.refusal)
         supervisor.refusal = ""

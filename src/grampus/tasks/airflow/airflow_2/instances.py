@@ -6,13 +6,15 @@ import getpass
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
+from airflow.exceptions import AirflowRescheduleException
 from airflow.listeners.listener import get_listener_manager
 from airflow.models import TaskInstance
 from airflow.models.taskinstance import _run_finished_callback
 from airflow.utils.session import create_session
+from msgspec.structs import replace
 from sqlalchemy import select
 
 from grampus.clock import SystemClock
@@ -20,13 +22,15 @@ from grampus.domain.airflow.dates import read_date, to_datetime, to_ms
 from grampus.domain.airflow.facts import name_of
 from grampus.domain.airflow.requests import TaskStatus
 from grampus.tasks.airflow.airflow_2 import database, rows, xcoms
-from grampus.tasks.airflow.airflow_2.deferring import wait_for_trigger
+from grampus.tasks.airflow.airflow_2.deferring import columns_of, deferral_of, wait_for_trigger
 from grampus.tasks.airflow.airflow_2.supervisor import Supervisor
 from grampus.tasks.airflow.depends_on_past import wait_for_past
 from grampus.tasks.airflow.engine.attempt import Outcome
+from grampus.tasks.airflow.engine.deferral import Deferral, pass_on, stay, take_over
 from grampus.tasks.airflow.engine.rendered_fields import record_fields
 from grampus.tasks.airflow.engine.term_watch import end_if_terminated
 from grampus.tasks.airflow.expansion import skipped_by_element
+from grampus.tasks.airflow.poking import take_one_turn, why_later
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.run_warnings import warn
 
@@ -41,18 +45,22 @@ def run_task(task: Any, supervisor: Supervisor) -> Outcome:
         return waiting
     supervisor.enter_run(task.dag)
     started = read_date(attempt.saved) if attempt.saved else to_datetime(clock.now())
-    _insert_instance(task, supervisor, started)
+    deferral = take_over(attempt)
+    _insert_instance(task, supervisor, to_datetime(deferral.started) if deferral else started)
+    if deferral:
+        _restore(task, supervisor, deferral)
+    elif attempt.is_crowded:
+        take_one_turn(task, AirflowRescheduleException)
     get_listener_manager().hook.on_starting(component=Runner())
     try:
         while True:
-            state, error = _execute(task, supervisor)
+            state, error = _execute(task, supervisor, deferral)
             if state != "up_for_reschedule":
                 return _outcome(task, supervisor, state, error)
             due = max(to_ms(each.reschedule_date) for each in _rows("task_reschedule", supervisor))
-            if attempt.spec.task.poll is not None:
-                reason = "the sensor's condition isn't met"
-                return Outcome("later", reason, due=due, saved=started.isoformat())
-            # An operator that reschedules itself without declaring it has to keep its slot.
+            if attempt.spec.task.poll is not None or attempt.can_hand_over:
+                saved = _first_look(supervisor) or started.isoformat()
+                return Outcome("later", why_later(attempt), due=due, saved=saved)
             time.sleep(max(due - clock.now(), 0) / 1000)
     finally:
         get_listener_manager().hook.before_stopping(component=Runner())
@@ -71,6 +79,11 @@ def _try_number(supervisor: Supervisor) -> int:
     return supervisor.attempt.earlier_tries + supervisor.attempt.try_number
 
 
+def _first_look(supervisor: Supervisor) -> str:
+    """In Airflow 2, the timeout of a rescheduled sensor covers all its tries."""
+    return supervisor.attempt.saved or supervisor.attempt.saved_before
+
+
 def _insert_instance(task: Any, supervisor: Supervisor, started: datetime) -> None:
     attempt, own = supervisor.attempt, supervisor.runs.own
     status = TaskStatus("", task.task_id, attempt.map_index, "queued", "", False)
@@ -81,14 +94,27 @@ def _insert_instance(task: Any, supervisor: Supervisor, started: datetime) -> No
         "unixname": _user(),
     }
     # A sensor reads from these rows when it first looked, and how often.
+    first = _first_look(supervisor)
+    since = read_date(first) if first else started
+    tries = {attempt.earlier_tries + 1} if first else set()
+    if attempt.saved:
+        tries.add(_try_number(supervisor))
     look = rows.key_of(own, task.task_id, attempt.map_index) | {
-        "try_number": _try_number(supervisor),
         "duration": 0,
-        **dict.fromkeys(("start_date", "end_date", "reschedule_date"), started),
+        **dict.fromkeys(("start_date", "end_date", "reschedule_date"), since),
     }
     with database.loading() as connection:
         rows.put(connection, "task_instance", [row])
-        rows.put(connection, "task_reschedule", [look] if attempt.saved else [])
+        rows.put(connection, "task_reschedule", [look | {"try_number": x} for x in sorted(tries)])
+
+
+def _restore(task: Any, supervisor: Supervisor, deferral: Deferral) -> None:
+    """Brings back what the operator did before it was deferred."""
+    supervisor.history.skips.update(deferral.skips)
+    status = TaskStatus("", task.task_id, supervisor.attempt.map_index, "deferred", "", False)
+    id = _running_instance(task, supervisor).dag_run.id
+    with database.loading() as connection:
+        rows.put(connection, "xcom", rows.xcom_rows(supervisor.runs.own, id, status, deferral.xcom))
 
 
 def _user() -> str:
@@ -98,11 +124,12 @@ def _user() -> str:
         return ""
 
 
-def _running_instance(task: Any, supervisor: Supervisor) -> Any:
+def _running_instance(task: Any, supervisor: Supervisor, deferral: Deferral | None = None) -> Any:
     """Does what Airflow's scheduler and its job do before a task runs or resumes."""
     key, table = supervisor.owner._asdict(), database.table("task_instance")
     with database.loading() as connection:
         running = {"state": "running", "try_number": _try_number(supervisor), "end_date": None}
+        running |= columns_of(deferral) if deferral else {}
         connection.execute(table.update().filter_by(**key).values(running))
     with create_session() as session:
         ti = session.scalars(select(TaskInstance).filter_by(**key)).unique().one()
@@ -111,10 +138,24 @@ def _running_instance(task: Any, supervisor: Supervisor) -> Any:
     return ti
 
 
-def _execute(task: Any, supervisor: Supervisor) -> tuple[str, BaseException | None]:
+def _execute(
+    task: Any, supervisor: Supervisor, deferral: Deferral | None
+) -> tuple[str, BaseException | None]:
     """Runs the operator, its triggers and its callbacks. Returns Airflow's state."""
+    attempt = supervisor.attempt
     while True:
-        ti, error = _running_instance(task, supervisor), None
+        if deferral and not deferral.has_fired:
+            ti = _running_instance(task, supervisor, deferral)
+            fired = wait_for_trigger(deferral, ti, attempt)
+            if not isinstance(fired, Deferral):
+                stay(attempt)
+                return _end_by_trigger(ti, fired), None
+            deferral = replace(fired, xcom=_xcoms(supervisor))
+            if supervisor.refusal:
+                stay(attempt)
+            elif attempt.phase == "trigger":
+                pass_on(attempt, deferral)
+        ti, error = _running_instance(task, supervisor, deferral), None
         with _around_operator(supervisor):
             try:
                 ti._run_raw_task()
@@ -127,12 +168,8 @@ def _execute(task: Any, supervisor: Supervisor) -> tuple[str, BaseException | No
         (row,) = _rows("task_instance", supervisor)
         if row.state != "deferred":
             return row.state, error
+        pass_on(attempt, deferral := deferral_of(task, row, _xcoms(supervisor), supervisor))
         ti.log.info("The task keeps its slot while it's deferred.")
-        ti.refresh_from_db()
-        # This is the only column whose times have no time zone.
-        limit = row.trigger_timeout and row.trigger_timeout.replace(tzinfo=UTC)
-        if event := wait_for_trigger(ti, limit):
-            return _end_by_trigger(ti, event), None
 
 
 @contextmanager
@@ -187,9 +224,13 @@ def _rows(name: str, supervisor: Supervisor) -> list[Any]:
         return list(connection.execute(query))
 
 
-def _outcome(task: Any, supervisor: Supervisor, state: str, error: BaseException | None) -> Outcome:
+def _xcoms(supervisor: Supervisor) -> dict[str, Any]:
     pushed = sorted(_rows("xcom", supervisor), key=lambda row: row.timestamp)
-    xcom = {row.key: xcoms.from_row(row.value, rows.pickles_xcoms()) for row in pushed}
+    return {row.key: xcoms.from_row(row.value, rows.pickles_xcoms()) for row in pushed}
+
+
+def _outcome(task: Any, supervisor: Supervisor, state: str, error: BaseException | None) -> Outcome:
+    xcom = _xcoms(supervisor)
     if state == "success":
         maps = _rows("task_map", supervisor)
         lengths = {"return_value": maps[0].length} if maps else {}
@@ -206,4 +247,9 @@ def _outcome(task: Any, supervisor: Supervisor, state: str, error: BaseException
     reason = "the operator failed: see its log"
     if error is not None:
         reason = str(error) if isinstance(error, TaskFailure) else one_line(error)
-    return Outcome("failed_for_good" if state == "failed" else "failed", reason, xcom=xcom)
+    return Outcome(
+        "failed_for_good" if state == "failed" else "failed",
+        reason,
+        xcom=xcom,
+        saved=_first_look(supervisor),
+    )

@@ -122,6 +122,27 @@ class Cluster:
     def declare(self, ending: requests.Declare | requests.OfferEvents) -> None:
         self._ask(ending)
 
+    def hand_over(self, request: requests.HandOver) -> None:
+        self._ask(request)
+
+    def read_hand_over(self) -> requests.HandOver:
+        return msgspec.json.decode(self._ask(requests.ReadHandOver()), type=requests.HandOver)
+
+    def memory(self) -> Any:
+        """Returns the secrets and inputs that the try has read, as JSON for `recall`."""
+        secrets = dict.fromkeys(self._secrets, "") | self._masked.sources
+        return secrets, msgspec.to_builtins(self.inputs)
+
+    def recall(self, memory: Any) -> None:
+        secrets, inputs = memory
+        self._secrets.update(secrets)
+        for text, source in secrets.items():
+            self._masked.add(text, source)
+        self.inputs |= msgspec.convert(inputs, set[Input])
+
+    def finish_output(self) -> None:
+        self._masked.finish()
+
     def _read(self, kind: ItemKind, name: str) -> str | None:
         item: Item | None = msgspec.json.decode(
             self._ask(requests.ReadItem(kind, name)), type=Item | None

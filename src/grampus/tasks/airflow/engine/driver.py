@@ -9,10 +9,11 @@ from importlib import import_module
 
 import msgspec
 
-from grampus.domain.airflow.requests import MAX_INPUTS, Declare, OfferEvents, Position
+from grampus.domain.airflow.requests import MAX_INPUTS, Declare, HandOver, OfferEvents, Position
 from grampus.domain.run import OUTPUT_NOT_KEPT, SECRET_IN_RESULT
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
 from grampus.tasks.airflow.engine.cluster import Cluster
+from grampus.tasks.airflow.engine.deferral import HandedOver
 from grampus.tasks.airflow.engine.masked_output import MaskedOutput
 from grampus.tasks.airflow.engine.term_watch import ending_after_term
 from grampus.tasks.failure import NotYet, TaskFailure, as_utf8, class_names, one_line
@@ -35,6 +36,8 @@ def run_attempt(spec: Spec) -> bytes:
     try:
         with ending_after_term(masked.finish):
             outcome: Outcome = import_module(EXECUTION).run(attempt)
+    except HandedOver:
+        raise NotYet("deferred") from None
     except BaseException as error:
         is_known = isinstance(error, TaskFailure)
         if not is_known:
@@ -60,6 +63,8 @@ def run_attempt(spec: Spec) -> bytes:
     if outcome.state in ("success", "skipped"):
         return xcom
     if outcome.state == "later":
+        if spec.task.poll is None and attempt.can_hand_over:
+            cluster.hand_over(HandOver("start", reason[:1000], outcome.due))
         raise NotYet(reason)
     if len(xcom) > SHELL_LIMIT:
         warn("its XComs were dropped, because a failed task can keep only 1 MiB")

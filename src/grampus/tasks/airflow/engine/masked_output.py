@@ -44,6 +44,10 @@ class MaskedOutput:
                 self._start()
             os.write(self._texts, json.dumps(text).encode() + b"\n")
 
+    @property
+    def sources(self) -> dict[str, str]:
+        return dict(self._sources)
+
     def mask(self, text: str) -> str:
         return _masks_of(list(self._sources)).mask_text(text) if self._sources else text
 
