@@ -43,6 +43,18 @@ def service(name, *options):
         process.wait()
 
 
+@contextmanager
+def scheduling():
+    with ExitStack() as services:
+        if not IS_2:
+            services.enter_context(service("api-server", "--host", "127.0.0.1"))
+            services.enter_context(service("dag-processor"))
+            log = HOME / "api-server.log"
+            scheduled_story.until(lambda: "Uvicorn running" in log.read_text(), log.read_text)
+        services.enter_context(service("scheduler", "--skip-serve-logs"))
+        yield
+
+
 class Airflow:
     def pause(self, dag, is_paused=True):
         with create_session() as session:
@@ -95,11 +107,5 @@ if __name__ == "__main__":
     system = Airflow()
     for dag in ("manual", "cleared", "killed", "timed_out", "triggering"):
         system.resume(dag)
-    with ExitStack() as services:
-        if not IS_2:
-            services.enter_context(service("api-server", "--host", "127.0.0.1"))
-            services.enter_context(service("dag-processor"))
-            log = HOME / "api-server.log"
-            scheduled_story.until(lambda: "Uvicorn running" in log.read_text(), log.read_text)
-        services.enter_context(service("scheduler", "--skip-serve-logs"))
+    with scheduling():
         Path(sys.argv[1]).write_text(json.dumps(scheduled_story.play(system, IS_2)))

@@ -166,8 +166,9 @@ class HomeFolder:
         return True
 
     def _remove(self, name: str, deployed: list[str]) -> bool:
+        """Returns False if it has left a task's file there."""
         if not self._is_free(name, deployed):
-            return not os.path.lexists(self.path / name)
+            return not (self.path / name).is_file()
         (path := self.path / name).unlink(missing_ok=True)
         _remove_compiled(path)
         for folder in (Path(name).with_name(_CACHE), *Path(name).parents[:-1]):

@@ -80,7 +80,7 @@ class HomeChoice:
         empty = [each for each in self.layout.folders if each not in ("logs", "config")]
         if empty and self.is_shared and self.project not in self.deployed:
             yield (
-                "these folders of Airflow's container aren't among the deployed files, so they begin"
+                "these folders of Airflow's container aren't deployed, so they begin"
                 f" empty: {listed(empty)}. If tasks need what is in them today, copy it to the home"
             )
         for name in sorted(filter(None, self.deployed)):
