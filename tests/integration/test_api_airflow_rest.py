@@ -10,7 +10,7 @@ from grampus.domain.workflow import Airflow, Param, Workflow
 from grampus.http_client.transport import USER_AGENT
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, upgrade
-from tests.unit.test_ledger_assets import A, definition, on
+from tests.unit.test_ledger_assets import A, on, workflow_of
 
 NOON = "2026-01-14T12:00:00+00:00"
 
@@ -170,7 +170,7 @@ def test_a_token_is_the_password_and_its_roles_apply(tmp_path):
 def test_a_posted_event_needs_a_role_on_every_consumer(tmp_path):
     async def scenario(node):
         root = await upgrade(node)
-        await root.apply(msgspec.to_builtins(definition("etl_c", assets=on(A))))
+        await root.apply(msgspec.to_builtins(workflow_of("etl_c", assets=on(A))))
         assert "waits for a" in (await root.do("POST", "/schedules/etl_c/resume"))["outlook"]
         send = sender(node, (await add_user(node, "ada", "operator", "etl_*")).token)
         (asset,) = (await send("GET", "v2/assets?name_pattern=a"))[1]["assets"]
@@ -181,7 +181,7 @@ def test_a_posted_event_needs_a_role_on_every_consumer(tmp_path):
             ("v2/assets", by_id | {"partition_key": "eu"}, 422),
         ):  # fmt: skip
             assert (await send("POST", f"{path}/events", body))[0] == status
-        await root.apply(msgspec.to_builtins(definition("hr_c", assets=on(A))))
+        await root.apply(msgspec.to_builtins(workflow_of("hr_c", assets=on(A))))
         status, refusal = await send("POST", "v2/assets/events", by_id)
         assert (status, "hr_c" in str(refusal)) == (403, False)
         runs = (await send("GET", "v2/dags/etl_c/dagRuns"))[1]["dag_runs"]

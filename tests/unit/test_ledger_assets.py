@@ -29,7 +29,7 @@ def on(*parts, is_any=False):
     return AssetCondition(of=parts, is_any=is_any)
 
 
-def definition(id, airflow=3, prefix="", outlets=(), **facts):
+def workflow_of(id, airflow=3, prefix="", outlets=(), **facts):
     task = TaskFacts("t", decides=True, outlets=outlets, retries=1, retry_delay=0)
     files = [FileFacts("d.py", (DagFacts(id, (task,), **facts),))]
     (verdict,) = translate(files, Folder(Settings(airflow, prefix=prefix)))
@@ -48,7 +48,7 @@ class Dags(Book):
         self.pause(False)
 
     def deploy(self, id, **facts):
-        workflow = definition(id, **facts)
+        workflow = workflow_of(id, **facts)
         self.do(c.ApplyWorkflow2(1, workflow.name, 11, c.pack_definition(workflow.content())))
 
     def pause(self, paused, name="c"):
@@ -71,13 +71,13 @@ class Dags(Book):
         sql = "SELECT id FROM run WHERE workflow = ? ORDER BY seq"
         return [self.queries.run(id) for (id,) in list(self.db.query(sql, (name,)))]
 
-    def events(self, run_id=""):
+    def delivered(self, run_id=""):
         return " ".join(
             f"{x.asset.name}{x.extra['n']}" for x in read_delivered(self.db, "c", run_id)
         )
 
     def consumed(self):
-        return [self.events(run.params["run_id"]) for run in self.runs()]
+        return [self.delivered(run.params["run_id"]) for run in self.runs()]
 
     def why(self):
         return explain_wait(self.queries, "c", Visible())
@@ -107,7 +107,7 @@ def test_only_the_success_of_the_offering_attempt_publishes():
 
 def test_a_trial_publishes_nothing():
     dags = Dags(on(A))
-    packed = c.pack_definition(definition("p", outlets=(A,)).content())
+    packed = c.pack_definition(workflow_of("p", outlets=(A,)).content())
     dags.do(
         c.SubmitTrial(
             at=1,
@@ -170,9 +170,9 @@ def test_changes_of_the_leader_and_repeated_reports_lose_and_repeat_nothing(seed
             dags.end(n)
         for run in dags.runs()[-1:] * choose([0, 1]):
             dags.do(c.CancelRun(30, run.id, "ada"))
-            is_due = {x[0] for x in dags.events().split()} == {"a", "b"}
+            is_due = {x[0] for x in dags.delivered().split()} == {"a", "b"}
             assert not is_due
-    seen = " ".join([*dags.consumed(), dags.events()]).split()
+    seen = " ".join([*dags.consumed(), dags.delivered()]).split()
     assert [int(each[1:]) for each in seen] == list(range(1, 21))
 
 
@@ -203,7 +203,7 @@ def test_a_deployment_keeps_the_events_that_the_new_schedule_has():
     dags.do(c.CancelRun(30, dags.runs()[0].id, "ada"))
     dags.do(c.DeleteWorkflow(31, "c"))
     dags.produce(A, B)
-    assert not dags.events()
+    assert not dags.delivered()
 
 
 def test_events_beyond_the_limit_give_way_with_warnings(monkeypatch):
@@ -234,10 +234,10 @@ def test_consumed_events_stay_until_the_last_rerun_is_deleted():
     (run,) = dags.runs()
     dags.do(c.SubmitRun(25, "again", "c", 1, msgspec.json.encode(run.params), "x", 0, 25))
     for id in (run.id, "again"):
-        assert dags.events(run.params["run_id"]) == "a1"
+        assert dags.delivered(run.params["run_id"]) == "a1"
         dags.do(c.CancelRun(30, id, "ada"))
         dags.do(c.DeleteRun(31, id))
-    assert not dags.events(run.params["run_id"])
+    assert not dags.delivered(run.params["run_id"])
 
 
 def test_retention_spares_the_newest_events_of_named_assets(monkeypatch):

@@ -10,9 +10,11 @@ import sys
 import traceback
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
+from grampus.clock import SystemClock
 from grampus.domain.airflow.facts import Settings
 from grampus.domain.airflow.versions import is_emulated
 from grampus.tasks.airflow import library
@@ -22,6 +24,7 @@ from grampus.tasks.airflow.image_paths import complete_home
 from grampus.tasks.airflow.links import link_to_console
 from grampus.tasks.airflow.own_version import OwnVersion
 from grampus.tasks.failure import TaskFailure, one_line
+from grampus.tasks.run_warnings import warn
 
 
 @cache
@@ -45,6 +48,8 @@ def warm_up() -> None:
 def run(attempt: Attempt) -> Outcome:
     settings = msgspec.convert(attempt.step.settings, Settings)
     library.check_version(settings)
+    if is_emulated(settings.airflow, library.version()):
+        settings = msgspec.structs.replace(settings, assets=False, schedules={})
     root = Path(attempt.spec.bundle or ".").absolute()
     # Without a fork server, importing Airflow may need the project's code: an XCom backend, say.
     library.import_from(root, settings)
@@ -73,11 +78,23 @@ def run(attempt: Attempt) -> Outcome:
         return Outcome("success", xcom={"files": msgspec.json.decode(msgspec.json.encode(files))})
     dag = parsing.deployed_dag(root, attempt.step, settings)
     if attempt.step.role == "callbacks":
+        if settings.shape:
+            _compare_options(dag, settings)
         return runtime.run_callbacks(dag, supervisor)
     task = dag.task_dict[attempt.step.task]
     if attempt.killed:
         runtime.report_retry(task, supervisor)
     return runtime.run_task(task, supervisor)
+
+
+def _compare_options(dag: Any, settings: Settings) -> None:
+    from grampus.tasks.airflow.describing import describe, options_digest
+
+    if options_digest(describe(dag, {}, SystemClock().now(), has_assets=True)) != settings.shape:
+        warn(
+            "the DAG's schedule, operators, retries or limits have changed since it was deployed,"
+            " probably because of a variable. To apply that, run `grampus deploy` again"
+        )
 
 
 def _check_library() -> None:

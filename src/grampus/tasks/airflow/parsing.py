@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import sys
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-import msgspec
 from airflow import settings as airflow_settings
 from airflow.utils import file as airflow_files
 
 from grampus.domain.airflow.facts import Settings
 from grampus.domain.airflow.homes import USUAL_PATH
 from grampus.domain.workflow import Airflow
-from grampus.tasks.airflow.expansion import expansion_of
 from grampus.tasks.airflow.import_errors import read_traceback
-from grampus.tasks.airflow.names import forget_plugins, new_dag_bag, parsing_context
+from grampus.tasks.airflow.names import DAG, forget_plugins, new_dag_bag, parsing_context
 from grampus.tasks.airflow.own_version import OwnVersion
+from grampus.tasks.airflow.shapes import graph_digest, task_digests
 from grampus.tasks.failure import TaskFailure
 
 
@@ -77,7 +76,9 @@ def deployed_dag(root: Path, step: Airflow, settings: Settings) -> Any:
         dag = parse(root / settings.dags, path).get(step.dag)
     if dag is None:
         raise TaskFailure(f"{step.file} no longer creates {step.dag}: run `grampus deploy` again")
-    if graph_digest(dag) != settings.graph:
+    replace_schedule(dag, settings)
+    # If this task isn't affected, it runs, and the run's last task reports the change.
+    if graph_digest(dag) != settings.graph and task_digests(dag).get(step.task) != settings.shape:
         raise TaskFailure(
             f"the tasks or dependencies of {step.dag} have changed since it was deployed, for"
             " example because of a variable: run `grampus deploy` again, and start a new run"
@@ -85,13 +86,11 @@ def deployed_dag(root: Path, step: Airflow, settings: Settings) -> Any:
     return dag
 
 
-def graph_digest(dag: Any) -> str:
-    graph = [
-        (id, sorted(task.upstream_task_ids), rule_of(task), expansion_of(task))
-        for id, task in sorted(dag.task_dict.items())
-    ]
-    return hashlib.sha256(msgspec.json.encode(graph)).hexdigest()[:16]
-
-
-def rule_of(task: Any) -> str:
-    return str(getattr(task.trigger_rule, "value", task.trigger_rule))
+def replace_schedule(dag: Any, settings: Settings) -> None:
+    """Gives the DAG the timetable that the schedule from airflow.yaml would get in its file."""
+    if dag.dag_id in settings.schedules:
+        start, schedule = datetime(2000, 1, 1, tzinfo=dag.timezone), settings.schedules[dag.dag_id]
+        model = DAG("grampus_schedule", schedule=schedule, start_date=start)
+        dag.timetable = model.timetable
+        if hasattr(model, "schedule_interval"):
+            dag.schedule_interval = model.schedule_interval

@@ -17,7 +17,6 @@ from typing import IO, Any, NamedTuple
 
 import msgspec
 import pendulum
-from airflow import settings as airflow_settings
 from airflow.timetables.trigger import CronTriggerTimetable
 from airflow.utils.file import list_py_file_paths
 from msgspec.structs import replace
@@ -27,12 +26,13 @@ from grampus.domain.airflow.dates import first_other_tick, to_datetime, to_ms
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Timetable
 from grampus.domain.airflow.tables import likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
-from grampus.tasks.airflow.describing import Lines, describe
+from grampus.tasks.airflow.describing import Lines, describe, with_variables
 from grampus.tasks.airflow.engine.attempt import Supervising
+from grampus.tasks.airflow.hooks import uncalled_hooks, with_hooks
 from grampus.tasks.airflow.image_paths import complete_home, uses_of_missing_homes
-from grampus.tasks.airflow.library import is_before, version
-from grampus.tasks.airflow.names import DAG, TaskGroup, conf, get_listener_manager
-from grampus.tasks.airflow.parsing import BrokenFile, parse
+from grampus.tasks.airflow.library import version
+from grampus.tasks.airflow.names import DAG, TaskGroup, conf
+from grampus.tasks.airflow.parsing import BrokenFile, parse, replace_schedule
 from grampus.tasks.failure import one_line
 
 _MAX_FORKS = 4
@@ -67,33 +67,9 @@ def read_folder(root: Path, supervisor: Supervising) -> list[FileFacts]:
                 found.append(_collect(forks.pop(pid), os.waitstatus_to_exitcode(status), limit))
             elif time.monotonic() > fork.deadline:
                 os.kill(pid, signal.SIGKILL)
-    hooks = _uncalled_hooks()
-    return sorted((_with_hooks(file, hooks) for file in found), key=lambda file: file.path)
-
-
-def _uncalled_hooks() -> list[str]:
-    """Returns the installed hooks that only Airflow's scheduler would call."""
-    listeners = get_listener_manager().pm.get_plugins()
-    names = {name for each in listeners for name in dir(each) if name.startswith("on_dag_run_")}
-    # The tasks of Airflow 2 call task_instance_mutation_hook too, but too late for placing.
-    if is_before(3, 2):
-        policies = airflow_settings.POLICY_PLUGIN_MANAGER
-    else:
-        policies = airflow_settings.get_policy_plugin_manager()
-    if policies.hook.task_instance_mutation_hook.get_hookimpls():
-        names.add("task_instance_mutation_hook")
-    return sorted(names)
-
-
-def _with_hooks(file: FileFacts, hooks: list[str]) -> FileFacts:
-    if not hooks:
-        return file
-    text = f"these hooks of your plugins and settings aren't called: {', '.join(hooks)}"
-    dags = [
-        replace(dag, findings=(*dag.findings, Finding(text, dag.line, difference="no_effect")))
-        for dag in file.dags
-    ]
-    return replace(file, dags=tuple(dags))
+    hooks = uncalled_hooks()
+    found = [replace(x, dags=tuple(with_hooks(dag, hooks) for dag in x.dags)) for x in found]
+    return sorted(found, key=lambda file: file.path)
 
 
 def _start(fork: _Fork, root: Path, supervisor: Supervising) -> int:
@@ -144,14 +120,27 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     if supervisor.refusal:
         return FileFacts(name, error=Finding(supervisor.refusal))
     warnings = (
-        likely_failures(ast.parse(path.read_bytes()), version()) if path.suffix == ".py" else []
+        likely_failures(ast.parse(path.read_bytes()), version(), supervisor.settings.assets)
+        if path.suffix == ".py"
+        else []
     )
-    facts = [describe(dags[id], lines, SystemClock().now()) for id in sorted(dags)]
+    facts = [_describe(dags[id], lines, supervisor) for id in sorted(dags)]
     facts = [replace(dag, findings=(*dag.findings, *warnings)) for dag in facts]
     mask = supervisor.cluster.masked
     facts = [replace(dag, params=describe_params(dags[dag.id], mask)) for dag in facts]
     homes = uses_of_missing_homes(root, path) if facts else {}
     return FileFacts(name, tuple(facts), missing=tuple(dict.fromkeys(missing)), missing_homes=homes)
+
+
+def _describe(dag: Any, lines: Lines, supervisor: Supervising) -> DagFacts:
+    settings = supervisor.settings
+    replace_schedule(dag, settings)
+    facts = describe(dag, lines, SystemClock().now(), settings.assets)
+    # Cosmos caches there what it has read from the project's own files.
+    read = sorted(x for x in supervisor.cluster.variables if not x.startswith("cosmos_cache__"))
+    if read and settings.assets:
+        facts = with_variables(facts, dag, tuple(read))
+    return replace(facts, is_rescheduled=dag.dag_id in settings.schedules)
 
 
 def _record_lines(file: str) -> Lines:

@@ -17,6 +17,7 @@ from grampus.errors import GrampusError, InvalidInput, NotFound, Problem, Refuse
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers import DagFinding, DagReport
 from grampus.sdk.deploying.airflow import notes
+from grampus.sdk.deploying.airflow.assets import asset_notes, check_replaced_schedules
 from grampus.sdk.deploying.airflow.changed_dates import CHANGED_DATES, changed_dates
 from grampus.sdk.deploying.airflow.config import read_config
 from grampus.sdk.deploying.airflow.container_files import Setting, find_settings, names_in_env_file
@@ -123,6 +124,10 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
                 progress(f"the newest libraries may not work with your Airflow: {FREEZE_ADVICE}")
             raise
         library = files[0].library if files else ""
+        check_replaced_schedules(files, folder)
+        if is_emulated(file.airflow, library):
+            settings = msgspec.structs.replace(folder.settings, assets=False)
+            folder = replace(folder, settings=settings)
         if text := _version_note(project.root, file, packages, library):
             project.notes.append(Problem(text))
         pools = {*project.file.pools, *(pool.name for pool in Pools(self._transport).list())}
@@ -251,7 +256,16 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
         project.notes.append(Problem(text, display_path(str(root / ".env"))))
     untested = "untested_version" in file.accepted
     folder = Folder(
-        Settings(file.airflow, dags, file.paths, file.prefix, untested, plugins=plugins),
+        Settings(
+            file.airflow,
+            dags,
+            file.paths,
+            file.prefix,
+            untested,
+            plugins=plugins,
+            assets=True,
+            schedules=file.schedules,
+        ),
         requires=packages.requires,
         python=file.interpreter,
         env=environment_of(file, paths, config.env),
@@ -286,6 +300,7 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
     has_new = any(each.workflow.name not in folder.workflows for each in dags.loaded)
     if has_new and (text := earlier_runs_note(bundle)):
         project.notes.append(Problem(text))
+    project.notes += map(Problem, asset_notes(verdicts, folder))
     project.notes += map(Problem, notes.next_steps(verdicts, folder))
     return dags
 

@@ -37,6 +37,7 @@ _EXAMPLES = {
     "exclude": "a list of patterns, such as [data/]",
     "env": "variables, such as {STAGE: prod}",
     "groups": "a group of workers for each queue, such as {heavy: default}",
+    "schedules": 'a cron line or null for each DAG, such as {my_dag: "0 6 * * *"}',
     "accept": "a list of differences, such as [late_start, {no_effect: [my_dag]}]",
 }
 _LISTS = ("paths", "requires", "constraints", "exclude", "accept")
@@ -75,6 +76,7 @@ class AirflowFile(Struct, frozen=True):
     constraints: tuple[str, ...] | None = None
     plugins: str | bool | None = None
     config: str | bool | None = None
+    schedules: dict[str, str | None] = {}
     home: Literal["shared", "private"] | None = None
 
     @property

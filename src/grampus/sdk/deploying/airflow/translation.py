@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -25,6 +26,7 @@ from grampus.domain.workflow import (
     Task,
     Workflow,
 )
+from grampus.sdk.checkout.file_rule import listed
 from grampus.sdk.deploying.airflow.params import params_of
 from grampus.sdk.deploying.airflow.schedules import dag_schedule
 
@@ -48,12 +50,16 @@ class Folder:
     #: The pools and workflows that the cluster has.
     pools: Collection[str] = ()
     workflows: Collection[str] = ()
+    #: A DAG is scheduled on assets, so no task may run on a worker that would drop its events.
+    has_consumers: bool = False
     home: AirflowHome | None = None
 
     def accepts(self, finding: Finding, dag: str) -> bool:
         """Projects that were deployed before a difference got its name keep deploying."""
         if finding.difference == "other_settings" and self.workflow_name(dag) in self.workflows:
             return True
+        if finding.difference in ("reads_variables", "other_schedule"):
+            return True  # Runs check the first, and airflow.yaml asks for the second.
         if finding.difference == "no_email" and self.lists("no_effect", dag):
             return True
         return self.lists(finding.difference, dag)
@@ -87,6 +93,7 @@ def reading_workflow(folder: Folder) -> Workflow:
 
 def translate(files: Sequence[FileFacts], folder: Folder) -> list[Verdict]:
     """Returns a verdict for each DAG, and for each file that can't be imported."""
+    folder = dataclasses.replace(folder, has_consumers=any(x.assets for f in files for x in f.dags))
     owners = defaultdict(list)
     for file in files:
         for dag in file.dags:
@@ -143,6 +150,14 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
     if not dag.tasks:
         yield Finding("it has no tasks: add one, or list its file in .airflowignore", dag.line)
     yield from judge(dag.uses, dag.line)
+    if dag.is_rescheduled:
+        yield Finding("airflow.yaml replaces its schedule", dag.line, "", "other_schedule")
+    if dag.variables:
+        text = (
+            f"its file reads variables on import ({listed(dag.variables)}). Tasks see new values,"
+            " but if those change its DAGs, tasks or schedule, you have to deploy again"
+        )
+        yield Finding(text, dag.line, "", "reads_variables")
     ids = {CALLBACKS_TASK: "the task that runs callbacks"}
     groups = {task.id: task.mapped_group or task.id for task in dag.tasks if task.expand}
     for task in dag.tasks:
@@ -162,11 +177,20 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
 
 
 def _workflow(path: str, dag: DagFacts, folder: Folder) -> Workflow:
-    settings = replace(folder.settings, graph=dag.graph)
+    own = {id: line for id, line in folder.settings.schedules.items() if id == dag.id}
+    settings = replace(folder.settings, graph=dag.graph, schedules=own)
     tasks = [_operator(path, dag, task, settings, folder) for task in dag.tasks]
-    if dag.has_callbacks:
+    if dag.has_callbacks or dag.variables:
+        # It fails the run if variables have changed the graph, because new tasks haven't run.
+        settings = replace(settings, shape=dag.options)
         step = Airflow(
-            path, dag.id, "", rule="all_done", role="callbacks", settings=_as_json(settings)
+            path,
+            dag.id,
+            "",
+            rule="all_done",
+            role="callbacks",
+            decides=bool(dag.variables),
+            settings=_as_json(settings),
         )
         followed = {id for task in dag.tasks for id in task.upstream}
         ids = [task.id for task in dag.tasks if task.id not in followed]
@@ -206,8 +230,12 @@ def _operator(
         expand=task.expand,
         mapped_group=task.mapped_group,
         max_per_dag=task.max_per_dag,
+        inlets=task.inlets,
+        outlets=task.outlets if task.outlets or folder.has_consumers else None,
         max_per_run=task.max_parallel if task.mapped_group else None,
-        settings=_as_json(replace(settings, retries=task.retries, group_ids=task.group_ids)),
+        settings=_as_json(
+            replace(settings, retries=task.retries, group_ids=task.group_ids, shape=task.shape)
+        ),
     )
     # Airflow enforces its timeouts itself. This one ends a process that doesn't react.
     timeout = None if task.timeout is None else task.timeout + UNITS["m"]
