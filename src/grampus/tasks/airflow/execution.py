@@ -23,6 +23,7 @@ from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
 from grampus.tasks.airflow.image_paths import complete_home
 from grampus.tasks.airflow.links import link_to_console
 from grampus.tasks.airflow.own_version import OwnVersion
+from grampus.tasks.airflow.virtualenvs import share_packages
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.run_warnings import warn
 
@@ -82,6 +83,8 @@ def run(attempt: Attempt) -> Outcome:
             _compare_options(dag, settings)
         return runtime.run_callbacks(dag, supervisor)
     task = dag.task_dict[attempt.step.task]
+    if not is_emulated(settings.airflow, library.version()):
+        share_packages()
     if attempt.killed:
         runtime.report_retry(task, supervisor)
     return runtime.run_task(task, supervisor)

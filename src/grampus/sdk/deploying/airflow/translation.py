@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Settings, TaskFacts, name_of
 from grampus.domain.airflow.tables import judge, starts_late, with_advice
 from grampus.domain.airflow.tasks import airflow_task, plain_name
+from grampus.domain.airflow.versions import is_emulated
 from grampus.domain.definition.labels import MAX_LABELS, is_label
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.validation.workflow import finish
@@ -60,6 +61,8 @@ class Folder:
             return True
         if finding.difference in ("reads_variables", "other_schedule"):
             return True  # Runs check the first, and airflow.yaml asks for the second.
+        if finding.difference == "mapped_branches" and self.workflow_name(dag) in self.workflows:
+            return True
         if finding.difference == "no_email" and self.lists("no_effect", dag):
             return True
         return self.lists(finding.difference, dag)
@@ -94,6 +97,9 @@ def reading_workflow(folder: Folder) -> Workflow:
 def translate(files: Sequence[FileFacts], folder: Folder) -> list[Verdict]:
     """Returns a verdict for each DAG, and for each file that can't be imported."""
     folder = dataclasses.replace(folder, has_consumers=any(x.assets for f in files for x in f.dags))
+    is_frozen = any(is_emulated(folder.settings.airflow, file.library) for file in files)
+    settings = replace(folder.settings, frees_slots=not is_frozen)
+    folder = dataclasses.replace(folder, settings=settings)
     owners = defaultdict(list)
     for file in files:
         for dag in file.dags:
@@ -158,10 +164,13 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
             " but if those change its DAGs, tasks or schedule, you have to deploy again"
         )
         yield Finding(text, dag.line, "", "reads_variables")
+    # The emulation of Airflow 2 has the differences that it was released with.
+    absent = "deferred_keeps_slot" if folder.settings.frees_slots else "mapped_branches"
     ids = {CALLBACKS_TASK: "the task that runs callbacks"}
     groups = {task.id: task.mapped_group or task.id for task in dag.tasks if task.expand}
     for task in dag.tasks:
-        yield from judge(task.uses, task.line, task.id)
+        found = judge(task.uses, task.line, task.id)
+        yield from (each for each in found if each.difference != absent)
         after_mapped = any(groups[id] != task.mapped_group for id in task.upstream if id in groups)
         if starts_late(task.rule, len(task.upstream), after_mapped):
             yield from judge([task.rule], task.line, task.id)
@@ -249,7 +258,7 @@ def _operator(
         timeout=365 * UNITS["d"] if task.polls else timeout,
         poll=UNITS["m"] if task.polls else None,
         pool=_claim(task),
-        slots=0 if task.waits_for_dag else 1,
+        slots=0 if task.waits_for_dag or (task.pokes and settings.frees_slots) else 1,
         priority=max(-1000, min(task.priority, 1000)),
         max_parallel=task.max_parallel if task.expand and not task.mapped_group else None,
         description=task.description,
