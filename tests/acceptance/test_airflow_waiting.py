@@ -1,0 +1,81 @@
+"""Sensors and deferred tasks take no slot, on the real libraries of Airflow 2 and 3."""
+
+import shutil
+
+import pytest
+
+from tests.acceptance.node import Ground
+from tests.acceptance.test_airflow_peer import HERE
+from tests.acceptance.test_airflow_project import finish, value
+from tests.requirements import AIRFLOW_2_PYTHON, AIRFLOW_PYTHON
+from tests.waiting import until
+
+pytestmark = [pytest.mark.airflow, pytest.mark.timeout(900)]
+TOKEN = "correct-horse-7"
+
+
+class Project:
+    def __init__(self, folder, version):
+        self.root, self.marks = folder / "project", folder / "marks"
+        for each in (self.root / "dags", self.marks, folder / "node"):
+            each.mkdir(parents=True)
+        self.ground = Ground(folder / "node")
+        shutil.copy(HERE / "waiting_cases.py", self.root / "dags")
+        python = AIRFLOW_2_PYTHON if version == 2 else AIRFLOW_PYTHON
+        settings = f"airflow: {version}\npython: {python}\nenv: {{MARKS: {self.marks}}}"
+        (self.root / "airflow.yaml").write_text(settings)
+
+    def deploy(self, client):
+        client.variables.put("api_secret", TOKEN)
+        assert self.ground.cli("pool", "set", "one", "1").returncode == 0
+        client.deploy(self.root)
+
+    def words(self, name):
+        return (self.marks / name).read_text().split() if (self.marks / name).exists() else []
+
+
+@pytest.mark.parametrize("version", [2, 3])
+def test_waiting_takes_no_slot_and_a_deferred_task_survives_its_worker(tmp_path, version):
+    project = Project(tmp_path, version)
+    ground, words = project.ground, project.words
+    with ground.up(slots=1), ground.client(120) as client:
+        project.deploy(client)
+        survives, cancelled, sensors = map(client.start, ("survives", "cancelled", "sensors"))
+        until(lambda: len(words("survives") + words("cancelled")) == 4 and words("counting"), 120)
+        finish(client, client.start("delivery"))
+        finish(client, sensors)
+        _, first_poke, since, _ = map(float, words("since"))
+        assert (since < first_poke) == (version == 2)
+        assert "without a slot: deferred until JobTrigger fires" in str(client.explain(survives))
+        client.cancel(cancelled)
+        finish(client, cancelled, "CANCELLED")
+        assert ("killed" in words("cancelled")) == (version == 3)
+    with ground.up(slots=1), ground.client(120) as client:
+        until(lambda: len(words("survives")) > 2, 120)
+        (project.marks / "survives.done").touch()
+        finish(client, survives)
+        assert value(client, survives, "survives") == [17, 1, 2, len(TOKEN)]
+        assert words("survives") == ["submitted", "watched", "watched"]
+    stored = b"".join(
+        each.read_bytes() for each in (tmp_path / "node").rglob("*") if each.is_file()
+    )
+    assert (b"logging in with" in stored, TOKEN.encode() in stored) == (True, False)
+
+
+@pytest.mark.peers
+@pytest.mark.parametrize("version", [2, 3])
+def test_sensors_and_triggers_take_turns_on_a_crowded_worker(tmp_path, version):
+    project = Project(tmp_path, version)
+    ground, words = project.ground, project.words
+    with ground.up("--memory", "2G", slots=1), ground.client(120) as client:
+        project.deploy(client)
+        crowd = client.start("crowd")
+        until(lambda: len(set(words("pokes"))) == 34, 300)
+        job, sensors = client.start("survives"), client.start("sensors")
+        until(lambda: "takes turns" in str(client.explain(job)), 120)
+        (project.marks / "survives.done").touch()
+        finish(client, client.start("delivery"))
+        for run in (job, sensors, crowd):
+            finish(client, run)
+        assert words("survives") == ["submitted", "watched", "watched"]
+        assert len(client.task(sensors, "counting").attempts) == 1
