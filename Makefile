@@ -359,12 +359,12 @@ test-older-airflows: needs-raft needs-airflow
 	@for version in $(OLDER_AIRFLOWS); do \
 		$(SUBMAKE) needs-airflow AIRFLOW=$$version && \
 		AIRFLOW_PYTHON=$(abspath $(VENV))/airflow-$$version/bin/python $(PYTEST) -m 'not peers' \
-			$(addprefix tests/acceptance/test_airflow_,groups_and_rest.py peer.py project.py providers.py) || exit; \
+			$(addprefix tests/acceptance/test_airflow_,groups_and_rest.py peer.py project.py providers.py waiting.py) || exit; \
 	done
 	@for version in $(OTHER_AIRFLOWS_2); do \
 		$(SUBMAKE) needs-airflow AIRFLOW_2=$$version && \
 		AIRFLOW_2_PYTHON=$(abspath $(VENV))/airflow-$$version/bin/python $(PYTEST) -m 'not peers' \
-			-k "not mapped_groups" tests/acceptance/test_airflow_2.py || exit; \
+			-k "not mapped_groups" $(addprefix tests/acceptance/test_airflow_,2.py waiting.py) || exit; \
 	done
 
 # Without ONLY, it measures the files that the manifest lacks. ONLY=tests/ measures all of them.

@@ -23,7 +23,8 @@ def write_project(root, name, env):
     (root / "dags").mkdir(parents=True)
     shutil.copy(HERE / name, root / "dags")
     (root / "airflow.yaml").write_text(
-        f"airflow: 2\npython: {PYTHON}\nenv: {json.dumps(env)}\naccept: [deferred_keeps_slot]"
+        f"airflow: 2\npython: {PYTHON}\nenv: {json.dumps(env)}\n"
+        "accept: [deferred_keeps_slot, mapped_branches]"
     )
 
 
@@ -144,7 +145,7 @@ def test_term_calls_a_failure_callback_once_and_a_cancel_never(client, tmp_path)
     params = {"conf": {"log": str(tmp_path / "log")}}
     stopped, terminated = client.start("stopped", params), client.start("terminated", params)
     until(lambda: "INFO - sleeping" in log_of(client, stopped, "sleeps"), 60)
-    until(lambda: "trigger starting" in log_of(client, stopped, "defers"), 60)
+    until(lambda: "deferred until" in client.task(stopped, "defers").reason, 60)
     client.cancel(stopped)
     finish(client, stopped, "CANCELLED")
     finish(client, terminated, "FAILED")

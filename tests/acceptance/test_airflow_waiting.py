@@ -49,7 +49,8 @@ def test_waiting_takes_no_slot_and_a_deferred_task_survives_its_worker(tmp_path,
         assert "without a slot: deferred until JobTrigger fires" in str(client.explain(survives))
         client.cancel(cancelled)
         finish(client, cancelled, "CANCELLED")
-        assert ("killed" in words("cancelled")) == (version == 3)
+        has_no_hook = version == 3 and any(f"-3.{x}." in AIRFLOW_PYTHON for x in (1, 2))
+        assert words("cancelled") == ["submitted", "watched", "killed"] or has_no_hook
     with ground.up(slots=1), ground.client(120) as client:
         until(lambda: len(words("survives")) > 2, 120)
         (project.marks / "survives.done").touch()

@@ -9,9 +9,11 @@ from grampus.domain.workflow import Length, PoolClaim, Retry
 from grampus.ledger.airflow.commands import HandOverTry
 from grampus.ledger.airflow.queries import read_position, read_states
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.apply.hand_overs import KEPT_ATTEMPTS, MAX_CRASHES
 from grampus.ledger.runs.flow_commands import CancelTask
+from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.unit.test_ledger_airflow import HOUR, Dag, task
 
@@ -155,7 +157,7 @@ def test_sensors_beyond_the_lasting_places_take_turns_whatever_their_priority():
     assert len(seen) == 41
 
 
-@pytest.mark.parametrize(("gib", "most", "lasting"), [(0, 32, 24), (16, 128, 96), (512, 320, 240)])
+@pytest.mark.parametrize(("gib", "most", "lasting"), [(0, 32, 24), (16, 204, 153), (512, 320, 240)])
 def test_a_workers_memory_bounds_its_waiting_tasks(gib, most, lasting):
     assert (max_waiters(4, gib << 30), lasting_waiters(4, gib << 30)) == (most, lasting)
 
@@ -166,3 +168,26 @@ def test_a_try_sees_what_the_one_before_has_saved():
     assert not dag.position("a").saved_before
     dag.stop("a", "LOST", None)
     assert (dag.position("a").saved, dag.position("a").saved_before) == ("", "first look")
+
+
+@pytest.mark.parametrize("limit", [None, 10])
+def test_tasks_without_a_slot_pass_those_that_wait_for_one(limit):
+    dag = Waits(
+        waiting("a", priority=2), waiting("work", 12, priority=1), waiting("sensor", slots=0),
+        max_active_tasks=limit,
+    )  # fmt: skip
+    dag.hand_over("a")
+    assert ({"a", "sensor"} <= set(dag.live), dag.used) == (True, (8, 0))
+    assert read_demand(dag.queries(), dag.now)["default"].slots == 12
+
+
+def test_a_new_leader_counts_the_same():
+    dag = Waits(waiting("a", pool=POOL), waiting("b", pool=POOL), max_active_tasks=1)
+    dag.hand_over("a")
+    dag.hand_over("b", due=HOUR)
+    (epoch,) = dag.propose(c.BeginLeadership(dag.now, "n2", 2))
+    dag.scheduler = Scheduler(epoch)
+    dag.turn()
+    assert (dag.scheduler.workers[dag.session].waiters, dag.scheduler.pools.used) == (1, {})
+    ready = dag.scheduler.queue.find("r", 1)
+    assert (ready.slots, ready.claims, ready.definitions) == (0, (), 11)

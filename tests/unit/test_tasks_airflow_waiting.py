@@ -92,7 +92,8 @@ def test_the_next_attempt_gets_the_deferral(fields, phase, due):
     with pytest.raises(HandedOver):
         pass_on(attempt(sent), given)
     assert (sent[0].phase, sent[0].due, sent[0].holds) == (phase, due, given.holds)
-    assert take_over(following := attempt(sent, phase=phase)) == given
+    following = attempt(sent, phase=phase)
+    assert take_over(following) == given
     following.cluster.recall.assert_called_once_with("memory")
     assert sent[1:] == ([HandOver("")] if phase == "resume" else [])
 
@@ -101,7 +102,8 @@ def test_an_attempt_that_is_early_leaves_at_once(monkeypatch):
     monkeypatch.setattr(deferral, "time", Mock())
     with pytest.raises(HandedOver):
         take_over(attempt([], phase="start", due=2**52))
-    assert take_over(attempt(sent := [], phase="start", due=1)) is None
+    sent = []
+    assert take_over(attempt(sent, phase="start", due=1)) is None
     assert sent == [HandOver("")]
 
 

@@ -75,5 +75,8 @@ def add_pool(found: Exports, original: str, entry: Any) -> None:
         found.notes.append("default_pool is left out: your workers' slots limit its tasks")
         return
     found.pools[name] = MAX_PLACES if slots == -1 else slots
+    if entry.get("include_deferred"):
+        text = f"the pool {original} counts deferred tasks: add `include_deferred: [{name}]`"
+        found.notes.append(f"{text} to airflow.yaml")
     if name != original:
         found.notes.append(f"the pool {original} is named {name} here")

@@ -19,10 +19,7 @@ from grampus.ledger.apply_versions import (
     LEASE_VERSION,
 )
 from grampus.ledger.bookings.queries import read_booking
-from grampus.ledger.runs.airflow_waits import (
-    current_task,
-    pool_claims,
-)
+from grampus.ledger.runs.airflow_waits import current_task, pool_claims
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth

@@ -39,6 +39,11 @@ class JobTrigger(BaseTrigger):
             await asyncio.sleep(0.1)
         yield TriggerEvent({"length": len(self.token)})
 
+    async def cleanup(self):
+        """Airflow 2 has no `on_kill`, so its triggers look at the state of their task."""
+        if getattr(self.task_instance, "current_state", str)() == "failed":
+            note(self.job, "killed")
+
     async def on_kill(self):
         note(self.job, "killed")
 

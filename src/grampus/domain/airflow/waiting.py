@@ -19,7 +19,8 @@ MAX_STATE = 200_000
 HOLDING_PRIORITY = 10_000
 #: The bounds of `max_waiters`.
 MIN_WAITERS, MAX_WAITERS = 32, 320
-_MEMORY_PER_WAITER = 128 * 2**20
+#: About three times what a fork takes (`benchmarks/airflow_waiting.py`).
+_MEMORY_PER_WAITER = 80 * 2**20
 
 
 def frees_slots(task: Task) -> bool:

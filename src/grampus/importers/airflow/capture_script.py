@@ -288,7 +288,13 @@ def _stored(engine: Any) -> dict[str, Any]:
     return {
         "variables": {name: value for name, value in variables.items() if value is not None},
         "connections": connections,
-        "pools": {row["pool"]: {"slots": row["slots"]} for row in rows("SELECT * FROM slot_pool")},
+        "pools": {
+            row["pool"]: {
+                "slots": row["slots"],
+                "include_deferred": int(row.get("include_deferred") or 0),
+            }
+            for row in rows("SELECT * FROM slot_pool")
+        },
         "dags": dags,
         "queues": sorted(queues - {"default"}),
     }

@@ -34,7 +34,7 @@ def plan_project(capture: Capture, root: Path) -> Plan:
     plan, repository = Plan(), Repository(root)
     existing = read_airflow_file(root) if (root / AIRFLOW_FILE).exists() else None
     for name, entry in capture.pools.items():
-        add_pool(plan, name, entry)
+        add_pool(plan, name, {"slots": entry.get("slots")})
     for name, value in capture.variables.items():
         add_item(plan, "variable", name, value)
     for name, entry in capture.connections.items():
@@ -46,6 +46,9 @@ def plan_project(capture: Capture, root: Path) -> Plan:
         add_packages(plan, capture, repository, python)
     fields |= _folders(plan, capture, repository, existing.dags if existing else None)
     fields["config"] = False
+    counting = {name for name, entry in capture.pools.items() if entry.get("include_deferred")}
+    if counting := counting - {"default_pool"}:
+        fields["include_deferred"] = sorted(counting)
     if capture.queues:
         fields["groups"] = dict.fromkeys(capture.queues, "default")
         plan.notes.append(f"to give {listed(capture.queues)} workers of their own, edit `groups`")

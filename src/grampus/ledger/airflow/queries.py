@@ -21,11 +21,7 @@ from grampus.ledger.airflow.rules import find_duplicate
 from grampus.ledger.airflow.waits import is_crowded
 from grampus.ledger.apply_versions import ASSET_VERSION, RERUN_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending, read_instances
-from grampus.ledger.runs.airflow_waits import (
-    can_hand_over,
-    is_being_stopped,
-    read_wait,
-)
+from grampus.ledger.runs.airflow_waits import can_hand_over, is_being_stopped, read_wait
 from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.run_rows import table_of
 from grampus.ledger.runs.graph import Graph

@@ -21,11 +21,11 @@ from grampus.ledger.runs.queries.queries import RunQueries
 
 #: A replica on a silent or draining worker is left out, because its replacement counts.
 _RUNNING = f"""
-SELECT r.workflow, r.version, min(a.task), count(*)
+SELECT r.workflow, r.version, min(a.task), count(*), a.slots
 FROM attempt a INDEXED BY attempt_live CROSS JOIN run r ON r.id = a.run
 CROSS JOIN session s ON s.id = a.session
 WHERE a.ended IS NULL AND (a.slots > 0 OR (s.silent IS NULL AND NOT s.draining))
-GROUP BY r.workflow, r.version, a.task / {FIRST_ELEMENT}, min(a.task, {FIRST_ELEMENT})
+GROUP BY r.workflow, r.version, a.task / {FIRST_ELEMENT}, min(a.task, {FIRST_ELEMENT}), a.slots
 """
 _LARGEST = """
 SELECT grp, max(slots), max(endpoints), max(memory), max(processors) FROM session
@@ -86,9 +86,12 @@ class _QuotaRoom:
 def _read_work(queries: RunQueries, now: int) -> dict[str, list[Work]]:
     works = defaultdict(list)
     quotas = _QuotaRoom(queries)
-    for workflow, version, index, count in list(queries.database.query(_RUNNING)):
+    for workflow, version, index, count, slots in list(queries.database.query(_RUNNING)):
         graph = queries.graph(workflow, version)
         assert graph is not None
+        if graph.is_airflow and not slots:
+            works[graph.task(index).group].append(Work(count, 0, Needs(), False, True))
+            continue
         quotas.take(workflow, graph.task(index), count)
         works[graph.task(index).group].append(_work(graph, index, count, is_running=True))
     free = {name: pool.places - pool.used for name, pool in read_pools(queries).items()}

@@ -10,9 +10,7 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.ledger.apply_versions import POOL_VERSION
-from grampus.ledger.runs.airflow_waits import (
-    pool_claims,
-)
+from grampus.ledger.runs.airflow_waits import pool_claims
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of listed holders of a pool, and of ready tasks that are examined.

@@ -9,9 +9,7 @@ from grampus.domain.datasets.claims import writer_claims
 from grampus.domain.datasets.versions import Content
 from grampus.domain.flow.elements import task_index
 from grampus.domain.workflow import PoolClaim
-from grampus.ledger.runs.airflow_waits import (
-    read_wait,
-)
+from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 

@@ -14,9 +14,7 @@ from grampus.ledger.apply_versions import (
     PARKING_VERSION,
     SPLIT_VERSION,
 )
-from grampus.ledger.runs.airflow_waits import (
-    read_wait,
-)
+from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 

@@ -26,7 +26,7 @@ def may_start_early(scheduler: Scheduler) -> bool:
         (task := queue.peek(line)) and all(map(teams.fits, teams.charges(task)))
         for line in queue.slot_lines()
         if isinstance(line, str)
-        or (not line.depth and all(map(scheduler.pools.has_room, line.claims)))
+        or (not (line.depth or line.is_waiter) and all(map(scheduler.pools.has_room, line.claims)))
     )
 
 

@@ -133,6 +133,8 @@ class PartialLine(NamedTuple):
     owner: str = ""
     detour: tuple[object, ...] = ()
     home: str = ""
+    #: Airflow tasks without a slot don't wait behind tasks that need one.
+    is_waiter: bool = False
 
 
 class BookedLine(NamedTuple):
@@ -237,11 +239,13 @@ class ReadyTask(Struct, frozen=True):
         """The queue to which the task belongs: that of its group, or one for tasks that do not fit
         on all of its workers."""
         if self.endpoint is None and self.needs is None:
-            is_apart = self.claims or self.owner or self.detour
+            is_waiter = not (self.slots or self.depth)
+            is_apart = is_waiter or self.claims or self.owner or self.detour
             if self.needs_special_worker or self.definitions or is_apart:
                 return PartialLine(
                     self.group, self.spark, self.notebook, self.environment, self.secrets,
                     self.definitions, self.claims, self.depth, self.owner, self.detour, self.home,
+                    is_waiter=is_waiter,
                 )  # fmt: skip
             return self.group
         return self.booked_line

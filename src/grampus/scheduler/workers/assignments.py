@@ -47,9 +47,7 @@ from grampus.ledger.calls.queries import CallArguments, read_arguments
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
 from grampus.ledger.notes.queries import run_note
 from grampus.ledger.notes.rights_queries import refuse_note
-from grampus.ledger.runs.airflow_waits import (
-    current_task,
-)
+from grampus.ledger.runs.airflow_waits import current_task
 from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.large_inputs import splits_files

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import to_ms
 from grampus.domain.airflow.facts import Settings, name_of
+from grampus.domain.airflow.tasks import plain_name
 from grampus.domain.airflow.waiting import Held
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.tasks.airflow import library
@@ -24,6 +25,7 @@ from grampus.tasks.airflow.engine.term_watch import cancelling_on_term
 #: On a crowded worker, turns get longer, because a trigger may sleep before it first checks.
 TURNS_S = (5, 20, 80, 160)
 PAUSE_MS = 30_000
+_LAST_CHECK_S = 3
 _TIMERS = (
     "airflow.triggers.temporal.DateTimeTrigger",
     "airflow.providers.standard.triggers.temporal.DateTimeTrigger",
@@ -40,21 +42,26 @@ def moment_of(trigger: str, read_arguments: Callable[[], Mapping[str, Any]]) -> 
 
 def held_by(task: Any, settings: Settings) -> tuple[Held, ...]:
     """Returns what Airflow's scheduler counts a deferred task for."""
-    pool: tuple[Held, ...] = ("pool",) if task.pool in settings.include_deferred else ()
+    pool: tuple[Held, ...] = ("pool",) if plain_name(task.pool) in settings.include_deferred else ()
     has_limit = task.max_active_tis_per_dag or task.max_active_tis_per_dagrun
     return (*pool, "limits") if has_limit and not library.is_before(3, 2) else pool
 
 
-async def first_event(trigger: Any, deferral: Deferral, attempt: Attempt) -> Any:
+async def first_event(
+    trigger: Any, deferral: Deferral, attempt: Attempt, on_term: Callable[[], None] = lambda: None
+) -> Any:
     """Raises TriggerTimeout, CancelledError after TERM, and whatever the trigger raises."""
     turn = None
     if attempt.is_crowded and not deferral.holds:
         seconds = TURNS_S[min(deferral.turns, len(TURNS_S) - 1)]
         turn = asyncio.get_running_loop().call_later(seconds, _give_way, deferral, attempt)
     left = None if deferral.limit is None else (deferral.limit - SystemClock().now()) / 1000
+    if left is not None and deferral.turns and not deferral.moment:
+        # The event may have come in time, while the trigger had no process.
+        left = max(left, _LAST_CHECK_S)
     timeout = asyncio.timeout(left)
     try:
-        with cancelling_on_term():
+        with cancelling_on_term(on_term):
             async with timeout:
                 return await anext(trigger.run())
     except TimeoutError:
@@ -62,7 +69,7 @@ async def first_event(trigger: Any, deferral: Deferral, attempt: Attempt) -> Any
             raise TriggerTimeout from None
         raise
     except asyncio.CancelledError:
-        if not library.is_before(3, 3) and not _is_still_deferred(attempt):
+        if not library.is_before(3, 3) and not is_still_deferred(attempt):
             await trigger.on_kill()
         raise
     finally:
@@ -72,7 +79,7 @@ async def first_event(trigger: Any, deferral: Deferral, attempt: Attempt) -> Any
             await trigger.cleanup()
 
 
-def _is_still_deferred(attempt: Attempt) -> bool:
+def is_still_deferred(attempt: Attempt) -> bool:
     """Returns True if only the worker stops, so that the trigger's job has to keep running."""
     if attempt.phase != "trigger":
         return False

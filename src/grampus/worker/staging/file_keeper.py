@@ -20,6 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.airflow.homes import SHARING_ADVICE
+from grampus.domain.airflow.waiting import frees_slots
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
@@ -128,7 +129,8 @@ class FileKeeper:
 
     def _settle(self, read: ResultRead, packed: Packed, returned: Mapping[str, str]) -> ResultRead:
         folder, ended, staged = self._folder, self._ended, self._staged
-        if ended.exit == NOT_YET_EXIT:
+        is_deferred = ended.exit == NOT_YET_EXIT and self._may_defer()
+        if ended.exit == NOT_YET_EXIT and not is_deferred:
             return read  # A task with `poll` has thousands of such attempts.
         has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
         find_written = partial(written_files, folder.path, skipped=folder.datasets)
@@ -154,12 +156,19 @@ class FileKeeper:
         elif leftovers:
             # A pattern that matches nothing may be a misspelling of one of these.
             is_wanted = folder.holds_leftovers or (has_succeeded and bool(left_out or dangling))
-            warnings += self._leave(leftovers, is_wanted, has_succeeded)
+            warnings += self._leave(leftovers, is_wanted, has_succeeded or is_deferred)
         if loss and has_succeeded:
             read = read.as_failure(loss, (OUTPUT_NOT_KEPT,))
         elif loss:
             warnings.insert(0, loss)
         return replace(read, warnings=(*warnings, *read.warnings))
+
+    def _may_defer(self) -> bool:
+        """A deferred Airflow task resumes in another folder, where it may miss its files."""
+        invocation = self._staged.invocation
+        if invocation is None or self._staged.repeats:
+            return False
+        return frees_slots(plan(invocation.spec).task)
 
     def _is_carried(self, path: PurePath) -> bool:
         return not self._carried.isdisjoint((path, *path.parents))

@@ -16,12 +16,7 @@ from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import CLEAR_REASON_VERSION, LEASE_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
-from grampus.ledger.runs.airflow_waits import (
-    close_waits,
-    current_task,
-    pool_claims,
-    read_wait,
-)
+from grampus.ledger.runs.airflow_waits import close_waits, current_task, pool_claims, read_wait
 from grampus.ledger.runs.apply import endpoints
 from grampus.ledger.runs.apply.booked.ends import BookedEnd, end_booking, grow_memory, was_preempted
 from grampus.ledger.runs.apply.booked.gangs import end_member

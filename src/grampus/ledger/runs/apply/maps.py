@@ -29,9 +29,7 @@ from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.ledger.apply_versions import PARTIAL_VERSION
 from grampus.ledger.runs.airflow_rows import read_instances
-from grampus.ledger.runs.airflow_waits import (
-    close_waits,
-)
+from grampus.ledger.runs.airflow_waits import close_waits
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials, keeps_partial
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, emit_ready

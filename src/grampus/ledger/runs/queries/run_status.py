@@ -21,11 +21,7 @@ from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, Ta
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Approve, Wait
 from grampus.ledger.runs.airflow_rows import read_element
-from grampus.ledger.runs.airflow_waits import (
-    current_task,
-    pool_claims,
-    waiting_reason,
-)
+from grampus.ledger.runs.airflow_waits import current_task, pool_claims, waiting_reason
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache

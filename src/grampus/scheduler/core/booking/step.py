@@ -79,6 +79,8 @@ def _must_share(lines: AbleWorkers, teams: Teams) -> bool:
             owners.add("")
         elif line.claims or teams.limits_slots(line.owner) or (line.detour and len(lines) > 1):
             return True
+        elif line.is_waiter and len(lines) > 1:
+            return True  # Otherwise the first such line would get every turn.
         else:
             owners.add(line.owner)
     return len(owners) > 1

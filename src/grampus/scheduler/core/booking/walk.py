@@ -183,7 +183,8 @@ class Walk:
             return True
         if workers not in self._left:
             self._left[workers] = workers.without(self._held)
-        left, holders = self._left[workers], self._queue.inputs.holders(task)
+        left = self._left[workers] if task.slots else workers
+        holders = self._queue.inputs.holders(task)
         worker, lacking = left.pick(task.slots, self._now, holders), self._lacking(task)
         if worker is not None and not lacking and self._avoidance.concerns(task):
             preference = self._avoidance.preference(task, workers.able(task.slots))

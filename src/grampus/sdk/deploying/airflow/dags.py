@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from grampus.domain.airflow.facts import FileFacts, Settings
+from grampus.domain.airflow.tasks import plain_name
 from grampus.domain.airflow.versions import is_emulated
 from grampus.errors import GrampusError, InvalidInput, NotFound, Problem, Refused
 from grampus.http_client.transport import Transport
@@ -263,6 +264,7 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
             file.prefix,
             untested,
             plugins=plugins,
+            include_deferred=tuple(map(plain_name, file.include_deferred)),
             assets=True,
             schedules=file.schedules,
         ),

@@ -38,9 +38,10 @@ _EXAMPLES = {
     "env": "variables, such as {STAGE: prod}",
     "groups": "a group of workers for each queue, such as {heavy: default}",
     "schedules": 'a cron line or null for each DAG, such as {my_dag: "0 6 * * *"}',
+    "include_deferred": "a list of pools, such as [warehouse]",
     "accept": "a list of differences, such as [late_start, {no_effect: [my_dag]}]",
 }
-_LISTS = ("paths", "requires", "constraints", "exclude", "accept")
+_LISTS = ("paths", "requires", "constraints", "exclude", "accept", "include_deferred")
 _SETTINGS = {
     "AIRFLOW__CORE__LOAD_EXAMPLES": "False",
     "AIRFLOW__CORE__DAGBAG_IMPORT_ERROR_TRACEBACK_DEPTH": "100",
@@ -78,6 +79,7 @@ class AirflowFile(Struct, frozen=True):
     config: str | bool | None = None
     schedules: dict[str, str | None] = {}
     home: Literal["shared", "private"] | None = None
+    include_deferred: tuple[str, ...] = ()
 
     @property
     def python_version(self) -> str:

@@ -180,6 +180,10 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
         if (claim := _claim(task)) and claim.pool not in folder.pools:
             text = f"the pool {task.pool} doesn't exist: run `grampus pool set {claim.pool} SLOTS`"
             yield Finding(text, task.line, task.id)
+        for pool in folder.settings.include_deferred if claim else ():
+            if pool not in folder.pools:
+                text = f"`include_deferred` in airflow.yaml names {pool}, which isn't a pool"
+                yield Finding(text, task.line, task.id)
         if task.queue != "default" and task.queue not in folder.groups:
             text = f"its queue needs a group of workers: add `groups: {{{task.queue}: default}}`"
             yield Finding(f"{text} to airflow.yaml", task.line, task.id)

@@ -19,7 +19,13 @@ from grampus.tasks.airflow.airflow_2.supervisor import Supervisor
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.engine.deferral import Deferral
 from grampus.tasks.airflow.engine.term_watch import end_if_terminated
-from grampus.tasks.airflow.triggers import TriggerTimeout, first_event, held_by, moment_of
+from grampus.tasks.airflow.triggers import (
+    TriggerTimeout,
+    first_event,
+    held_by,
+    is_still_deferred,
+    moment_of,
+)
 
 
 def deferral_of(task: Any, row: Any, xcom: dict[str, Any], supervisor: Supervisor) -> Deferral:
@@ -75,4 +81,10 @@ async def _first_event(deferral: Deferral, ti: Any, attempt: Attempt) -> Any:
     arguments = BaseSerialization.deserialize(deferral.trigger_arguments)
     trigger = import_string(deferral.trigger)(**arguments)
     trigger.task_instance, trigger.trigger_id = ti, 1
-    return await first_event(trigger, deferral, attempt)
+
+    def show_cancel() -> None:
+        """Triggers such as BigQuery's cancel their job if their task is no longer deferred."""
+        if not is_still_deferred(attempt):
+            ti.set_state("failed")
+
+    return await first_event(trigger, deferral, attempt, show_cancel)

@@ -55,11 +55,17 @@ def end_if_terminated() -> None:
 
 
 @contextmanager
-def cancelling_on_term() -> Iterator[None]:
-    """Makes TERM cancel the current task of asyncio, whose own handlers would end the watch."""
+def cancelling_on_term(prepare: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Makes TERM cancel the current task of asyncio, whose own handlers would end the watch.
+    The loop calls `prepare` first."""
     loop, waiting = asyncio.get_running_loop(), asyncio.current_task()
     assert waiting is not None
-    before = signal.signal(signal.SIGTERM, lambda *_: loop.call_soon_threadsafe(waiting.cancel))
+
+    def on_term(*_: object) -> None:
+        loop.call_soon_threadsafe(prepare)
+        loop.call_soon_threadsafe(waiting.cancel)
+
+    before = signal.signal(signal.SIGTERM, on_term)
     try:
         yield
     finally:

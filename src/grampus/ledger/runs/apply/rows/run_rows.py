@@ -15,10 +15,7 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import FLOW_VERSION, NOTEBOOK_NEEDS_VERSION
-from grampus.ledger.runs.airflow_waits import (
-    close_waits,
-    current_task,
-)
+from grampus.ledger.runs.airflow_waits import close_waits, current_task
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
