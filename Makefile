@@ -359,7 +359,7 @@ test-older-airflows: needs-raft needs-airflow
 	@for version in $(OLDER_AIRFLOWS); do \
 		$(SUBMAKE) needs-airflow AIRFLOW=$$version && \
 		AIRFLOW_PYTHON=$(abspath $(VENV))/airflow-$$version/bin/python $(PYTEST) -m 'not peers' \
-			$(addprefix tests/acceptance/test_airflow_,groups_and_rest.py peer.py project.py providers.py waiting.py) || exit; \
+			$(addprefix tests/acceptance/test_airflow_,assets.py groups_and_rest.py peer.py project.py providers.py waiting.py) || exit; \
 	done
 	@for version in $(OTHER_AIRFLOWS_2); do \
 		$(SUBMAKE) needs-airflow AIRFLOW_2=$$version && \

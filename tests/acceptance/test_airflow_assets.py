@@ -61,6 +61,7 @@ def test_consumers_see_what_they_see_in_airflow(tmp_path, airflow):
             "same",
             "differs",
         ]
+        assert client.schedule("late").schedule.keys() >= {"cron", "assets"}
         replaced = client.schedule("replaced")
         assert (replaced.schedule["cron"], replaced.tz) == ("0 0 * * *", "Asia/Tokyo")
         finish(client, unchanged := client.start("replaced"))
@@ -68,7 +69,7 @@ def test_consumers_see_what_they_see_in_airflow(tmp_path, airflow):
 
         client.variables.put("tables", "a b")
         shaped = client.start("shaped")
-        ours = asset_story.play(Grampus(client, airflow), airflow == 2, lambda x: until(x, 300))
+        ours = asset_story.play(Grampus(client, airflow), airflow == 2, lambda x: until(x, 120))
         tasks = finish(client, shaped, "FAILED")
         assert tasks["a"].state == "SUCCEEDED"
         assert "`grampus deploy` again" in tasks["airflow_callbacks"].reason

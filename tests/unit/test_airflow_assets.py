@@ -28,6 +28,8 @@ def theirs(kind, **fields):
 @pytest.mark.parametrize(
     ("part", "dates", "word"),
     [
+        (theirs("SerializedAssetAlias"), {}, "alias"),
+        (theirs("Novelty"), {}, "Novelty"),
         (theirs("DatasetAlias"), {}, "alias"),
         (theirs("Asset", watchers=[1]), {}, "watcher"),
         (theirs("Dataset"), {"end_date": to_datetime(9)}, "end_date"),
@@ -38,7 +40,7 @@ def test_schedules_are_refused_by_name(part, dates, word):
     timetable = SimpleNamespace(dataset_condition=theirs("DatasetAny", objects=[part]))
     dag = Mock(timetable=timetable, tasks=[], **{"start_date": None, "end_date": None} | dates)
     (use,) = asset_facts.with_condition(DagFacts("d", ()), dag, 5).uses
-    assert (word in use, use in REFUSED) == (True, True)
+    assert (word in use, use in REFUSED) == (True, word != "Novelty")
 
 
 def test_partitions_fail_the_task():

@@ -86,7 +86,7 @@ export const ScheduleRow = memo(function ScheduleRow(props: ScheduleRowProps) {
             )}
           </span>
         ) : (
-          <span className="quiet">no more ticks</span>
+          <span className="quiet">{rule.assets ? "waits for assets" : "no more ticks"}</span>
         )}
       </p>
       <div className="buttons schedule-buttons">

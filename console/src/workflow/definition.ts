@@ -36,6 +36,8 @@ export interface Param extends ValueSchema {
 }
 
 export interface Schedule {
+  /** The condition of an Airflow DAG that is scheduled on assets. */
+  assets?: object
   cron?: string
   /** In ms. */
   every?: number

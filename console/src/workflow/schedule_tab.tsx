@@ -26,7 +26,7 @@ interface ScheduleTabProps {
 export function ScheduleTab({ name, schedule, runs }: ScheduleTabProps) {
   const rule = schedule.schedule as Schedule
   const what = rule.event ? "event" : "tick"
-  const isPlanned = !rule.event && !rule.after
+  const isPlanned = Boolean(rule.cron || rule.every)
   const next = useRead<TickList>(
     !isPlanned ? null : address(["schedules", name, "next"], { count: 8 }),
   )
@@ -139,6 +139,7 @@ const MISSED: Record<string, string> = {
 
 function describePolicies(rule: Schedule): string {
   const { overlap = "skip", missed = "latest", event, after } = rule
+  if (rule.assets && !rule.cron && !rule.every) return "A run takes all the events that wait."
   if (event) return `An event ${OVERLAP[overlap] ?? overlap}.`
   if (after) return `A tick ${OVERLAP[overlap] ?? overlap}.`
   return `A tick ${OVERLAP[overlap] ?? overlap}. ${MISSED[missed] ?? missed}`

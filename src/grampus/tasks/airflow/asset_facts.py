@@ -18,7 +18,8 @@ _BUILT_IN = ("airflow.timetables.", "airflow.sdk.")
 def is_a(value: Any, *names: str) -> bool:
     """Takes the names that the classes have in Airflow 3."""
     classes = (each for each in type(value).__mro__ if each.__module__.startswith("airflow."))
-    return any(each.__name__.replace("Dataset", "Asset") in names for each in classes)
+    found = (x.__name__.removeprefix("Serialized").replace("Dataset", "Asset") for x in classes)
+    return any(name in names for name in found)
 
 
 def asset_of(value: Any) -> Asset:
@@ -70,6 +71,8 @@ def _refused_in(value: Any) -> Iterator[str]:
         yield "a schedule on an asset alias"
     elif getattr(value, "watchers", None):
         yield "an asset watcher"
+    elif not is_a(value, "Asset", "AssetRef", "AssetAll", "AssetAny", "MultiAssetDefinition"):
+        yield f"a schedule on a {type(value).__name__}"
     else:
         for part in _parts_of(value):
             yield from _refused_in(part)
