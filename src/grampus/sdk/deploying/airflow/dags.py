@@ -120,8 +120,10 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
         reading = Loaded(reading_workflow(folder), bundle, project.root)
         try:
             files = self._read_dags(reading, progress)
-        except Refused:
-            if not (packages.is_complete or packages.has_default):
+        except Refused as error:
+            if folder.python and "unknown field `home`" in str(error):
+                progress(f"Airflow's home needs a newer Grampus in {folder.python}: upgrade it")
+            elif not (packages.is_complete or packages.has_default):
                 progress(f"the newest libraries may not work with your Airflow: {FREEZE_ADVICE}")
             raise
         library = files[0].library if files else ""

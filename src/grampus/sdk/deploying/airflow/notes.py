@@ -51,7 +51,7 @@ def missing_homes(files: list[FileFacts]) -> Iterator[str]:
         yield (
             f"{home} doesn't exist on the worker, but your code uses it in"
             f" {', '.join(places[:_MAX_PLACES])}{more}. Your project's files are in $AIRFLOW_HOME"
-            " instead. If tasks keep data there, create the folder on your workers"
+            " instead. With `home: shared` and a pinned Airflow, they are at that path too"
         )
 
 
