@@ -12,6 +12,11 @@ CREATE TABLE airflow_ending (
     PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
 
+CREATE TABLE airflow_home (
+    name TEXT PRIMARY KEY, number INTEGER NOT NULL, deleted INTEGER NOT NULL, disk TEXT NOT NULL,
+    worker TEXT NOT NULL, is_local INTEGER NOT NULL, first_run TEXT NOT NULL
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE airflow_input (
     run TEXT NOT NULL, reader TEXT NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL,
     task TEXT NOT NULL,
@@ -35,6 +40,13 @@ CREATE INDEX airflow_run_by_tick ON airflow_run (workflow, tick) WHERE tick IS N
 CREATE TABLE airflow_skip (
     run TEXT NOT NULL, idx INTEGER NOT NULL, branch INTEGER NOT NULL, attempt INTEGER NOT NULL,
     PRIMARY KEY (run, idx, branch)
+) WITHOUT ROWID;
+
+CREATE TABLE airflow_wait (
+    run TEXT NOT NULL REFERENCES run (id) ON DELETE CASCADE, idx INTEGER NOT NULL,
+    phase TEXT NOT NULL, holds TEXT NOT NULL, attempt INTEGER NOT NULL, crashes INTEGER NOT NULL,
+    hand_over BLOB NOT NULL, key TEXT NOT NULL, sealed BLOB NOT NULL,
+    PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
 
 CREATE TABLE alert (
@@ -74,6 +86,33 @@ CREATE TABLE api_token (
     ended_by TEXT NOT NULL
 , creator TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
 CREATE INDEX api_token_by_person ON api_token (person, created);
+
+CREATE TABLE asset_delivery (
+    workflow TEXT NOT NULL, run_id TEXT NOT NULL, key TEXT NOT NULL, counts INTEGER NOT NULL,
+    event INTEGER NOT NULL, run TEXT NOT NULL, data BLOB NOT NULL,
+    PRIMARY KEY (workflow, run_id, key, counts, event)
+) WITHOUT ROWID;
+CREATE INDEX asset_delivery_by_run ON asset_delivery (run);
+
+CREATE TABLE asset_event (
+    id INTEGER PRIMARY KEY, prefix TEXT NOT NULL, uri TEXT NOT NULL, source TEXT NOT NULL,
+    at INTEGER NOT NULL, kept INTEGER NOT NULL, data BLOB NOT NULL
+);
+CREATE INDEX asset_event_by_time ON asset_event (at) WHERE kept = 0;
+CREATE INDEX asset_event_by_uri ON asset_event (prefix, uri, id);
+
+CREATE TABLE asset_offer (
+    run TEXT NOT NULL REFERENCES run (id) ON DELETE CASCADE, idx INTEGER NOT NULL,
+    attempt INTEGER NOT NULL, events BLOB NOT NULL,
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE asset_use (
+    workflow TEXT NOT NULL, role TEXT NOT NULL, key TEXT NOT NULL, prefix TEXT NOT NULL,
+    asset BLOB NOT NULL, bytes INTEGER NOT NULL DEFAULT 0, loss TEXT NOT NULL DEFAULT '',
+    PRIMARY KEY (workflow, role, key)
+) WITHOUT ROWID;
+CREATE INDEX asset_use_by_key ON asset_use (prefix, key);
 
 CREATE TABLE attempt (
     session INTEGER NOT NULL, n INTEGER NOT NULL, run TEXT NOT NULL, task INTEGER NOT NULL,

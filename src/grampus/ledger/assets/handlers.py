@@ -23,24 +23,23 @@ from grampus.ledger.run_inputs import after_deletion
 from grampus.ledger.runs.apply.datasets.trials import trial_of_actor
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import Refusal, Retain
+from grampus.ledger.runs.commands import PauseSchedule, Refusal, Retain
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import (
     AttemptFinished,
     AttemptSucceededLate,
     RunFinished,
-    SchedulePlanned,
     WorkflowApplied,
     WorkflowDeleted,
     WorkflowPaused,
 )
-from grampus.ledger.subject import Subject, after, on_events
+from grampus.ledger.subject import Handlers, Subject, after, on_events
 
 _LIVE = "SELECT 1 FROM attempt WHERE run = ? AND task = ? AND attempt = ? AND ended IS NULL"
 _MAX_DELETED_EVENTS = 10_000
 _OBSERVED = frozenset({
-    AttemptFinished, AttemptSucceededLate, RunFinished, SchedulePlanned, WorkflowApplied,
-    WorkflowDeleted, WorkflowPaused,
+    AttemptFinished, AttemptSucceededLate, RunFinished, WorkflowApplied, WorkflowDeleted,
+    WorkflowPaused,
 })  # fmt: skip
 
 
@@ -82,7 +81,7 @@ def observe_for_assets(tx: RunTransaction, events: list[Any]) -> None:
             case WorkflowApplied() | WorkflowDeleted():
                 record_uses(tx, event.workflow)
                 affected.append(event.workflow)
-            case WorkflowPaused() | SchedulePlanned():
+            case WorkflowPaused():
                 affected.append(event.workflow)
     for name in dict.fromkeys(affected):
         start_if_due(tx, at, name)
@@ -105,6 +104,17 @@ def _publish_offer(tx: RunTransaction, end: AttemptFinished | AttemptSucceededLa
     return consumers
 
 
+def start_resumed(tx: RunTransaction, command: PauseSchedule, answer: object) -> None:
+    start_if_due(tx, command.at, command.workflow)
+
+
+def take_over_consumer(handlers: Handlers, tx: RunTransaction, command: TakeOverSchedule) -> object:
+    """Resumes the schedule once more, because alerts and deadlines don't observe a takeover."""
+    if (answer := handlers[TakeOverSchedule](tx, command)) == "active":
+        handlers[PauseSchedule](tx, PauseSchedule(command.at, command.workflow, False, ""))
+    return answer
+
+
 def forget_asset_events(tx: RunTransaction, command: Retain, answer: object) -> None:
     tx.db.execute(
         "DELETE FROM asset_event WHERE id IN"
@@ -118,8 +128,9 @@ ASSETS = Subject(
     commands={OfferAssetEvents: offer_events, PostAssetEvent: post_event},
     wraps=[
         on_events(observe_for_assets),
+        after(start_resumed, PauseSchedule),
         after_deletion(forget_consumed),
         after(forget_asset_events, Retain),
     ],
 )
-ASSETS_OF_TAKEOVER = Subject(ASSET_VERSION, wraps=[on_events(observe_for_assets, TakeOverSchedule)])
+ASSETS_OF_TAKEOVER = Subject(ASSET_VERSION, extends={TakeOverSchedule: take_over_consumer})
