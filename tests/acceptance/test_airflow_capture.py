@@ -29,7 +29,6 @@ PYTHONS = {2: AIRFLOW_2_PYTHON, 3: AIRFLOW_PYTHON}
 def succeed(ground, *arguments):
     done = ground.cli(*map(str, arguments))
     assert done.returncode == 0, done.stderr
-    print(done.stdout, done.stderr)
 
 
 def check_move(folder, ground, files):
@@ -41,6 +40,8 @@ def check_move(folder, ground, files):
     write_files(root, FILES | {".env": "AIRFLOW__CORE__DEFAULT_TIMEZONE=UTC"} | files)
     with ground.up(), ground.client(60) as client:
         succeed(ground, "import", "airflow", capture, "--to", root, "--force")
+        again = ground.cli("import", "airflow", str(capture), "--to", str(root))
+        assert "nothing was stored: 10 of them already exist" in again.stderr
         text = (root / "airflow.yaml").read_text()
         assert [each for each in SECRETS if each in text] == []
         (root / "airflow.yaml").write_text(text.replace('LAST_DAY: "2"', "LAST_DAY: 3"))

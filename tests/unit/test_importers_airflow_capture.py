@@ -1,5 +1,6 @@
 """Taking a capture of Airflow, and planning a project from it."""
 
+import ast
 import io
 import json
 import subprocess
@@ -9,6 +10,7 @@ import zipfile
 import msgspec
 import pytest
 
+from grampus.cli.commands.airflow_import import write_script
 from grampus.errors import Refused, UsageError
 from grampus.importers.airflow import capture as capturing
 from grampus.importers.airflow import capture_script
@@ -53,6 +55,8 @@ def test_a_plain_installation_needs_no_warning_and_imports_again_unchanged(tmp_p
     ("name", "value"),
     [
         ("DB_PASSWORD", "hunter"),
+        ("AIRFLOW__API__CRM_TOKEN", "elephants"),
+        ("AIRFLOW__TOKEN", "elephants"),
         ("DB_PW", "elephants"),
         ("AIRFLOW_CONN_DWH", "postgres://dwh"),
         ("AIRFLOW_VAR_CRM", '{"bearer": "elephants"}'),
@@ -236,6 +240,7 @@ def test_a_capture_stays_out_of_git_and_deployments(tmp_path):
         ({"dags": {}}, "has no DAG"),
         ({"dags": {"a": Dag()}}, "still active"),
         ({"dags": {"a": Dag("", True, "DATE", 1)}}, "unfinished.*--last-run DATE"),
+        ({"dags": {"a": Dag("", True)}}, "no scheduled run"),
         ({"at": -3_600_001}, "over an hour"),
         ({"variables": {"cursor": "2", "new": ""}}, "in Airflow: cursor, new"),
     ],
@@ -243,6 +248,28 @@ def test_a_capture_stays_out_of_git_and_deployments(tmp_path):
 def test_a_schedule_continues_only_after_a_dag_that_has_stopped(fields, refusal):
     stopped = {"dags": {"a": Dag("", True, "DATE")}, "variables": {"cursor": "1", "token": "t"}}
     variables = {"cursor": "1", "token": None}
-    assert last_run_of("a", captured(**stopped), variables, 0) == "DATE"
+    assert last_run_of("a", captured(**stopped), variables, 0, True) == "DATE"
     with pytest.raises(Refused, match=refusal):
-        last_run_of("a", captured(**stopped | fields), variables, 0)
+        last_run_of("a", captured(**stopped | fields), variables, 0, True)
+
+
+@pytest.mark.parametrize(
+    "mail",
+    [
+        {},
+        {"has_mail_server": True},
+        {"settings": {"smtp": {"smtp_host": "a"}}},
+        {"connections": {"smtp_default": {}}},
+    ],
+)
+def test_lost_emails_are_accepted_only_if_airflow_loses_them_too(tmp_path, mail):
+    _, file = imported(tmp_path, {"dags/sales.py": "email=[]"}, **{"has_mail_server": False} | mail)
+    assert file.accept == (() if mail else ("no_email",))
+
+
+def test_the_script_is_written_for_an_old_python_without_grampus(tmp_path):
+    write_script(path := tmp_path / "capture.py", force=False)
+    tree = ast.parse(path.read_text(), feature_version=(3, 8))
+    assert "module='grampus" not in ast.dump(tree)
+    with pytest.raises(UsageError, match="--force"):
+        write_script(path, force=False)

@@ -25,7 +25,7 @@ with DAG("my-sales", schedule="0 6 * * *", start_date=datetime(2024, 1, 1), end_
     @task(pool="warehouse", queue="heavy")
     def look(ts=None):
         secrets = [
-            os.environ["DB_PASSWORD"], os.environ["CRM_TOKEN"], conf.get("smtp", "smtp_password"),
+            os.environ["DB_PASSWORD"], os.environ["CRM_TOKEN"], conf.get("api", "crm_password"),
             open(os.environ["SERVICE_KEY"]).read(), BaseHook.get_connection("crm").password,
             BaseHook.get_connection("warehouse").password,
         ]
@@ -39,7 +39,7 @@ with DAG("my-sales", schedule="0 6 * * *", start_date=datetime(2024, 1, 1), end_
     look()
 """
 FILES = {"flows/sales.py": DAG, "lib/shop.py": ""}
-SECRETS = ["p@ss/1", "crm-token", "from-command", "key-in-file", "crm-password", "dwh-password"]
+SECRETS = ["p@ss/1", "crm-token", "in-config", "key-in-file", "crm-password", "dwh-password"]
 FERNET_KEY = "x" * 43 + "="
 SEEN = {
     "secrets": [each[::-1] for each in SECRETS],
@@ -64,12 +64,13 @@ def install(home, python):
     config = (
         f"[core]\ndags_folder = {home}/flows\nload_examples = False\nparallelism = 1\n"
         "dags_are_paused_at_creation = False\ndefault_timezone = Europe/Paris\n"
-        "[scheduler]\ncatchup_by_default = True\n[smtp]\nsmtp_password_cmd = printf from-command\n"
+        "[scheduler]\ncatchup_by_default = True\n[api]\ncrm_password = in-config\n"
         "[secrets]\nbackend = airflow.secrets.local_filesystem.LocalFilesystemBackend\n"
-        f'backend_kwargs = {{"variables_file_path": "{home}/variables.env"}}\n'
+        f"backend_kwargs_cmd = cat {home}/kwargs\n"
         "[etl]\nshare = 5%%\ntarget = test\n"
     )
     own = {"airflow.cfg": config, "key": "key-in-file", "variables.env": "from_file=yes"}
+    own["kwargs"] = json.dumps({"variables_file_path": f"{home}/variables.env"})
     write_files(home, FILES | own)
     env = {
         "PATH": f"{Path(python).parent}:/usr/sbin:/usr/bin:/bin",

@@ -200,7 +200,7 @@ def resume(
             from grampus.importers.airflow.handover import captured_last_run
 
             found = read_capture(Path(capture))
-            last_run = captured_last_run(client, name, found, SystemClock().now())
+            last_run = captured_last_run(client, name, found, SystemClock().now(), note)
         outlook = client.resume_schedule(name, last_run=last_run).outlook
     note(f"the schedule of {name} is resumed" + (f": {outlook}" if outlook else ""))
 

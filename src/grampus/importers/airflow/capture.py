@@ -57,6 +57,7 @@ class Capture(Struct, frozen=True):
     plugins_folder: str
     #: Whether `env` and `settings` are the scheduler's, rather than those of a shell.
     saw_scheduler: bool = False
+    has_mail_server: bool = True
     python_path: tuple[str, ...] = ()
     #: The Python files in each folder, by which it can be found in the repository.
     folders: dict[str, list[str]] = {}

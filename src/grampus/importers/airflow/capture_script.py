@@ -41,20 +41,27 @@ _SERVER_SECTIONS = re.compile(
     r"|execution_api|keycloak\w*|kubernetes\w*|ldap|metrics|opensearch\w*|sentry|webserver"
     r"|atlas|local_kubernetes_executor"
 )
-_SERVER_OPTIONS = re.compile(r"sql_alchemy\w+|fernet_key|internal_api\w+|asset_manager\w+")
+_SERVER_OPTIONS = re.compile(
+    r"sql_alchemy\w+|(fernet|secret)_key\w*|internal_api\w+|asset_manager\w+"
+)
 _KEYS = (
     "core.fernet_key", "webserver.secret_key", "api.secret_key", "api_auth.jwt_secret",
     "core.internal_api_secret_key", "database.sql_alchemy_conn", "celery.result_backend",
 )  # fmt: skip
-#: Variables that describe the machine, the shell or the image. Workers have their own.
-_OF_MACHINE = re.compile(
-    r"_.*|PATH|HOME|HOSTNAME|USER|LOGNAME|SHELL|SHLVL|(OLD)?PWD|(COLOR)?TERM|TMPDIR|LANG(UAGE)?"
-    r"|(LC|LD|LS|XDG|SUDO|PIP|UV|CONDA|PYENV|DBUS|SYSTEMD|GRAMPUS|ASTRONOMER|DUMB_INIT)_.*"
-    r"|PYTHON(?!HASHSEED).*|VIRTUAL_ENV.*|SSH_(AUTH_SOCK|CLIENT|CONNECTION|TTY)|JAVA_HOME|GPG_KEY"
-    r"|INVOCATION_ID|JOURNAL_STREAM|DEBIAN_FRONTEND|GUNICORN_CMD_ARGS|BUILD_ID|COMMIT_SHA"
-    r"|(ADDITIONAL_)?RUNTIME_APT_.*|INSTALL_\w+_CLIENT\w*|\w+_PORT_\d+_(TCP|UDP)\w*"
-    r"|KUBERNETES_(SERVICE_\w+|PORT)|AIRFLOW_(_.*|HOME|CONFIG|[UG]ID|USE_UV|USER_HOME_DIR"
-    r"|INSTALLATION_METHOD|(PIP|UV|PYTHON|SETUPTOOLS)_VERSION|VERSION_SPECIFICATION)"
+#: Workers set these themselves, and Airflow's settings are read from its configuration.
+_OF_WORKER = re.compile(
+    r"_|PATH|HOME|SHELL|PWD|TMPDIR|LD_(LIBRARY_PATH|PRELOAD)|PYTHON(PATH|HOME)|VIRTUAL_ENV|JAVA_HOME"
+    r"|(_?GRAMPUS|_AIRFLOW|_?PIP|UV)_.*|AIRFLOW_(_.+__.+|HOME|CONFIG)"
+)
+#: These describe the shell or the image, unless the project's code names them.
+_OF_IMAGE = re.compile(
+    r"_.*|HOSTNAME|USER|LOGNAME|SHLVL|OLDPWD|(COLOR)?TERM|LANG(UAGE)?|PYTHON(?!HASHSEED).*|GPG_KEY"
+    r"|(LC|LS|XDG|SUDO|CONDA|PYENV|DBUS|SYSTEMD|ASTRONOMER|DUMB_INIT|VIRTUAL_ENV)_.*|INVOCATION_ID"
+    r"|SSH_(AUTH_SOCK|CLIENT|CONNECTION|TTY)|JOURNAL_STREAM|DEBIAN_FRONTEND|GUNICORN_CMD_ARGS"
+    r"|BUILD_ID|COMMIT_SHA|(ADDITIONAL_)?RUNTIME_APT_.*|INSTALL_\w+_CLIENT\w*|KUBERNETES_PORT"
+    r"|\w+_PORT_\d+_(TCP|UDP)\w*|KUBERNETES_SERVICE_\w+"
+    r"|AIRFLOW_([UG]ID|USE_UV|USER_HOME_DIR|INSTALLATION_METHOD|PROJ_DIR|IMAGE_\w+"
+    r"|((PIP|UV|PYTHON|SETUPTOOLS)_)?VERSION(_SPECIFICATION)?)"
 )
 _CREDENTIAL = re.compile(r"pass|pwd|secret|token|key|credential|service_account", re.IGNORECASE)
 
@@ -107,7 +114,12 @@ def capture() -> dict[str, Any]:
             for file in islice(filter(os.path.isfile, nearest), 1):
                 values = import_module("dotenv").dotenv_values(file)
                 env = {**{k: v for k, v in values.items() if v is not None}, **env}
-    env = {name: value for name, value in env.items() if not _OF_MACHINE.fullmatch(name)}
+    env = {
+        name: value
+        for name, value in env.items()
+        if not _OF_WORKER.fullmatch(name) and (name in words or not _OF_IMAGE.fullmatch(name))
+    }
+    env.update(_own_options(conf, words))
     withheld = list(_with_own_keys(env, conf, settings.engine.url.password, words))
     env = {name: value for name, value in env.items() if name not in withheld}
     env.setdefault("TZ", pendulum.local_timezone().name or "UTC")
@@ -139,6 +151,7 @@ def capture() -> dict[str, Any]:
         },
         "settings": options,
         "env": env,
+        "has_mail_server": _has_mail_server(),
         "withheld": withheld,
         "key_files": dict(_key_files(env)),
         **stored,
@@ -222,6 +235,26 @@ def _settings(conf: Any) -> dict[str, dict[str, str]]:
     return found
 
 
+def _own_options(conf: Any, words: set[str]) -> Iterator[tuple[str, str]]:
+    """Yields the variables for options that Airflow doesn't know and the project's code names,
+    since a team may have added them to one of Airflow's sections, such as [api]."""
+    sections = conf.as_dict(display_sensitive=True, display_source=True, raw=True)
+    for section, options in sections.items():
+        known = conf.configuration_description.get(section, {}).get("options", {})
+        for option, (value, source) in options.items():
+            name = f"AIRFLOW__{section}__{option}".upper()
+            is_own = option not in known and not _SERVER_OPTIONS.match(option)
+            is_named = name in words or {section, option} <= words
+            if is_own and is_named and source in ("airflow.cfg", "env var"):
+                yield name, conf.get(section, option, fallback=value)
+
+
+def _has_mail_server() -> bool:
+    """By default, Airflow sends its emails to port 25 of its own machine."""
+    tables = [path.read_text() for path in Path("/proc/net").glob("tcp*")]
+    return not tables or any(re.search(r":0019 \S+ 0A ", table) for table in tables)
+
+
 def _key_files(env: dict[str, str]) -> Iterator[tuple[str, str]]:
     """Reads the files behind variables such as GOOGLE_APPLICATION_CREDENTIALS. The tokens that
     Kubernetes mounts expire, so a copy is of no use."""
@@ -254,7 +287,8 @@ def _stored(engine: Any) -> dict[str, Any]:
         sys.exit("error: this Airflow has no database: capture it where your scheduler runs")
     variables, connections = {}, {}
     for row in rows("SELECT * FROM variable"):
-        variables[row["key"]] = plain(row["val"], row["is_encrypted"], f"variable {row['key']}")
+        if not (key := row["key"]).startswith("cosmos_cache__"):  # Cosmos fills its cache again.
+            variables[key] = plain(row["val"], row["is_encrypted"], f"variable {key}")
     for row in rows("SELECT * FROM connection"):
         what = f"connection {row['conn_id']}"
         connections[row["conn_id"]] = {

@@ -61,9 +61,9 @@ def _settings(plan: Plan, capture: Capture) -> tuple[dict[str, str], list[tuple[
                 found[name] = value
                 own.append((section, option))
             elif value and name not in FOLDER_VARIABLES:
-                if affects_tasks(name):
+                if affects_tasks(name) or section == "openlineage":
                     found[name] = value
-                else:
+                elif name not in capture.env:
                     unused.append(f"{section}.{option}")
     if unused:
         plan.notes.append(f"these settings have no effect: {', '.join(unused)}")
@@ -78,7 +78,7 @@ def _variables(plan: Plan, capture: Capture, words: Collection[str]) -> dict[str
     found = {
         name: value
         for name, value in capture.env.items()
-        if re.fullmatch(r"[A-Za-z]\w*", name, re.ASCII)
+        if re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII)
         and (capture.saw_scheduler or name in words or _OF_LIBRARIES.fullmatch(name))
     }
     if others := sorted(capture.env.keys() - found.keys()):
@@ -94,7 +94,7 @@ def _is_secret(name: str, value: str) -> bool:
     name = name.lower()
     if value.strip().lower() in ("", "true", "false", "0", "1"):
         return False
-    if name.startswith("airflow__"):
+    if re.match(r"airflow__.+__.", name) and affects_tasks(name):
         _, section, name = name.split("__", 2)
         if not is_own_section(section) and not re.search("password|kwarg|transport", name):
             return has_password(value)

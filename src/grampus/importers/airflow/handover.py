@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from fnmatch import fnmatchcase
 
@@ -15,7 +15,9 @@ from grampus.sdk.client import Client
 _MAX_AGE = UNITS["h"]
 
 
-def captured_last_run(client: Client, workflow: str, capture: Capture, now: int) -> str | None:
+def captured_last_run(
+    client: Client, workflow: str, capture: Capture, now: int, say: Callable[[str], None]
+) -> str | None:
     """Returns None if the DAG has had no scheduled run. Raises Refused."""
     step = client.workflow(workflow).definition["tasks"][0].get("airflow")
     if not step:
@@ -27,11 +29,15 @@ def captured_last_run(client: Client, workflow: str, capture: Capture, now: int)
             variables[each.name] = None
             with suppress(Refused):
                 variables[each.name] = client.variables.get(each.name, workflows=each.workflows)
-    return last_run_of(step["dag"], capture, variables, now)
+    if hidden := [name for name, value in variables.items() if value is None]:
+        text = "secret variables can't be compared with the capture"
+        say(f"{text}. If Airflow's tasks set one of these, update it here: {listed(hidden)}")
+    catches_up = client.schedule(workflow).schedule.get("missed") == "all"
+    return last_run_of(step["dag"], capture, variables, now, catches_up)
 
 
 def last_run_of(
-    id: str, capture: Capture, variables: Mapping[str, str | None], now: int
+    id: str, capture: Capture, variables: Mapping[str, str | None], now: int, catches_up: bool
 ) -> str | None:
     """`variables` are the cluster's, with None for the secret ones."""
     if (dag := capture.dags.get(id)) is None:
@@ -45,6 +51,11 @@ def last_run_of(
         raise Refused(
             f"{id} has unfinished runs in Airflow, which Grampus would skip: let them end there,"
             f" and capture again. To skip them, {anyway}"
+        )
+    if catches_up and dag.last_run is None:
+        raise Refused(
+            f"{id} has had no scheduled run in Airflow, which would catch up from its start_date:"
+            f" {anyway}, and run the earlier dates with `grampus backfill start`"
         )
     # A DAG may keep its position in a variable, which Airflow has advanced since the import.
     if changed := [

@@ -6,6 +6,7 @@ import os
 import posixpath
 import re
 from collections.abc import Iterator
+from itertools import chain
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -51,7 +52,12 @@ def plan_project(capture: Capture, root: Path) -> Plan:
         fields["include_deferred"] = sorted(counting)
     if capture.queues:
         fields["groups"] = dict.fromkeys(capture.queues, "default")
-        plan.notes.append(f"to give {listed(capture.queues)} workers of their own, edit `groups`")
+        plan.notes.append(
+            f"`groups` sends these queues to your default workers: {', '.join(capture.queues)}"
+        )
+    if "email" in repository.python_words and not _may_send_emails(capture):
+        fields["accept"] = ["no_email"]
+        plan.notes.append("your Airflow has no mail server, so tasks send no emails here either")
     fields["env"] = env = task_environment(plan, capture, repository.words)
     is_named = any(capture.home in text for text in (repository.code, *env.values()))
     if is_named and capture.home not in IMAGE_PATHS:
@@ -102,6 +108,12 @@ def _folders(
     if (config := locate(f"{capture.home}/config")) != "config":
         paths.append(config)
     return fields | ({"paths": list(dict.fromkeys(filter(None, paths)))} if any(paths) else {})
+
+
+def _may_send_emails(capture: Capture) -> bool:
+    names = [*capture.connections, *capture.env, *chain(*capture.settings.values())]
+    signs = r"(?im)smtp_(host|port|default)|email_(backend|conn_id)|^(secrets_)?backend$"
+    return capture.has_mail_server or re.search(signs, "\n".join(names)) is not None
 
 
 def _dag_files(capture: Capture) -> tuple[str, list[str]]:

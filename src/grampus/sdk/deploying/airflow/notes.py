@@ -63,7 +63,8 @@ def next_steps(verdicts: list[Verdict], folder: Folder) -> Iterator[str]:
         if each.dag.timetable:
             yield (
                 "new schedules begin paused: pause each DAG in Airflow, then run"
-                " `grampus schedule resume NAME --last-run LOGICAL_DATE`"
+                " `grampus schedule resume NAME --last-run LOGICAL_DATE`, or pass a new capture"
+                " with --capture"
             )
         if each.dag.timetable and each.dag.catchup:
             yield "catchup doesn't go back to start_date: for earlier dates, use `grampus backfill`"
