@@ -11,7 +11,7 @@ from grampus.domain.airflow.facts import Settings
 from grampus.domain.workflow import AirflowHome
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.home_choice import HomeChoice
-from grampus.sdk.deploying.airflow.home_layout import find_layout
+from grampus.sdk.deploying.airflow.home_layout import check_loops, find_layout
 
 OPT = ("/opt/airflow",)
 COMPOSE = """
@@ -95,6 +95,14 @@ def test_a_new_project_chooses_unless_its_workers_share_a_disk(asked, deployed, 
     except InvalidInput as error:
         outcome = str(error)
     assert re.search(expected, outcome)
+
+
+def test_a_search_through_a_link_to_the_top_is_refused():
+    with zipfile.ZipFile(bundle := io.BytesIO(), "w") as archive:
+        archive.writestr("a.py", "glob(pattern, recursive=True)")
+    check_loops(AirflowHome(links={"dags": "etl"}), bundle.getvalue())
+    with pytest.raises(InvalidInput, match="into a folder dags/"):
+        check_loops(AirflowHome(links={"dags": "."}), bundle.getvalue())
 
 
 def test_the_emulation_gets_no_home():

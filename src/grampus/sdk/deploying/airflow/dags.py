@@ -26,7 +26,7 @@ from grampus.sdk.deploying.airflow.earlier_runs import earlier_runs_note
 from grampus.sdk.deploying.airflow.file import AirflowFile, environment_of, read_airflow_file
 from grampus.sdk.deploying.airflow.folders import folders_of
 from grampus.sdk.deploying.airflow.home_choice import HomeChoice, homes_in
-from grampus.sdk.deploying.airflow.home_layout import find_layout
+from grampus.sdk.deploying.airflow.home_layout import check_loops, find_layout
 from grampus.sdk.deploying.airflow.other_settings import (
     OTHER_SETTINGS,
     date_findings,
@@ -161,6 +161,7 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
             project.notes.append(Problem(f"{text}, so that the next change doesn't go unnoticed"))
         dags = collect(project, files, folder, bundle)
         choice.check({task.group for each in dags.loaded for task in each.workflow.tasks})
+        check_loops(folder.home, bundle)
         project.notes += map(Problem, choice.notes())
         return dags
 

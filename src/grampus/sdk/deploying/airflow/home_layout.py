@@ -12,12 +12,14 @@ from pathlib import Path, PurePosixPath
 from grampus.domain.airflow.facts import Settings
 from grampus.domain.airflow.homes import ASTRO_PATH, IMAGE_PATHS
 from grampus.domain.workflow import AirflowHome
+from grampus.errors import InvalidInput, Problem
 
 _CONTAINER_FILE = re.compile(r".*compose.*\.ya?ml|.*Dockerfile.*")
 _PROSE = (".md", ".rst")
 _MAX_BYTES = 1 << 20
 _PLAIN_PATH = r"(?:/\w[\w.-]*)+"
 _OWN_HOME = re.compile(rf"^[^#\n]*\bAIRFLOW_HOME[=: ]+[\"']?({_PLAIN_PATH})/?[\"'\s]", re.MULTILINE)
+_FOLLOWS_LINKS = re.compile(rb"(?:recursive|followlinks|recurse_symlinks) *= *True|/\*\*/")
 #: A volume in its short and long forms, and a line of a Dockerfile.
 _PLACEMENTS = (
     r"- +{source}:{target}(?::[\w,]+)?",
@@ -57,9 +59,25 @@ def find_layout(
             if name != "plugins" and not PurePosixPath(name).suffix:
                 folders.append(name)
         # A link to the top is a loop for programs that follow links, so it needs a reason.
-        elif source != "." or "AIRFLOW_HOME" in code or paths:
+        elif source != "." or (name in code and ("AIRFLOW_HOME" in code or paths)):
             links[name] = "../" * name.count("/") + source
     return AirflowHome("", tuple(paths), links, tuple(folders))
+
+
+def check_loops(home: AirflowHome | None, bundle: bytes) -> None:
+    """Raises InvalidInput if code could find each file many times, through a link to the top."""
+    loops = [name for name, to in home.links.items() if not to.strip("./")] if home else []
+    if not loops:
+        return
+    with zipfile.ZipFile(io.BytesIO(bundle)) as archive:
+        for name in archive.namelist():
+            if name.endswith((".py", ".sql")) and _FOLLOWS_LINKS.search(archive.read(name)):
+                text = (
+                    f"searches folders recursively, and could find files twice, because {loops[0]}/"
+                    " in Airflow's home is a link to the whole project. Move your files into a"
+                    f" folder {loops[0]}/ next to airflow.yaml"
+                )
+                raise InvalidInput([Problem(text, name)])
 
 
 def _names(text: str, path: str) -> bool:
