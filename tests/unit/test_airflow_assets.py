@@ -13,6 +13,7 @@ from grampus.domain.airflow.tables import REFUSED, likely_failures
 from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.assets import asset_notes, check_replaced_schedules
+from grampus.sdk.deploying.airflow.notes import read_variables
 from grampus.sdk.deploying.airflow.translation import Folder, translate
 from grampus.tasks.airflow import asset_facts, shapes
 from grampus.tasks.airflow.engine.assets import Assets
@@ -90,6 +91,13 @@ def test_a_replacement_without_effect_is_refused(id, text):
     folder = Folder(Settings(3, schedules={id: None}))
     with pytest.raises(InvalidInput, match=text):
         check_replaced_schedules([FileFacts("d.py", (DagFacts("sales", ()),))], folder)
+
+
+def test_a_dag_that_reads_variables_is_deployed_with_a_note_and_a_last_check():
+    dag = DagFacts("d", (TaskFacts("t"),), variables=("tables",))
+    (verdict,) = translate([FileFacts("d.py", (dag,))], Folder(Settings(3)))
+    assert verdict.workflow.tasks[-1].airflow.decides
+    assert "(tables)" in next(read_variables([verdict]))
 
 
 def test_a_new_task_changes_the_shape_of_everything_downstream(monkeypatch):

@@ -129,17 +129,21 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     mask = supervisor.cluster.masked
     facts = [replace(dag, params=describe_params(dags[dag.id], mask)) for dag in facts]
     homes = uses_of_missing_homes(root, path) if facts else {}
-    return FileFacts(name, tuple(facts), missing=tuple(dict.fromkeys(missing)), missing_homes=homes)
+    return FileFacts(name, tuple(facts), missing=_without_caches(missing), missing_homes=homes)
+
+
+def _without_caches(variables: list[str]) -> tuple[str, ...]:
+    """Leaves out those in which Cosmos keeps what it has read from the project's own files."""
+    return tuple(x for x in dict.fromkeys(variables) if not x.startswith("cosmos_cache__"))
 
 
 def _describe(dag: Any, lines: Lines, supervisor: Supervising) -> DagFacts:
     settings = supervisor.settings
     replace_schedule(dag, settings)
     facts = describe(dag, lines, SystemClock().now(), settings.assets)
-    # Cosmos caches there what it has read from the project's own files.
-    read = sorted(x for x in supervisor.cluster.variables if not x.startswith("cosmos_cache__"))
+    read = _without_caches(sorted(supervisor.cluster.variables))
     if read and settings.assets:
-        facts = with_variables(facts, dag, tuple(read))
+        facts = with_variables(facts, dag, read)
     return replace(facts, is_rescheduled=dag.dag_id in settings.schedules)
 
 

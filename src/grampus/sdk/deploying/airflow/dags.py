@@ -299,6 +299,7 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
         else:
             dags.problems += [report.describe(x) for x in report.findings if not x.accepted]
     project.notes += map(Problem, notes.missing_variables(files, project.root))
+    project.notes += map(Problem, notes.read_variables(verdicts))
     project.notes += map(Problem, notes.lost_emails(verdicts, folder))
     if folder.home is None:
         project.notes += map(Problem, notes.missing_homes(files))

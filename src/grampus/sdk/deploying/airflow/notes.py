@@ -29,6 +29,15 @@ def missing_variables(files: list[FileFacts], root: Path) -> Iterator[str]:
         yield f"{at} {use} defaults for variables that aren't set: {', '.join(names)}"
 
 
+def read_variables(verdicts: list[Verdict]) -> Iterator[str]:
+    dags = [each.dag for each in verdicts if each.workflow and each.dag and each.dag.variables]
+    if names := sorted({name for dag in dags for name in dag.variables}):
+        yield (
+            f"{listed([dag.id for dag in dags])}: variables are read on import ({listed(names)})."
+            " Tasks see new values, but if those change DAGs, tasks or schedules, deploy again"
+        )
+
+
 def lost_emails(verdicts: list[Verdict], folder: Folder) -> Iterator[str]:
     """Names the DAGs that can only be deployed because `no_effect` covers their emails too."""
     dags = defaultdict(set)
