@@ -71,7 +71,7 @@ def test_sensors_and_triggers_take_turns_on_a_crowded_worker(tmp_path, version):
     with ground.up("--memory", "2G", slots=1), ground.client(120) as client:
         project.deploy(client)
         crowd = client.start("crowd")
-        until(lambda: len(set(words("pokes"))) == 34, 300)
+        until(lambda: len(set(words("pokes"))) == 34, 120)
         job, sensors = client.start("survives"), client.start("sensors")
         until(lambda: "takes turns" in str(client.explain(job)), 120)
         (project.marks / "survives.done").touch()

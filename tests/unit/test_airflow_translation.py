@@ -24,8 +24,8 @@ DAY = 86_400_000
 BACKOFF = {"retries": 2, "backoff": 3}
 
 
-def verdicts(*dags, **options):
-    return translate([FileFacts("d.py", dags)], Folder(Settings(3), **options))
+def verdicts(*dags, airflow=3, **options):
+    return translate([FileFacts("d.py", dags)], Folder(Settings(airflow), **options))
 
 
 def dag(id="d", **task):
@@ -44,7 +44,9 @@ def test_refusals_cannot_be_accepted(name):
 def test_a_difference_has_to_be_accepted(name):
     difference = tables.DIFFERENT[name][0]
     assert difference in tables.DIFFERENCES
-    found = verdicts(dag("x", uses=(name,)), dag("y", uses=(name,)), accept={difference: ["x"]})
+    airflow = 2 if name == "deferrable" else 3  # Only the emulation has this difference.
+    dags = dag("x", uses=(name,)), dag("y", uses=(name,))
+    found = verdicts(*dags, airflow=airflow, accept={difference: ["x"]})
     assert [each.workflow is not None for each in found] == [True, False]
 
 

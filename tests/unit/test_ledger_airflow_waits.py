@@ -187,6 +187,7 @@ def test_a_new_leader_counts_the_same():
     dag.hand_over("b", due=HOUR)
     (epoch,) = dag.propose(c.BeginLeadership(dag.now, "n2", 2))
     dag.scheduler = Scheduler(epoch)
+    dag.pending = [dag.loader.load_state()]
     dag.turn()
     assert (dag.scheduler.workers[dag.session].waiters, dag.scheduler.pools.used) == (1, {})
     ready = dag.scheduler.queue.find("r", 1)

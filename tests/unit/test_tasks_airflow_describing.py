@@ -89,3 +89,31 @@ def test_a_teardown_decides_the_run_only_if_it_asks_to(is_teardown, fails_run, e
     work = Mock(task_id="work", is_teardown=False, downstream_list=[last])
     assert describing.deciding_tasks(Mock(tasks=[work, last])) == expected
     assert describing.deciding_tasks(Mock(tasks=[last], leaves=[last])) == {"last"}
+
+
+def operator(*classes, group=None, **fields):
+    kind = type("Own", tuple(type(name, (), {}) for name in classes), fields)
+    kind._BaseOperator__init_kwargs = {}
+    kind.get_closest_mapped_task_group = lambda _: group and SimpleNamespace(group_id=group)
+    return kind()
+
+
+def test_only_sensors_that_sleep_give_up_their_slot():
+    assert describing._pokes(operator("BaseSensorOperator", mode="poke"))
+    assert not describing._pokes(operator("BaseSensorOperator", mode="reschedule"))
+    assert not describing._pokes(operator(mode="poke"))
+
+
+@pytest.mark.parametrize(
+    ("classes", "group", "next_group", "differs"),
+    [
+        (["SkipMixin"], "g", "g", True),
+        (["SkipMixin"], None, "g", False),
+        (["SkipMixin"], "g", None, False),
+        (["SkipMixin", "BaseSensorOperator"], "g", "g", False),
+        ([], "g", "g", False),
+    ],
+)
+def test_a_branch_differs_if_its_elements_decide(classes, group, next_group, differs):
+    task = operator(*classes, group=group, downstream_list=[operator(group=next_group)])
+    assert describing.branches_by_element(task) == differs

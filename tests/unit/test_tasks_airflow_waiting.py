@@ -47,6 +47,7 @@ class Sensor:
     [
         ("pass", "", True),
         ("self.hook; self._log = 1", "", True),
+        ("pass", "import weakref; group = weakref.proxy(weakref)", True),
         ("self.job = 1", "", False),
         ("Sensor.job = 1", "", False),
         ("count += 1", "", False),
@@ -116,7 +117,12 @@ def test_a_state_that_is_too_large_stays_in_its_process_with_a_warning(monkeypat
 
 @pytest.mark.parametrize(
     ("version", "pool", "limit", "held"),
-    [("3.1.8", "a", 1, ()), ("3.2.2", "a", 1, ("limits",)), ("3.3.2", "db", None, ("pool",))],
+    [
+        ("3.1.8", "a", 1, ()),
+        ("3.2.1", "a", 1, ()),
+        ("3.2.2", "a", 1, ("limits",)),
+        ("3.3.2", "db", None, ("pool",)),
+    ],
 )
 def test_a_deferred_task_holds_what_its_airflow_counts(monkeypatch, version, pool, limit, held):
     monkeypatch.setattr(library, "version", lambda: version)

@@ -97,3 +97,13 @@ def test_a_launch_that_waits_for_a_fork_server_keeps_its_slot_and_is_not_recalle
     assert [queue.remove_untried(n) for n in (1, 3)] == [False, True]
     queue.resume_held()
     assert queue.pop_ready(0, 1).launch.n == 1
+
+
+def test_launches_without_a_slot_wait_for_a_fork_server_in_order() -> None:
+    queue = LaunchQueue(1)
+    for n in (3, 1, 2):
+        queue.hold(QueuedLaunch(Launch(n, ["x"], {}, "/", None, 0, "r/t.1", slots=0), b""), 250)
+    assert not queue.remove_untried(1)
+    assert queue.pop_endpoint(0) is None
+    queue.resume_held()
+    assert [each.launch.n for each in iter(lambda: queue.pop_endpoint(0), None)] == [1, 2]

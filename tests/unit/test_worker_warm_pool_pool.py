@@ -214,3 +214,17 @@ def test_the_fork_server_of_airflow_stays_longer(clock):
         clock[0] += step
         pool.check_timeouts()
         assert len(pool._servers) == left
+
+
+def test_waiting_airflow_tasks_keep_no_other_attempt_from_a_fork_server(clock):
+    pool, launch = Quiet(), with_libraries(module.AIRFLOW)
+    assert (pool.acquire(with_libraries("pandas"), None), pool.did) == (None, [])
+    for number in range(MAX_FORK_SERVERS + 1):
+        assert pool.should_wait(launch)
+        [server] = (each for each in pool._servers.values() if not each.is_outdated)
+        server.ready, server.slot.number = True, number
+        server.idle.append(slot := WarmSlot(2, "/", 1, "i", server))
+        assert pool.acquire(launch, None) is slot
+        assert (server.waiters, server.size) == (1, 0)
+        pool.on_mounts_changed()
+    assert [each[0] for each in end(pool)] == ["+"] * (MAX_FORK_SERVERS + 1)

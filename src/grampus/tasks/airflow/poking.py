@@ -13,6 +13,7 @@ from datetime import timedelta
 from functools import cached_property, partial, wraps
 from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any
+from weakref import ProxyTypes
 
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import to_datetime
@@ -87,7 +88,9 @@ def _reachable(roots: list[Any]) -> list[Any] | None:
     """Returns the values that the user's code can reach, or None if some hide their state."""
     found, seen = list(roots), set[int]()
     for value in found:
-        if issubclass(type(value), Iterator) or len(found) > _MAX_OBJECTS:
+        # A task refers to its group through a proxy, whose type has all special methods.
+        is_iterator = issubclass(type(value), Iterator) and type(value) not in ProxyTypes
+        if is_iterator or len(found) > _MAX_OBJECTS:
             return None
         if id(value) not in seen:
             seen.add(id(value))

@@ -44,7 +44,8 @@ def held_by(task: Any, settings: Settings) -> tuple[Held, ...]:
     """Returns what Airflow's scheduler counts a deferred task for."""
     pool: tuple[Held, ...] = ("pool",) if plain_name(task.pool) in settings.include_deferred else ()
     has_limit = task.max_active_tis_per_dag or task.max_active_tis_per_dagrun
-    return (*pool, "limits") if has_limit and not library.is_before(3, 2) else pool
+    is_old = library.is_before(3, 2) or library.version() in ("3.2.0", "3.2.1")
+    return (*pool, "limits") if has_limit and not is_old else pool
 
 
 async def first_event(

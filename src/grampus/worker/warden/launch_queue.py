@@ -136,7 +136,7 @@ class LaunchQueue:
         tried = any(
             each.launch.n == n and (each.failed_at is not None or each.holds_slots)
             for each in self._queue
-        )
+        ) or any(each.launch.n == n and each.holds_slots for each in self._endpoints)
         return not tried and self.remove(n)
 
     def clear(self) -> list[Launch]:
