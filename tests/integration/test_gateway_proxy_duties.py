@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 from email.utils import parsedate_to_datetime
 
 import pytest
@@ -27,6 +28,10 @@ from tests.looped import gateway_looped as looped
 H2C = "Connection: Upgrade, HTTP2-Settings\nHTTP2-Settings: AAEAAEAA\nUpgrade: h2c"
 GET = f"GET /services/one/\n{bearer('one')}"
 POST = f"POST /services/one/\n{bearer('one')}"
+
+
+def without_id(data):
+    return re.sub(rb"X-Request-Id: \w{32}\r\n", b"", data)
 
 
 def saying(data: bytes) -> Service:
@@ -104,7 +109,7 @@ def test_a_client_that_closes_its_direction_gets_its_answers(count: int) -> None
             reader, writer = await ground.connect()
             writer.write((raw(POST, "Content-Length: 2") + b"Hi") * count)
             writer.write_eof()
-            assert await reader.read() == answer(b"Hi") * count
+            assert without_id(await reader.read()) == answer(b"Hi") * count
 
     test()
 
@@ -132,7 +137,11 @@ async def test_headers_that_connection_names_are_not_passed_on() -> None:
     async with gateway() as ground:
         lines = "X-Hop: 1", "Connection: x-hop, Content-Length", "X-End: 2"
         await ground.add(saying(answer(b"ok", *lines)))
-        assert (await ground.ask(GET)).lines == ["Content-Length: 2", "X-End: 2"]
+        assert (await ground.ask(f"{GET}\nX-Request-Id: 7")).lines == [
+            "Content-Length: 2",
+            "X-End: 2",
+            "X-Request-Id: 7",
+        ]
 
 
 @pytest.mark.parametrize("coding", ["gzip, chunked", "gzip", "gzip\r\nTransfer-Encoding: chunked"])
@@ -155,13 +164,13 @@ async def test_interim_answers_reach_all_clients_but_those_of_http_1_0() -> None
         await ground.add(service := saying(hints + answer(b"ok")))
         reader, writer = await ground.connect()
         writer.write(raw(GET))
-        assert await reader.readuntil(b"\r\n\r\nok") == hints + answer(b"ok")
+        assert without_id(await reader.readuntil(b"\r\n\r\nok")) == hints + answer(b"ok")
         lines = f"{bearer('one')}\r\nExpect: 100-continue\r\nContent-Length: 1\r\nVia: 1.1 first"
         writer.write(f"POST /services/one/ HTTP/1.0\r\n{lines}\r\n\r\n".encode())
         (replica,) = ground.router.endpoints
         await until(lambda: replica.open)
         writer.write(b"x")
-        assert await reader.read() == answer(b"ok", "Connection: close")
+        assert without_id(await reader.read()) == answer(b"ok", "Connection: close")
         old = service.requests[1]
         assert old.headers["host"] == f"127.0.0.1:{ground.port}"
         assert [line for line in old.lines if "Via" in line] == [

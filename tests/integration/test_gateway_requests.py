@@ -58,6 +58,7 @@ async def test_a_service_gets_no_credentials_and_no_forged_headers() -> None:
 
     seen, by_token = service.requests
     assert seen.headers == {
+        "x-request-id": seen.headers["x-request-id"],
         "host": "gate:1",
         "cookie": "theme=dark",
         "grampus-user": "user",
@@ -264,16 +265,21 @@ async def test_heads_old_clients_and_answers_without_a_body() -> None:
 
     async with gateway() as ground:
         await ground.add(service := Service("one", serve))
-        token = bearer("one")
+        token, id = bearer("one") + "\nX-Request-Id: 7", {"x-request-id": "7"}
         got = await ground.ask(f"HEAD /services/one/head\n{token}")
-        assert (got.first, got.headers) == ("HTTP/1.1 200 Fine", {"content-length": "5"})
-        assert (await ground.ask(f"GET /services/one/empty\n{token}")).lines == []
+        assert (got.first, got.headers) == ("HTTP/1.1 200 Fine", {"content-length": "5", **id})
+        assert (await ground.ask(f"GET /services/one/empty\n{token}")).headers == id
         for path in ("chunks", "end"):
             got = await ground.ask(f"GET /services/one/{path}\n{token}")
-            assert (got.headers, got.body) == ({"transfer-encoding": "chunked"}, b"abc")
+            assert (got.headers, got.body) == ({"transfer-encoding": "chunked", **id}, b"abc")
             reader, writer = await ground.connect()
-            writer.write(f"GET /services/one/{path} HTTP/1.0\r\n{token}\r\n\r\n".encode())
-            assert await reader.read() == b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nabc"
+            writer.write(
+                f"GET /services/one/{path} HTTP/1.0\n{token}\n\n".replace("\n", "\r\n").encode()
+            )
+            assert (
+                await reader.read()
+                == b"HTTP/1.1 200 OK\r\nX-Request-Id: 7\r\nConnection: close\r\n\r\nabc"
+            )
         assert (await ground.ask(f"GET /services/one/cookie\n{token}")).headers[
             "set-cookie"
         ] == "a=b"

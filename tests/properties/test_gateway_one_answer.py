@@ -16,7 +16,7 @@ import httptools
 import pytest
 
 from grampus.clock import SystemClock
-from grampus.gateway.connections import exchange
+from grampus.gateway.connections import dispatch
 from grampus.gateway.connections.client_connection import ClientConnection
 from grampus.gateway.connections.endpoint_connection import EndpointConnection
 from grampus.gateway.core.replica_selection import Replica
@@ -186,7 +186,7 @@ async def talk(world: World) -> tuple[int, int]:
 @pytest.mark.parametrize("seed", range(5))
 def test_each_request_gets_one_answer(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     # The steps of this world take no time.
-    monkeypatch.setattr(exchange, "LOOK_INTERVAL_S", 0)
+    monkeypatch.setattr(dispatch, "LOOK_INTERVAL_S", 0)
 
     async def use_code(code: str) -> str:
         return ""

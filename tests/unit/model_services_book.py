@@ -28,6 +28,10 @@ class ModelServices(ServiceBook):
     """A ledger with a model `m` of three versions, where `m@prod` is the first one."""
 
     scaling: Scaling | None = None
+    #: Only a service that may repeat its requests has a preflight.
+    repeat = False
+    gate: str | None = None
+    checks_answers = True
 
     def __init__(self, steps: StepwiseUpdate | None = None, version: int = 0) -> None:
         super().__init__(version=version)
@@ -44,8 +48,15 @@ class ModelServices(ServiceBook):
     def serve(
         self, name: str = "web", replicas: int | None = None, description: str = "", **which: Any
     ) -> Any:
-        task = Task("main", Serve("m", **which), slots=0, lease=-1, endpoint=Endpoint())
-        service = Service(update=self.steps, scaling=self.scaling)
+        task = Task(
+            "main", Serve("m", **which), slots=0, lease=-1, endpoint=Endpoint(repeat=self.repeat)
+        )
+        service = Service(
+            update=self.steps,
+            scaling=self.scaling,
+            gate=self.gate,
+            checks_answers=self.checks_answers,
+        )
         flow = Workflow(name, (task,), service=service, description=description)
         packed = pack_definition(flow.content())
         return self.do(ApplyService(self.at, name, 3, packed, replicas, "ann"))

@@ -28,6 +28,7 @@ UNRELEASED = [
     "unit/test_ledger_lock_keys.py",
     "unit/test_ledger_run_warnings.py",
     "unit/test_ledger_service_addresses.py",
+    "unit/test_ledger_service_preflight.py",
 ]
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """

@@ -120,7 +120,7 @@ def test_an_update_in_steps_ends_before_the_service_follows_its_alias_again() ->
         book.set(version)
         book.settle()
         assert book.answering() == [1, 1, 2]
-    assert [each.is_model for each in list_updates(book.queries)] == [True]
+    assert [each.compares_answers for each in list_updates(book.queries)] == [True]
     control = ControlUpdate(book.at, "web", 0, 0, 0, "finish", "", "ann")
     book.do(control)
     book.settle()

@@ -269,7 +269,7 @@ def test_a_service_whose_callers_get_errors_has_failed_although_its_replicas_are
     failing.tell(next(iter(failing.live)), reason="still ready")
     failing.do(FollowLoad(failing.at, "web", 0, "asleep"))
     assert (failing.service().note, alerts(failing)) == (text, [("failed", text)])
-    assert [each.has_errors for each in list_watched(failing.queries)] == [True]
+    assert [bool(each.errors) for each in list_watched(failing.queries)] == [True]
     failing.do(ReportErrors(failing.at, "web", 1, ""))
     assert (failing.service().errors, alerts(failing)[1:]) == ("", [("recovered", "")])
 

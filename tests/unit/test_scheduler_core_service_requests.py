@@ -48,7 +48,7 @@ def counted(requests, failed=0, **more):
 
 
 WEB = WatchedService("web", 1)
-FAILING = replace(WEB, has_errors=True)
+FAILING = replace(WEB, errors="9 of 9 requests failed")
 
 
 def watch(service, now, *reports):

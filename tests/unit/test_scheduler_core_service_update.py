@@ -79,17 +79,9 @@ def test_wrong_requests_of_clients_are_not_the_fault_of_the_next() -> None:
         (refusing(3, 4_000, 4_000), refusing(4, 210, 210)),
         (traffic(3, 0), refusing(4, 210, 210)),
     ):
-        assert told(60_000, live, following, is_model=True).startswith("continue: 0.0 % of 210")
-
-
-def test_a_model_that_refuses_all_requests_is_rejected() -> None:
-    live = refusing(3, 100, 3)
-    assert told(1_000, live, refusing(4, 12, 12)) == ""  # One browser may have sent them all.
-    found = told(1_000, live, refusing(4, 12, 12), is_model=True)
-    assert found == "reject: 100.0 % of 12 requests failed, live 3.0 %"
-    assert told(1_000, live, refusing(4, 12, 8, 4), is_model=True).startswith("reject: 100.0 %")
-    # Too few to reject it, but it gets no more requests.
-    assert told(600_000, traffic(3, 1), refusing(4, 1, 1), is_model=True) == ""
+        assert told(60_000, live, following, compares_answers=True).startswith(
+            "continue: 0.0 % of 210"
+        )
 
 
 def test_a_slow_version_is_rejected_at_the_end_of_its_step() -> None:

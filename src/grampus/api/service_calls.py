@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from grampus.domain.answer_quality import Quality
+
 
 class ServiceCall(NamedTuple):
     path: str
@@ -23,3 +25,4 @@ class ServiceReply(NamedTuple):
     is_cut: bool = False
     #: The model version that has answered, such as `delay@3`, if the service says so.
     version: str = ""
+    output: Quality = Quality.GOOD

@@ -426,6 +426,13 @@ NEW_FEATURES: tuple[Feature, ...] = (
         Feature(10, f"Service.{name}", f"`{name}`", partial(_has_setting, name=name))
         for name in ("concurrency", "drain")
     ),
+    Feature(11, "Service.gate", "a workflow as a gate", partial(_has_setting, name="gate")),
+    Feature(
+        11,
+        "Service.checks_answers",
+        "the gate `answers`",
+        lambda workflow: workflow.service is not None and not workflow.service.checks_answers,
+    ),
     Feature(10, "Workflow.tested_params", "type tests of params", lambda w: bool(w.tested_params)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     _schedule("Schedule.assets", "assets", lambda each: each.assets is not None, 11),

@@ -8,6 +8,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from grampus.domain.model import ModelReference
+from grampus.domain.workflow import Workflow
 
 #: Name of the only task of a service.
 ENDPOINT_TASK = "main"
@@ -22,6 +23,19 @@ SERVICE_KEYS, INTERPRETER_KEYS = b"/grampus/services/", b"/grampus/interpreters/
 WORKBENCH = "grampus.workbench"
 #: Begins the names under which gateways serve ports of running tasks. No service has such a name.
 OPENED_PORT = "_port-"
+#: States of a preflight: the version is being tried, or a user has finished its rollout by hand.
+PENDING, WAIVED = "pending", "waived"
+
+
+def is_replayed(live: Workflow, following: Workflow) -> bool:
+    """Returns True if the next version of a service is tried on requests before it gets traffic."""
+    for each in (live, following):
+        task, service = each.tasks[0], each.service
+        if service is None or service.exclusive:
+            return False
+        if task.served is None or task.endpoint is None or not task.endpoint.repeat:
+            return False
+    return following.service is not None and following.service.checks_answers
 
 
 def service_path(name: str) -> str:

@@ -591,6 +591,10 @@ class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     #: How long a replica that isn't needed any more may finish its open requests, in ms. None is
     #: the default of `domain.service.drain_time`.
     drain: int | None = None
+    #: Whether a model's refused requests and empty outputs count, in rollouts and for its health.
+    checks_answers: bool = True
+    #: A workflow that has to succeed before a new version gets requests.
+    gate: str | None = None
 
 
 class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -42,6 +42,7 @@ class Line(Struct, omit_defaults=True):
     service: str = ""
     version: int = 0
     run: str = ""
+    request_id: str = ""
 
 
 class AccessLog:
@@ -60,6 +61,7 @@ class AccessLog:
         status: int,
         seconds: float,
         view: EndpointView | None,
+        id: bytes = b"",
     ) -> None:
         """Adds a line for a request. `client` is an IP address, and `seconds` the duration of the
         request. `view` describes the replica that has answered; None if the gateway itself did."""
@@ -72,6 +74,7 @@ class AccessLog:
             request.target.partition(b"?")[0].decode("latin-1"), status, round(seconds * 1000, 1),
             *((view.workflow, view.version, view.run) if view else ()),
         )  # fmt: skip
+        line.request_id = id.decode(errors="replace")
         self._waiting.append(self._encode(line) + b"\n")
         self._waiting_bytes += len(self._waiting[-1])
 

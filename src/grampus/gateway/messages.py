@@ -21,7 +21,7 @@ from grampus.ledger.services.queries.views import EndpointView, Wanted
 #: user with many groups and grants some KiB.
 MAX_FRAME_BYTES = 128 << 20
 #: Increase it when a process of an earlier build must not be taken over.
-MESSAGES_NUMBER = 4
+MESSAGES_NUMBER = 5
 
 
 class Certificate(Struct, frozen=True):

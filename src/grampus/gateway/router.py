@@ -21,6 +21,7 @@ from grampus.gateway.core.answers import (
     Answer,
     login_needed,
     no_replica,
+    no_revision,
     not_allowed,
     overview,
     redirect,
@@ -177,6 +178,10 @@ class GatewayRouter:
         if where := missing_slash(target, place):
             return redirect(where)
         group = self.endpoints.find(place)
+        if headers.revision is not None and not place.interpreter:
+            group = self.endpoints.revision(service, headers.revision)
+            if group is None:
+                return no_revision(service, headers.revision)
         if group is None and service in self.meters:
             return self.meters[service].wait()
         if group is None and not (wanted := self._wanted.get(service, 1)):
@@ -207,6 +212,7 @@ class GatewayRouter:
             lambda replica: lines + replica.added + headers.framing,
             Mount(place.prefix, sender.scheme, hosts),
         )  # fmt: skip
+        plan.is_pinned = headers.revision is not None or place.model is not None
         if caller.login:
             plan.is_allowed = partial(self._is_still, caller, service, headers, sender)
         elif caller.token:
@@ -302,7 +308,7 @@ class GatewayRouter:
             if not self._credentials.is_own_token(token):
                 service = token.partition(".")[0]
         meter = self.meters.get(service)
-        its = meter.service if meter else self.endpoints.service(service)
+        its = meter.service if meter else self.endpoints.any_revision(service)
         return self._credentials.identify(
             service, its.token_number if its else None, authorization, request.headers.cookies, now,
             sender.scheme == "https",

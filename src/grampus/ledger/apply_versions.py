@@ -100,6 +100,7 @@ CATCH_UP_VERSION = 11  # `overlap` drops none of the ticks that `missed` asks fo
 INTERPRETER_VERSION = 11  # Interpreters go by load, and have no key while their worker is silent.
 HOLDER_VERSION = 11  # Changing a lock's key revokes its holder. Sessions record their user.
 DISCOVERY_VERSION = 11  # The keys of services have an address, and servers tell who is listening.
+PREFLIGHT_VERSION = 11  # A new version of a model service is tried before it gets requests.
 HEALTH_VERSION = 11  # Health conditions are recorded, and raise the alerts about the cluster.
 HOME_VERSION = 11  # Airflow projects have a lasting home.
 DATASET_VERSION = 11  # Datasets.

@@ -77,7 +77,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
-    services.REQUESTS,
+    services.REQUESTS, services.PREFLIGHTS,
     backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS, OUTDATED,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,
@@ -204,6 +204,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     ),
     11: (
         ("grampus.ledger.keys", "schema_11.sql"),
+        ("grampus.ledger.services", "schema_11.sql"),
         ("grampus.ledger.health", "schema_11.sql"),
         ("grampus.ledger.datasets", "schema_11.sql"),
         ("grampus.ledger.links", "schema_11.sql"),

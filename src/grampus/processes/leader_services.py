@@ -98,6 +98,7 @@ from grampus.server.api_backend.workers import ForwardedWorkers
 from grampus.server.diagnostics.collector import Collector
 from grampus.server.maintenance.orphaned_interpreters import OrphanedInterpreters
 from grampus.server.maintenance.released_blobs import ReleasedBlobs
+from grampus.server.preflight.driver import PreflightDriver
 from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.limits import folder_bytes
 from grampus.server.task_logs.reader import LogCopies
@@ -281,6 +282,10 @@ class LeaderServices:
                 DeadlineDriver(self.proposer, connections.run_readers, self.clock),
                 ServiceUpdateDriver(
                     self.proposer, connections.run_readers, self.clock, self._traffic_counts
+                ),
+                PreflightDriver(
+                    self.proposer, connections.run_readers, self.clock, lambda: self._all_blobs,
+                    lambda: self._token.endpoint_key, self._gateway.ask,
                 ),
                 ScalingDriver(
                     self.proposer, connections.run_readers, self.clock, self._traffic_counts.scaler,

@@ -36,6 +36,21 @@ class VersionTraffic(Struct, frozen=True, array_like=True):
     batched: Count = 0
     #: Requests whose caller left before the answer began, and that don't count as failed.
     left: Count = 0
+    #: A model's answers by `domain.answer_quality.Quality`. They leave out requests that name a
+    #: version, and second opinions.
+    good: Count = 0
+    empty: Count = 0
+    non_finite: Count = 0
+    invalid: Count = 0
+    #: How many of the last three kinds the live version has handled instead.
+    missed: Count = 0
+    #: Requests that name a version, except those in `refused` and `left`; and how many failed.
+    pinned: Count = 0
+    pinned_failed: Count = 0
+
+    @property
+    def predictions(self) -> int:
+        return self.good + self.empty + self.non_finite + self.invalid
 
 
 class ServiceLoad(Struct, frozen=True, array_like=True):

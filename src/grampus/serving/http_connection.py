@@ -32,7 +32,7 @@ _JSON = b"application/json"
 
 
 class Request:
-    __slots__ = ("arrived", "body", "connection", "headers", "method", "path")
+    __slots__ = ("arrived", "body", "connection", "headers", "marks", "method", "path")
 
     def __init__(
         self,
@@ -50,13 +50,15 @@ class Request:
         self.headers = headers
         self.arrived = arrived
         self.body = b""
+        #: Header lines from `domain.answer_quality`, which its answer gets.
+        self.marks = b""
 
     def answer(
         self, status: int, body: bytes, headers: bytes = b"", content_type: bytes = _JSON
     ) -> None:
         """Sends the answer. It has to be called exactly once. `headers` has further header lines,
         each with its line end."""
-        self.connection.answer(self, status, body, headers, content_type)
+        self.connection.answer(self, status, body, headers + self.marks, content_type)
 
     def is_wanted(self) -> bool:
         """Returns False if the connection of the client has ended."""

@@ -15,6 +15,7 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 import numpy as np
 
+from grampus.domain.answer_quality import PINNED_LINE, STRICT_CALLERS
 from grampus.domain.model import Signature, Tensor
 from grampus.serving.blame import report_bug
 from grampus.serving.computation import Computation
@@ -30,6 +31,7 @@ from grampus.serving.invocations import (
     write_with_ignored,
 )
 from grampus.serving.metrics import write_metrics
+from grampus.serving.output_check import describe_output
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import read_body
 from grampus.serving.sample_request import sample_request
@@ -82,6 +84,8 @@ class Routes:
         #: be checked.
         self._advice = "" if check.tensors else _NO_SIGNATURE
         self._check = check
+        #: True after a request in which an unknown input would have been an error.
+        self._has_strict_callers = False
         listed = model.listed_signature or Signature(())
         #: Inputs that take only texts.
         self._texts = [each.name for each in listed.inputs if each.datatype == "BYTES"]
@@ -93,7 +97,7 @@ class Routes:
         for name in ("live", "ping", "health"):
             self._add("GET", f"{path}/{name}", _say({}))
         self._add("GET", path or "/", _say(self._metadata()))
-        self._add("GET", f"{path}/example", lambda request: _say(sample_request(model))(request))
+        self._add("GET", f"{path}/example", self._send_example)
         self._add("GET", f"{path}/metrics", self._send_metrics)
         self._add("POST", f"{path}/invocations", self._invoke)
         if isinstance(model, LibraryModel):
@@ -122,7 +126,8 @@ class Routes:
         for path in (model, f"{model}/versions/{self._version}"):
             self._add("GET", path, _say(self._metadata()))
             self._add("GET", f"{path}/ready", _say({"name": self._service, "ready": True}))
-            self._add("POST", f"{path}/infer", self._infer)
+        self._add("POST", f"{model}/infer", self._infer)
+        self._add("POST", f"{model}/versions/{self._version}/infer", self._infer_pinned)
 
     def _metadata(self) -> object:
         signature = self._model.listed_signature or Signature(())
@@ -165,7 +170,7 @@ class Routes:
         text = f"there is nothing here: this is {self._service}, version {self._version}"
         if b"/models/" in path:
             text = f"this model is not here: this is {self._service}, version {self._version}"
-        raise Refusal(404, text)
+        raise Refusal(404, text, PINNED_LINE if b"/versions/" in path else b"")
 
     def _refuse_change(self, request: Request) -> None:
         text = "versions change by updates: `grampus model alias` or `grampus service apply`"
@@ -187,6 +192,17 @@ class Routes:
         )
         request.answer(200, text.encode(), content_type=b"text/plain; version=0.0.4; charset=utf-8")
 
+    def _send_example(self, request: Request) -> None:
+        """Also tells the preflight of the next version whether that may drop an input."""
+        example = sample_request(self._model)
+        if self._has_strict_callers:
+            example["parameters"] = {STRICT_CALLERS: True}
+        request.answer(200, msgspec.json.encode(example))
+
+    def _infer_pinned(self, request: Request) -> None:
+        request.marks = PINNED_LINE
+        self._infer(request)
+
     def _infer(self, request: Request) -> None:
         length = request.headers.get(b"inference-header-content-length")
         if length is None and (upload := self._read_upload(request)) is not None:
@@ -204,6 +220,8 @@ class Routes:
         )
         if request.headers.get(b"ignore-unknown-inputs") == b"true":
             inputs = model.without_unused(inputs)
+        elif not request.marks:
+            self._has_strict_callers = True
         check_outputs(wish, self._signature)
         for name in self._texts:
             if name in inputs and has_objects(inputs[name]):
@@ -288,6 +306,8 @@ class Routes:
     ) -> None:
         """Answers with the result of a computation."""
         try:
+            if not isinstance(result, Exception):
+                request.marks += describe_output(result)
             if isinstance(result, Refusal):
                 send_error(request, result)
             elif isinstance(result, Exception):

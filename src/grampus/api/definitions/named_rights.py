@@ -31,6 +31,8 @@ def _named(workflow: Workflow, is_private: bool) -> Iterator[tuple[str, Role, st
             yield f"the schedule {name} starts after {followed}", Role.VIEWER, followed
         if topic := schedule.event:
             yield f"the schedule {name} listens to {topic}", Role.VIEWER, name_of_topic(topic)
+    if workflow.service is not None and (gate := workflow.service.gate):
+        yield f"the rollouts of {workflow.name} start {gate}", Role.OPERATOR, gate
     for task in workflow.tasks:
         where = f"the task {task.name} of {workflow.name}"
         if task.spark:

@@ -170,7 +170,7 @@ def update(
     \b
     pause   keep the current share of requests; gates still reject a bad revision
     resume  continue with the steps
-    finish  give the new revision all requests now, or end its probation
+    finish  give the new revision all requests now, even a rejected one; or end its probation
     reject  return to the live revision
     retry   apply what was rejected or rolled back
 
@@ -178,6 +178,8 @@ def update(
     with connect() as client:
         info = client.service(name).update(action, reason)
     match action:
+        case Action.retry if info.rejected:
+            note(f"{name} {newest_text(info)} is rejected again: {escape(info.rejected)}")
         case Action.retry:
             note(f"{name} is being updated to {newest_text(info)}")
         case Action.reject:

@@ -24,3 +24,23 @@ def is_above(hits: int, count: int, share: float, chance: float) -> bool:
             break
         term *= (count - number) / (number + 1) * share / (1 - share)
     return total < chance
+
+
+def exceeds(hits: int, count: int, other_hits: int, other_count: int, chance: float) -> bool:
+    """Returns True if `hits` of `count` are a significantly larger share than `other_hits` of
+    `other_count` (Fisher's exact test)."""
+    if hits * other_count <= other_hits * count:
+        return False
+    both = hits + other_hits
+    all_ways = _log_ways(count + other_count, both)
+    total = 0.0
+    for number in range(hits, min(count, both) + 1):
+        term = math.exp(_log_ways(count, number) + _log_ways(other_count, both - number) - all_ways)
+        total += term
+        if total >= chance or term <= total * 1e-6:
+            break
+    return total < chance
+
+
+def _log_ways(count: int, chosen: int) -> float:
+    return math.lgamma(count + 1) - math.lgamma(chosen + 1) - math.lgamma(count - chosen + 1)

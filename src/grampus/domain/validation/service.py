@@ -29,6 +29,7 @@ from grampus.domain.workflow import (
     Workflow,
 )
 from grampus.errors import Problem
+from grampus.ids import is_name
 
 #: Maximum number of replicas of one service.
 MAX_REPLICAS = 100
@@ -100,6 +101,11 @@ def _check_update(service: Service) -> Iterator[Problem]:
     if not 1 <= service.surge <= MAX_REPLICAS:
         allowed = f"1 to {MAX_REPLICAS}; `exclusive: true` ends the old replica first"
         yield Problem("out of range", None, None, "update.surge", str(service.surge), allowed)
+    if service.gate is not None and not is_name(service.gate):
+        yield Problem("names no workflow", field="update.gates.workflow", found=service.gate)
+    if service.gate is not None and service.exclusive:
+        text = "needs both versions to run at once, which `exclusive` forbids: remove one of them"
+        yield Problem(text, field="update.gates.workflow")
     if service.update is not None:
         yield from _check_steps(service.update, service.exclusive)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable
+from functools import partial
 from typing import cast
 
 import httptools
@@ -16,10 +17,11 @@ import httptools
 from grampus.gateway.connections.interfaces import Asker
 from grampus.gateway.core.answer_head import (
     MOVED,
-    OWN_FAULT,
+    NO_MARKS,
     is_plain_answer,
     make_answer_head,
     read_batches,
+    read_marks,
 )
 from grampus.gateway.core.concurrency import BUSY, read_concurrency
 from grampus.gateway.core.replica_selection import Replica
@@ -50,6 +52,7 @@ class EndpointConnection(asyncio.Protocol):
         #: The head of the last answer that was passed on as it was, the length of that answer, and
         #: the result of `read_batches` for the head.
         self._plain_head, self._plain_bytes, self._plain_batches = b"", 0, (0, 0)
+        self._plain_marks = NO_MARKS
         #: The concurrency that the last such answer has announced.
         self._announced = 0
         #: Called after the connection was aborted because its answer is not passed on, or None.
@@ -83,17 +86,19 @@ class EndpointConnection(asyncio.Protocol):
             return
         if not self._head_bytes and self._may_pass(exchange) and self._is_plain(data):
             status = int(data[9:12])
-            exchange.is_own_fault = status == 500 and b"\r\n%b: %b\r\n" % OWN_FAULT in data
-            is_rejected = status >= 500 and exchange.is_answered_better()
+            marks = exchange.marks = self._plain_marks
+            is_rejected = (status >= 400 or marks.output) and exchange.is_answered_better(status)
             self.replica.tally.add_batches(*self._plain_batches)
             if not is_rejected:
                 exchange.on_answer_begins(status)
+                if exchange.id:
+                    data = data.replace(b"\r\n", b"\r\nX-Request-Id: %b\r\n" % exchange.id, 1)
                 exchange.client.write(data)
             if self._announced != self.replica.limit and self.replica.is_model_server:
                 self.replica.on_announced(self._announced)
             self._wait(exchange, is_reusable=True)
             if is_rejected:
-                exchange.on_rejected()
+                exchange.on_rejected(status)
             else:
                 exchange.on_answered()
             return
@@ -149,6 +154,7 @@ class EndpointConnection(asyncio.Protocol):
             return False
         self._plain_head, self._plain_bytes = data[: data.find(b"\r\n\r\n") + 4], len(data)
         self._plain_batches = read_batches(self._plain_head)
+        self._plain_marks = read_marks(self._plain_head)
         if self.replica.is_model_server:
             self._announced = read_concurrency(self._plain_head)
             self.replica.has_announced |= self._announced > 0
@@ -199,17 +205,18 @@ class EndpointConnection(asyncio.Protocol):
             self._is_complete = exchange.request.method == b"HEAD"
             self._keeps_alive = self._parser.should_keep_alive() and not self._is_complete
             return
-        exchange.is_own_fault = status == 500 and OWN_FAULT in self._headers
-        if status >= 500 and exchange.is_answered_better():
-            self._on_ended = exchange.on_rejected
+        exchange.marks = read_marks(b"".join([b"%b: %b\r\n" % each for each in self._headers]))
+        if exchange.is_answered_better(status):
+            self._on_ended = partial(exchange.on_rejected, status)
             raise ValueError("the next version has failed")
         self._has_head = True
         request, headers = exchange.request, exchange.request.headers
         has_body = request.method != b"HEAD" and status not in (101, 204, 304)
         self._keeps_alive = self._parser.should_keep_alive()
         may_hold = exchange.is_received and exchange.may_be_sent_again()
+        adapted = exchange.with_id(exchange.adapt(self._headers))
         head, self._is_chunked, self._is_until_end, length = make_answer_head(
-            status, self._reason, exchange.adapt(self._headers), has_body=has_body,
+            status, self._reason, adapted, has_body=has_body,
             is_old=headers.is_old, closes=exchange.closes_client or not exchange.is_received,
             upgrade=headers.upgrade if status == 101 else b"",
         )  # fmt: skip

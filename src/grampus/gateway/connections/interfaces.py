@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
+from grampus.gateway.core.answer_head import Marks
 from grampus.gateway.core.forwarded import Sender
 from grampus.gateway.core.request import Request
 
@@ -48,8 +49,9 @@ class Asker(Protocol):
     is_received: bool
     #: True if the connection of the client is closed after the answer.
     closes_client: bool
-    #: True if the endpoint has answered that Grampus has failed, and its model hasn't.
-    is_own_fault: bool
+    #: For the header `X-Request-Id` of the answer, or b"".
+    id: bytes
+    marks: Marks
     #: True if a relay whose attempt has no room may send the request back.
     may_be_sent_back: bool
     now: Callable[[], float]
@@ -59,13 +61,16 @@ class Asker(Protocol):
 
     def may_be_sent_again(self) -> bool: ...
 
-    def is_answered_better(self) -> bool:
-        """Returns True if another version should answer, because this one has failed."""
+    def is_answered_better(self, status: int) -> bool:
+        """Returns True if another version should answer, because this one has failed, refused the
+        request, or returned no proper output."""
         ...
 
     def adapt(self, headers: list[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
         """Returns the headers of the answer, with the paths that the client needs."""
         ...
+
+    def with_id(self, headers: list[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]: ...
 
     def on_answer_begins(self, status: int) -> None: ...
 
@@ -79,7 +84,7 @@ class Asker(Protocol):
         """Looks for a place again, because a relay has sent the request back."""
         ...
 
-    def on_rejected(self) -> None:
+    def on_rejected(self, status: int) -> None:
         """Sends the request to the live version, because the answer of the next one was discarded
         (see `is_answered_better`)."""
         ...

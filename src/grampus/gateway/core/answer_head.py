@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from grampus.domain.answer_quality import PINNED_LINE, Quality, read_output
 from grampus.gateway.core.body_length import split_length
 from grampus.gateway.core.concurrency import BUSY
 from grampus.gateway.core.hop_by_hop import HOP_BY_HOP, named_by_connection
@@ -20,19 +21,41 @@ from grampus.gateway.core.mount import MOUNTED
 MOVED = b"Grampus-Moved"
 #: Header in an answer with the status 500 from a replica of a model: Grampus has failed, and the
 #: model hasn't.
-OWN_FAULT = b"Grampus-Fault", b"grampus"
+_OWN_FAULT = b"Grampus-Fault: grampus\r\n"
+_MARK = re.compile(rb"Grampus-(?:Fault|Output|Pinned):")
+REQUEST_ID = b"X-Request-Id"
 #: First line of an answer that may be passed on unchanged. Answers with other statuses have no
 #: body, or are not for the client.
 _PLAIN = re.compile(rb"HTTP/1\.1 (?:20[0-35-9]|30[0-35-9]|[45]\d\d) [\t -~]*\Z")
 #: A header line in lower case; the groups are its name and its value.
 _LINE = re.compile(rb"([a-z0-9!#$%&'*+.^_`|~-]+):([\t -~\x80-\xff]*)\Z")
 #: An answer with one of these headers has to be parsed.
-_NOT_PLAIN = HOP_BY_HOP | MOUNTED | {b"content-length", MOVED.lower(), BUSY.lower()}
+_NOT_PLAIN = (
+    HOP_BY_HOP | MOUNTED | {b"content-length", b"x-request-id", MOVED.lower(), BUSY.lower()}
+)
 #: Header of a replica of a model: its batches since the last answer, and the requests in them.
 _BATCHES = re.compile(rb"\r\nGrampus-Batches: (\d{1,9}) (\d{1,9})\r\n")
 #: Longer heads are always parsed, so that the cache of `_is_plain_head` stays small.
 MAX_PLAIN_HEAD_BYTES = 2048
 _OWN_COOKIES = (b"grampus-", b"__Host-grampus-")
+
+
+class Marks(NamedTuple):
+    """What a replica of a model says about its answer."""
+
+    output: Quality = Quality.GOOD
+    is_own_fault: bool = False
+    #: True if the request has named a version.
+    is_pinned: bool = False
+
+
+NO_MARKS = Marks()
+
+
+def read_marks(head: bytes) -> Marks:
+    if _MARK.search(head) is None:
+        return NO_MARKS
+    return Marks(read_output(head), _OWN_FAULT in head, PINNED_LINE in head)
 
 
 class AnswerHead(NamedTuple):

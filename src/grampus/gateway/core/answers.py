@@ -94,6 +94,11 @@ def unavailable(title: str, *lines: str) -> Answer:
     return Answer(503, title, lines, (("Retry-After", str(RETRY_AFTER_S)),))
 
 
+def no_revision(service: str, revision: int) -> Answer:
+    advice = f"`grampus service show {service}` lists its replicas."
+    return unavailable(f"No replica of {service} has revision {revision}", advice)
+
+
 def too_many_waiting(service: str) -> Answer:
     text = f"{MAX_WAITING} requests are already waiting for it. Try again in a moment."
     return unavailable(f"{service} is busy", text)

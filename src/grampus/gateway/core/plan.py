@@ -18,7 +18,15 @@ from grampus.gateway.core.request import Request
 
 class Plan(Generic[Connection]):
     __slots__ = (
-        "_find_lines", "_group", "_lines", "_login", "_mount", "busy", "is_allowed", "moved",
+        "_find_lines",
+        "_group",
+        "_lines",
+        "_login",
+        "_mount",
+        "busy",
+        "is_allowed",
+        "is_pinned",
+        "moved",
         "repeats",
     )  # fmt: skip
 
@@ -43,6 +51,8 @@ class Plan(Generic[Connection]):
         self.busy: Answer | None = None
         #: Returns False when the visitor has lost the right to an answer that is still open.
         self.is_allowed: Callable[[], bool] | None = None
+        #: True if the request names a revision, or a version of the model.
+        self.is_pinned = False
         #: True if the service also allows repeats of requests that change something.
         self.repeats = group.replicas[0].view.repeat
 
@@ -105,6 +115,7 @@ class Plan(Generic[Connection]):
         replica: Replica[Connection],
         deadline: int | None = None,
         limit: Limit | None = None,
+        id: bytes = b"",
     ) -> bytes:
         """Returns the head of the request for this replica. `deadline` is how long the client still
         waits, in ms. `limit` is for its relay."""
@@ -116,6 +127,9 @@ class Plan(Generic[Connection]):
             target = target[len(self._mount.prefix) :]
         if deadline is not None:
             lines = b"Grampus-Deadline: %d\r\n%b" % (deadline, lines)
+        # A model server has no use for the ID, and is quicker if all heads are the same.
+        if id and not (replica.is_model_server or request.headers.request_id):
+            lines = b"X-Request-Id: %b\r\n%b" % (id, lines)
         if limit is not None:
             lines = write_limit(limit) + lines
         if request.length is None:

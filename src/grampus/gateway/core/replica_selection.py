@@ -217,6 +217,7 @@ class EndpointTable(Generic[Connection]):
         #: by their id.
         self._groups: dict[tuple[str, int | None], Group[Connection]] = {}
         self._interpreters: dict[str, Group[Connection]] = {}
+        self._revisions: dict[tuple[str, int], Group[Connection]] = {}
         #: Counts by (service, version).
         self._tallies: dict[tuple[str, int], Tally] = {}
         self._turns = count()
@@ -229,11 +230,14 @@ class EndpointTable(Generic[Connection]):
     ) -> list[Replica[Connection]]:
         """Replaces the content of the table. Returns the replicas that are gone. `now` is in s.
         `services` also names those without a replica."""
-        for group in (*self._groups.values(), *self._interpreters.values()):
-            group.is_current = False
+        for earlier in (self._groups, self._revisions, self._interpreters):
+            for group in earlier.values():
+                group.is_current = False
         old, self._replicas = self._replicas, {}
         groups: dict[tuple[str, int | None], list[Replica[Connection]]] = {}
         interpreters: dict[str, list[Replica[Connection]]] = {}
+        revisions: dict[tuple[str, int], list[Replica[Connection]]] = {}
+        held: dict[tuple[str, int | None], list[Replica[Connection]]] = {}
         for view in views:
             key = (view.run, view.token)
             replica = old.pop(key, None) or Replica(view)
@@ -243,10 +247,16 @@ class EndpointTable(Generic[Connection]):
             if view.workflow == INTERPRETER or view.workflow.startswith(f"{INTERPRETER}."):
                 interpreters.setdefault(view.name.lower(), []).append(replica)
                 continue
+            revisions.setdefault((view.workflow, view.version), []).append(replica)
+            if view.is_held:
+                if view.model:
+                    held.setdefault((view.workflow, view.model), []).append(replica)
+                continue
             groups.setdefault((view.workflow, None), []).append(replica)
             if view.model:
                 groups.setdefault((view.workflow, view.model), []).append(replica)
-        self._groups = {name: Group(found, self._turns) for name, found in groups.items()}
+        self._groups = {name: Group(found, self._turns) for name, found in (held | groups).items()}
+        self._revisions = {name: Group(found) for name, found in revisions.items()}
         self._interpreters = {name: Group(found) for name, found in interpreters.items()}
         for replica in old.values():
             replica.is_gone = True
@@ -320,6 +330,14 @@ class EndpointTable(Generic[Connection]):
 
     def service(self, name: str) -> Group[Connection] | None:
         return self._groups.get((name, None))
+
+    def revision(self, service: str, revision: int) -> Group[Connection] | None:
+        return self._revisions.get((service, revision))
+
+    def any_revision(self, service: str) -> Group[Connection] | None:
+        """Like `service`, but also finds one whose replicas are all held back."""
+        found = (group for (name, _), group in self._revisions.items() if name == service)
+        return self.service(service) or next(found, None)
 
     def find(self, place: Place) -> Group[Connection] | None:
         """Returns the endpoints at a place, or None if none answers."""

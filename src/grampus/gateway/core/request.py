@@ -36,6 +36,8 @@ _DROPPED = HOP_BY_HOP | _OWN | {b"host"}
 UPGRADES = frozenset({b"websocket"})
 #: Limit of a deadline in ms. Longer ones are shortened to it.
 MAX_DEADLINE_MS = 24 * 3600 * 1000
+#: A longer `X-Request-Id` is cut off in answers and logs.
+MAX_ID_BYTES = 512
 _FIRST_LINE = re.compile(rb"(GET|HEAD|POST|PUT|PATCH|DELETE) (/[!-~]*) HTTP/1\.1\r\n")
 
 
@@ -73,6 +75,10 @@ class Headers:
         self.expects = self.is_chunked = self.wants_html = False
         #: How long the client waits for the answer, in ms; None if it has sent no deadline.
         self.deadline: int | None = None
+        #: The client's own ID for the request, or b"".
+        self.request_id = b""
+        #: Only this revision of the service may answer; None if any may.
+        self.revision: int | None = None
         self.upgrade = b""
         #: Length of the body; None if it is not announced.
         self.length: int | None = None
@@ -102,6 +108,10 @@ class Headers:
                     self.length = int(value)
                 case b"grampus-deadline":
                     self.deadline = _read_deadline(value.strip())
+                case b"x-request-id":
+                    self.request_id = value.strip()[:MAX_ID_BYTES]
+                case b"grampus-revision":
+                    self.revision = _read_revision(value.strip())
                 case b"upgrade" if upgrades and _is_passed_upgrade(name, value):
                     self.upgrade = value.strip().lower()
                 case b"transfer-encoding":
@@ -257,6 +267,12 @@ def _read_deadline(text: bytes) -> int:
         reason = "`Grampus-Deadline` must be a whole number of milliseconds"
         raise BadRequest(400, reason)
     return min(int(text), MAX_DEADLINE_MS)
+
+
+def _read_revision(text: bytes) -> int:
+    if not (text.isdigit() and len(text) < 20):
+        raise BadRequest(400, "`Grampus-Revision` must be the number of a revision, such as 3")
+    return int(text)
 
 
 def _is_own(name: bytes) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import NamedTuple
 
+from grampus.domain.answer_quality import Quality
 from grampus.domain.cluster.latency import LAST_BUCKET, bucket_limit, quantile
 from grampus.gateway.core.silence import RepeatLimit
 
@@ -33,12 +34,20 @@ class Counts(NamedTuple):
     batches: int
     batched: int
     left: int
+    good: int
+    empty: int
+    non_finite: int
+    invalid: int
+    missed: int
+    pinned: int
+    pinned_failed: int
 
 
 class Tally:
     __slots__ = (
         "_beginnings", "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "left",
-        "refused", "repeat_limit", "repeated", "requests",
+        "missed", "pinned", "pinned_failed", "predictions", "refused", "repeat_limit", "repeated",
+        "requests",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -47,6 +56,9 @@ class Tally:
         self.repeated = 0
         #: Batches that a model has computed, and requests in them.
         self.batches = self.batched = 0
+        #: By `Quality`. For these and the next counts, see `protocol.VersionTraffic`.
+        self.predictions = [0] * len(Quality)
+        self.missed = self.pinned = self.pinned_failed = 0
         self.repeat_limit = RepeatLimit()
         #: Time since which no replica of the version answers, in s; None while one does.
         self.gone_since: float | None = None
@@ -55,8 +67,8 @@ class Tally:
         self._ms = 0.0
 
     def add(self, status: int, seconds: float) -> None:
-        """Counts a request. `status` is that of the answer, or one of `exchange.LEFT` and
-        `exchange.LOST` if there was none. `seconds` is the time from its arrival to its end."""
+        """Counts a request. `status` is that of the answer, or one of `accounting.LEFT` and
+        `LOST` if there was none. `seconds` is the time from its arrival to its end."""
         self.requests += 1
         if status >= 500:
             self.failed += 1
@@ -67,6 +79,12 @@ class Tally:
         ms = seconds * 1000
         self._ms += ms
         self._buckets[bisect_left(_LIMITS, ms)] += 1
+
+    def add_pinned(self, status: int) -> None:
+        """Notes that a request which `add` has counted names a version."""
+        if status and not 400 <= status < 500:
+            self.pinned += 1
+            self.pinned_failed += status >= 500
 
     def add_beginning(self, seconds: float) -> None:
         """Notes how long a replica took to begin an answer."""
@@ -84,7 +102,9 @@ class Tally:
 
     def read(self, service: str, version: int, waiting: int) -> Counts:
         latency = {bucket: count for bucket, count in enumerate(self._buckets) if count}
+        good, empty, non_finite, invalid = self.predictions
         return Counts(
             service, version, self.requests, self.refused, self.failed, self.repeated, waiting,
-            latency, round(self._ms), self.batches, self.batched, self.left,
+            latency, round(self._ms), self.batches, self.batched, self.left, good, empty,
+            non_finite, invalid, self.missed, self.pinned, self.pinned_failed,
         )  # fmt: skip

@@ -35,6 +35,7 @@ from grampus.ledger.services.errors import forget_errors
 from grampus.ledger.services.guards import mark_workflow
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import check_version, fill_in_version
+from grampus.ledger.services.preflight import begin_preflight
 from grampus.ledger.services.probation import forget_replaced, pass_on_probation
 from grampus.ledger.services.reconcile import end_replica, retire_or_end
 from grampus.ledger.services.scaling import SCALED_DOWN, read_scaling, set_replicas
@@ -164,6 +165,7 @@ def start_update(
         inherit_scope(tx, name, version)
     rejected = "rejected" if tx.version >= MODEL_VERSION else "NULL"
     before = db.one(f"SELECT replicas, stopped, {rejected} FROM service WHERE name = ?", (name,))
+    begins_update = before is not None and (is_new or before[2] is not None)
     if before is None:
         db.execute(
             "INSERT INTO service (name, version, first, live, replicas, stopped, updating, failing,"
@@ -183,12 +185,14 @@ def start_update(
         )
         if is_new:
             _keep_equal_replicas(tx, name, version)
-        if is_new or before[2] is not None:
+        if begins_update:
             begin_steps(tx, at, name, in_steps=in_steps and not rollback and not before[1])
     if rollback:
         record_change(tx, at, name, "rolled-back", by, reason=rollback)
     else:
         record_change(tx, at, name, "applied", by)
+        if begins_update:
+            begin_preflight(tx, at, name, was_stopped=bool(before[1]))
     tx.changed_services[name] = None
     return answer
 
@@ -224,6 +228,7 @@ def _for_replicas(workflow: Workflow) -> bytes:
     """Returns the content of a definition without the settings that no replica depends on."""
     assert workflow.service is not None
     service = replace(workflow.service, scaling=None, concurrency=None, drain=None)
+    service = replace(service, checks_answers=True, gate=None)
     return replace(workflow, service=service).content()
 
 

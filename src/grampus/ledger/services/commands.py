@@ -159,11 +159,24 @@ class ControlUpdate(
     step: int
     since: int
     #: `continue` with the next step, `pause`, `resume`, `finish` with the last step, or `reject`.
-    #: Since apply version 8 also `retry`, for what was rejected or rolled back.
+    #: Since apply version 8 also `retry`, for what was rejected or rolled back, and since 11
+    #: `admit`, with which the leader ends a preflight.
     action: str
     #: The reason, such as the outcomes of the requests in this step. For `reject`, users read it.
     reason: str
     by: str
+
+
+class MarkEmbeddings(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark-embeddings"
+):
+    """Records whether a service's model computes embeddings, which only its manifest can tell.
+    Answer: "done", or "stale" if another version is live."""
+
+    at: int
+    name: str
+    version: int
+    embeds: bool
 
 
 class SpreadReplicas(
@@ -199,6 +212,7 @@ ServiceCommand = (
     | DeleteService
     | RenewServiceToken
     | ControlUpdate
+    | MarkEmbeddings
     | SpreadReplicas
     | FollowLoad
     | RetireReplica

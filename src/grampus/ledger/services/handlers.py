@@ -14,6 +14,7 @@ from grampus.ledger.apply_versions import (
     ACCESS_VERSION,
     FLOW_VERSION,
     MODEL_VERSION,
+    PREFLIGHT_VERSION,
     RETIRING_VERSION,
     ROLLBACK_VERSION,
     SCALING_VERSION,
@@ -57,6 +58,7 @@ from grampus.ledger.services import (
     guards,
     health,
     model_handlers,
+    preflight,
     rollback,
     spread,
     steps,
@@ -67,6 +69,7 @@ from grampus.ledger.services.commands import (
     DeleteService,
     EndProbation,
     FollowLoad,
+    MarkEmbeddings,
     RenewServiceToken,
     ReportErrors,
     ReportHealth,
@@ -170,6 +173,14 @@ REQUESTS = Subject(
         EndProbation: rollback.judge_probation,
     },
     wraps=[after(reconcile_changed, RetireReplica, EndProbation)],
+)
+PREFLIGHTS = Subject(
+    PREFLIGHT_VERSION,
+    commands={MarkEmbeddings: preflight.mark_embeddings},
+    wraps=[
+        around(preflight.control_update, ControlUpdate),
+        after(reconcile_changed, ControlUpdate, MarkEmbeddings),
+    ],
 )
 SCOPES = Subject(
     ACCESS_VERSION,

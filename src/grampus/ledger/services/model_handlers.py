@@ -27,6 +27,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, pack_definition
 from grampus.ledger.services.apply import start_update
 from grampus.ledger.services.models import find_users, with_version
+from grampus.ledger.services.preflight import is_under_way
 from grampus.ledger.services.probation import find_predecessor
 from grampus.ledger.services.scaling import read_scaling
 from grampus.ledger.services.withdrawn.targets import list_followers
@@ -108,9 +109,9 @@ def _is_in_steps(tx: RunTransaction, service: str, version: int) -> bool:
     A return to the live version does not have to wait. Neither does a version that follows one
     which crashes."""
     live = tx.db.value(
-        "SELECT live FROM service WHERE name = ? AND step AND updating AND NOT failing"
+        "SELECT live FROM service WHERE name = ? AND (step OR ?) AND updating AND NOT failing"
         " AND NOT stopped",
-        (service,),
+        (service, is_under_way(tx, service)),
     )
     if live is None:
         return False

@@ -86,6 +86,15 @@ def make_plan(target: Target, replicas: Sequence[Replica]) -> Plan:
     return Plan(tuple(planner.ends), tuple(planner.starts))
 
 
+def for_preflight(target: Target, replicas: Sequence[Replica]) -> Target:
+    """Returns the target while the newest version is being tried: one replica of it runs beside the
+    live ones. If the service was asleep, that one starts first, in case only one has room."""
+    is_awake = any(each.version != target.version or each.ready for each in replicas)
+    if is_awake or target.next or is_failing(target, replicas):
+        return target._replace(next=max(target.next, 1))
+    return target._replace(wanted=min(target.wanted, 1))
+
+
 def find_crashing(
     target: Target, replicas: Sequence[Replica], long_starts: Collection[str] = ()
 ) -> Replica | None:

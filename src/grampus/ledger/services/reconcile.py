@@ -29,10 +29,12 @@ from grampus.ledger.services.plan import (
     Replica,
     Target,
     find_crashing,
+    for_preflight,
     is_complete,
     is_failing,
     make_plan,
 )
+from grampus.ledger.services.preflight import is_in_preflight, switches_at_once
 from grampus.ledger.services.probation import forget_replaced
 from grampus.ledger.services.retiring import begin_retiring, list_finished, recall
 from grampus.ledger.services.scaling import keep_bounds, set_aside
@@ -101,6 +103,8 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
         wanted, version, live, service.surge, service.exclusive, bool(failing),
         count_next(service, step, wanted),
     )  # fmt: skip
+    if is_in_preflight(tx, name):
+        target = for_preflight(target, replicas)
     replicas = recall(tx, at, name, target, replicas)
     if tx.version >= SCALING_VERSION:
         replicas = set_aside(tx, at, name, wanted, replicas, service.scaling is not None)
@@ -111,7 +115,8 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
         reject(tx, at, name, why)
         return False
     target = target._replace(failing=is_failing(target, replicas))
-    if not live and any(r.ready and r.version == version for r in replicas):
+    switches = not live or (live != version and switches_at_once(tx, name, live, version))
+    if switches and not target.next and any(r.ready and r.version == version for r in replicas):
         target = target._replace(live=version)
     is_updated = bool(updating) and is_complete(target, replicas)
     if is_updated:

@@ -22,6 +22,7 @@ from grampus.ledger.services.apply import check_replicas, not_found, start_updat
 from grampus.ledger.services.commands import ControlUpdate, EndProbation, RollBackService
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import fill_in_version, with_version
+from grampus.ledger.services.preflight import is_in_preflight, needs_confirmation
 from grampus.ledger.services.probation import end_probation
 from grampus.ledger.services.withdrawn.holds import fingerprint
 from grampus.ledger.services.withdrawn.marks import mark_skipped, release_files
@@ -171,7 +172,8 @@ def _return_follower(
     newest = tx.graph(name, version).workflow
     if follower.newest.version == wanted:
         tx.db.execute("UPDATE service SET follows = 0 WHERE name = ?", (name,))
-        if step and follower.serving not in (None, wanted):
+        is_held = step or is_in_preflight(tx, name) or needs_confirmation(tx, name)
+        if is_held and follower.serving not in (None, wanted):
             # The alias was moved back before, which began an update in steps.
             steps.begin_steps(tx, command.at, name, in_steps=False)
             change = f"{command.model}@{follower.serving} → {command.model}@{wanted}"

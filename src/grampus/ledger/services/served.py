@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.services.preflight import is_in_preflight
 
 #: The number of periods that are kept for one service.
 MAX_PERIODS = 20_000
@@ -32,9 +33,9 @@ def record_served(tx: RunTransaction, at: int, name: str) -> None:
 def _read_present(tx: RunTransaction, name: str) -> dict[_Use, int]:
     """Returns the versions that may get requests now, each with the revision of the service."""
     row = tx.db.one(
-        "SELECT live, CASE WHEN updating AND rejected IS NULL THEN version ELSE live END"
+        "SELECT live, CASE WHEN updating AND rejected IS NULL AND NOT ? THEN version ELSE live END"
         " FROM service WHERE name = ? AND live AND NOT stopped",
-        (name,),
+        (is_in_preflight(tx, name), name),
     )
     present: dict[_Use, int] = {}
     for canary, revision in enumerate(row or ()):

@@ -9,7 +9,7 @@ repeatedly is rejected.
 from __future__ import annotations
 
 from grampus.domain.workflow import Service
-from grampus.ledger.apply_versions import MODEL_VERSION, ROLLBACK_VERSION
+from grampus.ledger.apply_versions import MODEL_VERSION, PREFLIGHT_VERSION, ROLLBACK_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate
@@ -33,10 +33,16 @@ def begin_steps(tx: RunTransaction, at: int, name: str, *, in_steps: bool) -> No
         " step = ?, step_since = ? WHERE name = ?",
         (int(has_steps), at, name),
     )
+    set_preflight(tx, name, "")
     if has_steps:
         begin_probation(tx, name, version, live)
     elif live != version:
         end_probation(tx, name, version)
+
+
+def set_preflight(tx: RunTransaction, name: str, state: str) -> None:
+    if tx.version >= PREFLIGHT_VERSION:
+        tx.db.execute("UPDATE service SET preflight = ? WHERE name = ?", (state, name))
 
 
 def share_of(service: Service, step: int) -> int | None:
@@ -119,4 +125,5 @@ def reject(tx: RunTransaction, at: int, name: str, reason: str, by: str = "") ->
         " WHERE name = ?",
         (reason or f"by {by}", name),
     )
+    set_preflight(tx, name, "")
     tx.changed_services[name] = None

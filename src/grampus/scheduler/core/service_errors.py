@@ -12,9 +12,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from grampus.domain.cluster.significance import is_above
+from grampus.domain.service import NO_VERSION
 from grampus.ledger.services.commands import ReportErrors
 from grampus.ledger.services.queries.views import WatchedService
 from grampus.protocol import VersionTraffic
+from grampus.scheduler.core.answer_gate import without_pinned
+from grampus.scheduler.core.answer_health import AnswerWatch, is_about_answers
 
 #: Requests are counted in slices. The check covers the last `RECENT_MS`, and goes further back
 #: until it has `LEAST_REQUESTS`, but never beyond `OLDEST_MS`.
@@ -38,6 +41,7 @@ class _Watch:
 
     service: WatchedService
     began: int
+    answers: AnswerWatch = field(default_factory=AnswerWatch)
     slices: deque[_Slice] = field(default_factory=deque)
     #: The numbers that were last reported, and when.
     reported: str = ""
@@ -58,19 +62,34 @@ class _Watch:
     def decide(self, now: int) -> str | None:
         """Returns the errors to report, "" if they have ended, or None. While they last, their
         numbers are renewed once a minute."""
-        requests, failed = self.count(now)
-        text = f"{failed} of {requests} requests failed"
-        if self.service.has_errors:
-            is_known = requests >= LEAST_FAILED or now - self.began > OLDEST_MS
-            if is_known and failed <= requests * SHARE / 2:
-                return ""
-            is_due = now - max(self.began, self.reported_at) >= RECENT_MS and text != self.reported
-        else:
-            is_due = is_above(failed, requests, SHARE, CHANCE)
-        if not is_due or failed < LEAST_FAILED:
+        errors = self.service.errors
+        failures, answers = self._judge_failures(now), self._judge_answers(now)
+        text = failures or answers
+        if not text:
+            verdict = answers if is_about_answers(errors) else failures
+            return verdict if errors else None
+        is_due = now - max(self.began, self.reported_at) >= RECENT_MS and text != self.reported
+        if errors and not is_due:
             return None
         self.reported, self.reported_at = text, now
         return text
+
+    def _judge_failures(self, now: int) -> str | None:
+        requests, failed = self.count(now)
+        if self.service.errors and not is_about_answers(self.service.errors):
+            is_known = requests >= LEAST_FAILED or now - self.began > OLDEST_MS
+            if is_known and failed <= requests * SHARE / 2:
+                return ""
+        elif not is_above(failed, requests, SHARE, CHANCE):
+            return None
+        return f"{failed} of {requests} requests failed" if failed >= LEAST_FAILED else None
+
+    def _judge_answers(self, now: int) -> str | None:
+        self.answers.follow(self.service.live)
+        if not self.service.checks_answers:
+            return ""
+        text = self.answers.decide(now, self.service.errors, self.service.following)
+        return "" if text is None and now - max(self.began, self.reported_at) > OLDEST_MS else text
 
 
 class ErrorWatch:
@@ -86,6 +105,9 @@ class ErrorWatch:
         watch = self._watches.get(new.service)
         if watch is None:
             return
+        watch.answers.add(now, new)
+        if new.version not in (watch.service.live, NO_VERSION):
+            new = without_pinned(new)  # Such as the requests of a preflight.
         if not watch.slices or now - watch.slices[-1].began >= SLICE_MS:
             watch.slices.append(_Slice(now))
         watch.slices[-1].requests += new.requests - new.repeated - new.left
@@ -104,9 +126,12 @@ class ErrorWatch:
     def _watch_of(self, now: int, service: WatchedService) -> _Watch:
         """Earlier requests say nothing about a new revision, or after errors have ended."""
         watch = self._watches.get(service.name)
-        if watch is None or watch.service.live != service.live:
+        if watch is None:
             return _Watch(service, now)
-        if watch.service.has_errors and not service.has_errors:
-            return _Watch(service, now)
+        if watch.service.live != service.live:
+            return _Watch(service, now, watch.answers)
+        if watch.service.errors and not service.errors:
+            watch.answers.forget()
+            return _Watch(service, now, watch.answers)
         watch.service = service
         return watch

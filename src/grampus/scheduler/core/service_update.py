@@ -13,8 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from grampus.domain.cluster.latency import bucket_limit, quantile
 from grampus.domain.cluster.significance import is_above
 from grampus.domain.service import MAX_STEP_TIMES
@@ -22,6 +20,7 @@ from grampus.domain.workflow import StepwiseUpdate
 from grampus.ledger.services.commands import ControlUpdate, EndProbation
 from grampus.ledger.services.queries.views import Probation, UpdateInStep
 from grampus.protocol import VersionTraffic
+from grampus.scheduler.core.answer_gate import count_valid, find_misses, is_in_doubt, without_pinned
 from grampus.scheduler.core.traffic import TrafficCounts
 
 #: Maximum probability that a version is rejected by chance: at each check, of which there is one
@@ -31,6 +30,8 @@ EARLY_CHANCE, FINAL_CHANCE = 0.0001, 0.05
 MIN_ANSWERS = 100
 #: Minimum number of failed requests for a rejection, because one failure alone proves nothing.
 MIN_FAILED = 2
+#: While a version's answers are in doubt, its step lasts for up to this many times `least`.
+DOUBT_TIMES = 3
 
 
 def decide_all(
@@ -62,16 +63,28 @@ def decide(
             now, update.service, update.version, update.step, update.since, action, reason, ""
         )
 
-    if update.is_model and _has_only_refused(live, following):
-        live, following = _with_refused(live), _with_refused(following)
+    live, following = without_pinned(live), without_pinned(following)
+    if update.compares_answers and (why := find_misses(live, following, EARLY_CHANCE)):
+        return command("reject", why)
     if _fails_more(update, live, following, EARLY_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.began is None or update.step == len(update.rules.steps):
         return None
     elapsed, each = now - update.began, update.rules.each
-    has_enough = following.requests >= update.rules.least or elapsed >= MAX_STEP_TIMES * each
-    if elapsed < each or not has_enough:
+    is_overdue = elapsed >= MAX_STEP_TIMES * each
+    counted = following.requests
+    if update.compares_answers and following.predictions:
+        counted = count_valid(following) + following.failed
+    if elapsed < each or not (counted >= update.rules.least or is_overdue):
         return None
+    if update.compares_answers:
+        if why := find_misses(live, following, FINAL_CHANCE):
+            return command("reject", why)
+        if following.missed == count_valid(following) == 1:
+            return None  # With the next miss it is rejected.
+        may_wait = counted < DOUBT_TIMES * update.rules.least and not is_overdue
+        if may_wait and is_in_doubt(live, following):
+            return None
     if _fails_more(update, live, following, FINAL_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.rules.errors is not None and _has_only_failed(live, following):
@@ -107,6 +120,7 @@ def judge_probation(
     """Returns the command that ends a probation, or None. `before` and `its` have the requests to
     the predecessor and to the version."""
     rules = probation.rules
+    before, its = without_pinned(before), without_pinned(its)
     answered = _count_telling(its)
     has_enough = answered >= rules.least
     reason = describe_errors(before, its, "before")
@@ -116,6 +130,8 @@ def judge_probation(
         allowed = rules.errors + (before.failed + 1) / (_count_telling(before) + 20)
         chance = FINAL_CHANCE if has_enough else EARLY_CHANCE
         has_failed = is_above(its.failed, answered, allowed, chance)
+    if probation.compares_answers and (why := find_misses(before, its, EARLY_CHANCE)):
+        has_failed, reason = True, why
     # The latency of a service that sleeps depends on how often it had to wake up.
     if not has_failed and has_enough and not probation.sleeps and _is_slower(rules, before, its):
         has_failed, reason = True, _describe_latency(before, its, "before")
@@ -128,21 +144,6 @@ def judge_probation(
 def _count_telling(traffic: VersionTraffic) -> int:
     """Leaves out refused requests and callers who left, because they prove nothing either way."""
     return traffic.requests - traffic.refused - traffic.left
-
-
-def _has_only_refused(live: VersionTraffic, following: VersionTraffic) -> bool:
-    """Returns True if the next version of a model has answered all requests with errors, 4xx
-    included, but the live one has not. Then it takes other inputs. Otherwise a 4xx is the fault of
-    the client.
-
-    This is not for other services: a browser stays at one version, and may be the only one there
-    that asks for pages that do not exist. Requests to models are divided evenly."""
-    is_live_good = live.refused + live.failed < live.requests
-    return is_live_good and following.refused + following.failed == following.requests
-
-
-def _with_refused(traffic: VersionTraffic) -> VersionTraffic:
-    return replace(traffic, failed=traffic.failed + traffic.refused)
 
 
 def _fails_more(

@@ -76,7 +76,7 @@ class TrafficCounts:
             return
         for key, each in after.items():
             new = each if key not in before else _combine(each, before[key], -1)
-            if new.requests <= 0 and not new.repeated:
+            if new.requests <= 0 and not (new.repeated or new.missed):
                 continue
             if not self._slices or now - self._slices[-1][0] >= SLICE_MS:
                 self._slices.append((now, {}))

@@ -166,7 +166,8 @@ def service(
         rollout, add `steps` such as [5, 25, 100], the percentage of requests in each step. `each`
         (default: "2m") and `least` (default: 200 requests) set the length of a step. `gates` such
         as {"errors": "1%", "p99": "1.5x"} reject a version that does that much worse than the live
-        one.
+        one. With {"workflow": "evaluate"}, that workflow has to succeed first. For a model,
+        {"answers": False} ignores refused requests and empty outputs.
     `exclusive`: never runs two replicas at once. An update stops the old one first.
     `strip_path`: removes GRAMPUS_PATH from requests, for programs without a base path option.
     `repeat`: lets the gateway resend any request whose response was lost, not just a GET.

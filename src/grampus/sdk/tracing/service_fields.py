@@ -131,7 +131,11 @@ def make_service(
         update=steps,
         concurrency=done.get("concurrency"),
         drain=done.get("drain"),
+        checks_answers=update.get("answers", True),
+        gate=update.get("workflow"),
     )
+    if "answers" in update and not (is_model or model):
+        reader.add_problem("update.gates.answers", "is only for a service with a `model`")
     task = Task(
         ENDPOINT_TASK,
         action,

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from grampus.domain.workflow import StepwiseUpdate
-from grampus.sdk.tracing.field_reader import Convert, FieldReader, duration, integer, integers
+from grampus.sdk.tracing.field_reader import Convert, FieldReader, duration, integer, integers, text
 
 _PERCENTAGE = re.compile(r"([0-9]{1,3}(?:\.[0-9]{1,4})?) ?%\Z")
 _MULTIPLE = re.compile(r"([0-9]{1,4}(?:\.[0-9]{1,4})?) ?x\Z")
@@ -29,11 +29,19 @@ def multiple(value: Any) -> float | None:
     return None if found is None else float(found[1])
 
 
+def switch(value: Any) -> bool:
+    if not isinstance(value, bool) and value != "none":
+        raise ValueError("true or false")
+    return value is True
+
+
 _STEPS: dict[str, Convert] = {"steps": integers, "each": duration, "least": integer}
 _UPDATE: dict[str, Convert] = {
     "surge": integer, "ready_within": duration, **_STEPS, "gates": lambda value: value,
 }  # fmt: skip
-_GATES: dict[str, Convert] = {"errors": percentage, "p99": multiple}
+#: These gates also apply to an update without steps.
+_GENERAL_GATES: dict[str, Convert] = {"answers": switch, "workflow": text}
+_GATES: dict[str, Convert] = {"errors": percentage, "p99": multiple, **_GENERAL_GATES}
 
 
 def read_update(reader: FieldReader, raw: object) -> tuple[dict[str, Any], StepwiseUpdate | None]:
@@ -45,7 +53,9 @@ def read_update(reader: FieldReader, raw: object) -> tuple[dict[str, Any], Stepw
     if gates is not None:
         gates = reader.read_mapping(gates, "update.gates", ", ".join(_GATES))
         steps |= reader.read_fields(gates, "update.gates", _GATES)
-    has_steps = any(name in found for name in (*_STEPS, "gates"))
+    general = {name: steps.pop(name) for name in _GENERAL_GATES if name in steps}
+    done |= general
+    has_steps = bool(steps) if general else any(name in found for name in (*_STEPS, "gates"))
     return done, StepwiseUpdate(**steps) if has_steps else None
 
 

@@ -8,6 +8,7 @@ import ssl
 import httpx
 
 from grampus.api.service_calls import ServiceCall, ServiceReply
+from grampus.domain.answer_quality import read_output
 from grampus.errors import ServerUnreachable
 
 #: Where a process of this machine reaches a listener at all addresses.
@@ -50,4 +51,5 @@ async def call_gateway(
         bytes(body[: call.max_bytes]),
         is_cut=len(body) > call.max_bytes,
         version=response.headers.get("Grampus-Version", ""),
+        output=read_output(b"".join(b"%b: %b\r\n" % each for each in response.headers.raw)),
     )

@@ -8,6 +8,7 @@ from functools import partial
 
 import msgspec
 
+from grampus.domain.answer_quality import OUTPUT_LINES, PINNED_LINE, Quality
 from grampus.serving.blame import report_bug
 from grampus.serving.http_connection import Request
 from grampus.serving.openai.chat_answer import DONE, write_event
@@ -15,6 +16,7 @@ from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_request import ChatRequest, read_chat
 from grampus.serving.openai.embeddings import KIND, read_embeddings, write_embeddings
 from grampus.serving.openai.errors import BadParam, read_fields, write_error
+from grampus.serving.output_check import describe_output
 from grampus.serving.refusal import Refusal
 from grampus.serving.settings import Settings
 from grampus.serving.waiting import Query, Result
@@ -60,10 +62,12 @@ class OpenAiRoutes:
             refusal = Refusal(404, f"this service has no /v1/{other}: use {instead}")
             yield "POST", f"{root}/{other}", partial(_send_error, error=refusal)
 
-    def _check_name(self, name: str) -> None:
+    def _check_name(self, request: Request, name: str) -> None:
         """Raises BadParam if the caller means another model. The name never selects one."""
         settings = self._settings
         model, _, which = name.partition("@")
+        if which.isdigit():
+            request.marks = PINNED_LINE
         is_this = model == settings.model and (which == settings.version or not which.isdigit())
         if name and name != settings.service and not is_this:
             text = f"the model {name[:80]!r} isn't here: send {settings.service!r} as `model`"
@@ -73,7 +77,7 @@ class OpenAiRoutes:
         if not isinstance(self._model, EmbeddingModel):
             raise Refusal(404, f"this model has no embeddings: its task is {self._model.task}")
         asked = read_embeddings(read_fields(request.body), self._model.dimensions)
-        self._check_name(asked.model)
+        self._check_name(request, asked.model)
         inputs = asked.inputs()
         write = partial(write_embeddings, asked, self._settings.name)
         send = partial(self._send, request, write)
@@ -86,7 +90,7 @@ class OpenAiRoutes:
             text = f"this model ({model.task}) has no chat template: send requests to /invocations"
             raise Refusal(404, text)
         asked = read_chat(read_fields(request.body))
-        self._check_name(asked.model)
+        self._check_name(request, asked.model)
         if asked.stream:
             self._enqueue(request, _Stream(request, model, asked, name, self._tell_batches).query)
             return
@@ -95,7 +99,11 @@ class OpenAiRoutes:
             return not query.is_late(self._loop.time())
 
         def compute() -> bytes:
-            return msgspec.json.encode(model.complete(asked, name, is_wanted))
+            answer = model.complete(asked, name, is_wanted)
+            message = answer["choices"][0]["message"]
+            if not (message.get("content") or message.get("tool_calls")):
+                request.marks += OUTPUT_LINES[Quality.EMPTY]
+            return msgspec.json.encode(answer)
 
         send = partial(self._send, request, msgspec.json.encode)
         query = Query({}, 0, 0, None, None, send, request.is_wanted, compute)
@@ -110,6 +118,8 @@ class OpenAiRoutes:
         except Exception:
             _send_error(request, report_bug())
         else:
+            if not isinstance(outcome, bytes):
+                request.marks += describe_output(outcome)
             request.answer(200, body, self._tell_batches())
 
 
@@ -143,7 +153,7 @@ class _Stream:
         if not self._has_begun:
             self._has_begun = True
             self.query.due = None  # A deadline is for the beginning of an answer.
-            connection.begin_stream(self._tell_batches())
+            connection.begin_stream(self._tell_batches() + self._request.marks)
         connection.send_piece(events)
 
     def _end(self, outcome: Outcome) -> None:

@@ -285,8 +285,8 @@ async def roll_back_service(
     "/services/{name}/update",
     operation_id="updateService",
     summary="Pause, continue, finish or reject an update",
-    description="`pause`, `resume` and `finish` are for updates in steps. A rejected version ends,"
-    " and `retry` tries it again.",
+    description="`pause` and `resume` are for updates in steps. A rejected version ends. `retry`"
+    " tries it again, and `finish` serves it without any checks.",
     responses=_CHANGES,
 )
 async def update_service(

@@ -10,6 +10,7 @@ from grampus.ledger.apply_versions import (
     SCALING_VERSION,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.preflights import checks_answers, compares_answers
 from grampus.ledger.services.queries.views import Probation, RetiringReplica, WatchedService
 
 #: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
@@ -19,7 +20,7 @@ LEFT JOIN service s ON s.name = p.service
 WHERE p.leaving IS NOT NULL AND (p.stopping IS NULL OR {ends_for} IS NOT NULL) ORDER BY p.run
 """
 _WATCHED = """
-SELECT name, live, errors IS NOT NULL FROM service
+SELECT name, live, coalesce(errors, ''), iif(step, version, 0) FROM service
 WHERE live AND NOT stopped AND (replicas OR scaled_for IS NOT NULL) AND NOT instr(name, '.')
 ORDER BY name
 """
@@ -52,7 +53,12 @@ def list_watched(queries: RunQueries) -> list[WatchedService]:
     if not queries.has_version(ERRORS_VERSION):
         return []
     rows = queries.database.query(_WATCHED)
-    return [WatchedService(name, live, bool(has_errors)) for name, live, has_errors in rows]
+    return [
+        WatchedService(
+            name, live, errors, checks_answers(queries, name, following or live), following
+        )
+        for name, live, errors, following in rows
+    ]
 
 
 def list_probations(queries: RunQueries) -> list[Probation]:
@@ -69,6 +75,7 @@ def list_probations(queries: RunQueries) -> list[Probation]:
                     name, version, previous, service.update, is_live=bool(is_live),
                     may_roll_back=bool(is_live and is_settled),
                     sleeps=service.scaling is not None and not service.scaling.min,
+                    compares_answers=compares_answers(queries, name, version),
                 )
             )  # fmt: skip
     return found

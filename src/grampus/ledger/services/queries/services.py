@@ -29,6 +29,12 @@ from grampus.ledger.models.followed import (
 )
 from grampus.ledger.models.rejections import Definitions, list_rejections
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.preflights import (
+    compares_answers,
+    describe_preflight,
+    is_held,
+    list_preflights,
+)
 from grampus.ledger.services.queries.requests import list_probations, list_retiring
 from grampus.ledger.services.queries.scaling import describe_scaling, list_scaled
 from grampus.ledger.services.queries.views import (
@@ -109,6 +115,8 @@ class _Shared(NamedTuple):
     retiring: dict[str, int]
     #: The live versions that are on probation, by service.
     probations: dict[str, Probation]
+    #: What the versions in their preflight wait for, by service.
+    preflights: dict[str, str]
 
 
 def _read_shared(queries: RunQueries) -> _Shared:
@@ -116,6 +124,7 @@ def _read_shared(queries: RunQueries) -> _Shared:
         _rejections(queries),
         {each.run: each.since for each in list_retiring(queries)},
         {each.service: each for each in list_probations(queries) if each.is_live},
+        {each.service: describe_preflight(queries, each) for each in list_preflights(queries)},
     )
 
 
@@ -190,6 +199,8 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
                 owner=setup_in(params).person if is_interpreter(workflow) else "",
                 concurrency=0 if settings is None else settings.concurrency or 0,
                 has_own_program=graph.tasks[0].model is not None,
+                is_held=is_replica and is_held(queries, workflow, version),
+                compares_answers=share is not None and compares_answers(queries, workflow, version),
             )
         )  # fmt: skip
     return found
@@ -228,14 +239,14 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
     found = []
     for name, version, live, step, since, paused, answers_since in queries.database.query(_UPDATE):
         graph = queries.graph(name, version)
-        if graph is None or graph.workflow.service is None:
+        if graph is None or graph.workflow.service is None or is_held(queries, name, version):
             continue
         rules = graph.workflow.service.update
         assert rules is not None
         began = None if answers_since is None else max(since, answers_since)
-        is_model = graph.tasks[0].served is not None
+        compares = compares_answers(queries, name, version)
         found.append(
-            UpdateInStep(name, version, live, step, since, bool(paused), rules, began, is_model)
+            UpdateInStep(name, version, live, step, since, bool(paused), rules, began, compares)
         )
     return found
 
@@ -274,6 +285,8 @@ def _service(
         note = "stopped"
     elif rejected is not None:
         note = f"{newest} was rejected: {rejected}"
+    elif name in shared.preflights and any(m.version == version for m in ready):
+        note, update = f"{newest} {shared.preflights[name]}", None
     elif update is not None and update.share < 100:
         note = f"{newest} gets {update.share} % of requests" + ", paused" * update.paused
         if not any(m.version == version for m in ready):

@@ -60,8 +60,8 @@ class UpdateInStep(Struct, frozen=True):
     rules: StepwiseUpdate
     #: Since when the next version has answered in this step; None while it does not answer.
     began: int | None
-    #: True for a service that answers with a model.
-    is_model: bool = False
+    #: Whether refused requests and empty outputs count against the next version.
+    compares_answers: bool = False
 
 
 class Probation(Struct, frozen=True):
@@ -77,6 +77,7 @@ class Probation(Struct, frozen=True):
     may_roll_back: bool = True
     #: True if the service scales to zero, so that some requests wait for a start.
     sleeps: bool = False
+    compares_answers: bool = False
 
 
 class WatchedService(Struct, frozen=True):
@@ -84,7 +85,11 @@ class WatchedService(Struct, frozen=True):
 
     name: str
     live: int
-    has_errors: bool = False
+    #: What was last reported about the errors that its callers get, or "".
+    errors: str = ""
+    checks_answers: bool = False
+    #: The version that shares the requests with the live one, or 0.
+    following: int = 0
 
 
 class RetiringReplica(Struct, frozen=True):
@@ -234,6 +239,10 @@ class EndpointView(Struct, frozen=True):
     concurrency: int = 0
     #: True if a program of the user serves the model.
     has_own_program: bool = False
+    #: True if it gets only the requests that name its revision, or its version of the model.
+    is_held: bool = False
+    #: True if the live version gets the requests that this next one doesn't handle.
+    compares_answers: bool = False
 
     @property
     def is_model_server(self) -> bool:

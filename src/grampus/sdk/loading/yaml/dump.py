@@ -117,10 +117,14 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
         top["concurrency"] = service.concurrency
     if service.drain is not None:
         top["drain"] = format_duration(service.drain)
-    elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain")
+    elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain", "checks_answers", "gate")
     update = _changed(service, Service(), elsewhere)
     if service.update is not None:
         update |= write_steps(service.update, _changed(service.update, StepwiseUpdate()))
+    if not service.checks_answers:
+        update.setdefault("gates", {})["answers"] = False
+    if service.gate is not None:
+        update.setdefault("gates", {})["workflow"] = service.gate
     if endpoint.ready_within != Endpoint().ready_within and endpoint.ready_within is not None:
         update["ready_within"] = format_duration(endpoint.ready_within)
     is_model = isinstance(task.action, Serve)

@@ -1,0 +1,95 @@
+"""Counts and logs one request, under its ID.
+
+A request is counted when it ends, with the time since its arrival. One that is sent again also
+counts for the replica that didn't answer it.
+"""
+
+from __future__ import annotations
+
+from random import randbytes
+
+from grampus.domain.answer_quality import Quality, rate_answer
+from grampus.gateway.connections.carrier import Carrier
+from grampus.gateway.connections.interfaces import Client
+from grampus.gateway.core.answer_head import NO_MARKS, REQUEST_ID
+from grampus.gateway.core.request import Request
+from grampus.gateway.core.tally import Tally
+from grampus.ledger.services.queries.views import EndpointView
+
+#: Statuses by which the tally counts requests without an answer: the client has left, or the
+#: replica was lost.
+LEFT, LOST = 0, 502
+#: The status with which a bug of Grampus is counted: as an error, but not as one of the version.
+_NOT_FAILED = 400
+
+
+class Accounting:
+    """The part of an `Exchange` that keeps track of its outcome."""
+
+    __slots__ = (
+        "_arrived", "_carrier", "_doubted", "_is_pinned", "_status", "_tally", "client", "id",
+        "marks", "now", "request",
+    )  # fmt: skip
+
+    def __init__(self, client: Client, carrier: Carrier, request: Request) -> None:
+        self.client = client
+        self.request = request
+        self.now = carrier.now
+        #: b"" at a relay, because the gateway adds the ID.
+        self.id = request.headers.request_id or randbytes(16).hex().encode()
+        #: What the present replica has said about its answer.
+        self.marks = NO_MARKS
+        self._carrier = carrier
+        self._arrived = self.now()
+        self._status = 0
+        #: Where the request counts when it ends; None if it isn't one to a service.
+        self._tally: Tally | None = None
+        #: True if the request names a version.
+        self._is_pinned = False
+        #: The version that has handled the request poorly, if another one has got it since.
+        self._doubted: tuple[Tally, Quality] | None = None
+
+    def with_id(self, headers: list[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+        """Returns the headers of an answer with the ID. A service may choose one itself."""
+        if not self.id:
+            return headers
+        for name, value in headers:
+            if name.lower() == b"x-request-id":
+                self.id = self.request.headers.request_id or value or self.id
+                return headers
+        return [*headers, (REQUEST_ID, self.id)]
+
+    def _rate(self, status: int, view: EndpointView) -> Quality | None:
+        """Returns None unless this is a model's answer to a request for a prediction."""
+        if view.model and self.request.method == b"POST":
+            return rate_answer(status, self.marks.output)
+        return None
+
+    def _count(self, status: int) -> None:
+        tally, self._tally = self._tally, None
+        if tally is not None:
+            tally.add(status, self.now() - self._arrived)
+            if self._is_pinned:
+                tally.add_pinned(status)
+
+    def _count_answer(self, status: int, view: EndpointView) -> None:
+        """Counts the answer of a replica, whether or not the client gets it."""
+        tally, quality = self._tally, self._rate(status, view)
+        self._is_pinned = self._is_pinned or self.marks.is_pinned
+        self._count(_NOT_FAILED if self.marks.is_own_fault else status)
+        if tally is None or quality is None or self._is_pinned:
+            return
+        if self._doubted is None:
+            tally.predictions[quality] += 1
+            self._doubted = (tally, quality) if quality else None
+            return
+        # A second opinion isn't part of this version's own share of the requests.
+        doubted, its_quality = self._doubted
+        if doubted is not tally and quality < min(its_quality, Quality.NON_FINITE):
+            doubted.missed += 1
+
+    def _log(self, view: EndpointView | None) -> None:
+        if (access_log := self._carrier.access_log) is not None:
+            took = self.now() - self._arrived
+            sender = self.request.headers.sender or self.client.peer
+            access_log.add(self.request, sender.address, self._status, took, view, self.id)

@@ -1,0 +1,78 @@
+"""Decides whether the next version of a model handles fewer requests than the live one.
+
+The gateway sends the live version each request that the next one refuses or has no proper output
+for. Only those that the live version handles count, so bad requests can't get a version rejected.
+"""
+
+from __future__ import annotations
+
+from itertools import accumulate
+
+from msgspec.structs import replace
+
+from grampus.domain.cluster.significance import exceeds, is_above
+from grampus.protocol import VersionTraffic
+
+#: The share of the requests that a version may miss.
+TOLERANCE = 0.01
+#: The limit for `chance` in the comparison of shares, which a rollout makes several times.
+MAX_CHANCE = 0.001
+_LEAST_MISSED = 2
+
+
+def without_pinned(traffic: VersionTraffic) -> VersionTraffic:
+    """A caller who names a version could otherwise send all bad requests to one of them."""
+    requests, failed = traffic.requests - traffic.pinned, traffic.failed - traffic.pinned_failed
+    return replace(traffic, requests=requests, failed=failed)
+
+
+def count_valid(traffic: VersionTraffic) -> int:
+    """Returns the number of requests that this version or the live one could take."""
+    unusable = traffic.invalid + traffic.non_finite
+    return traffic.good + traffic.empty + min(unusable, traffic.missed)
+
+
+def find_misses(live: VersionTraffic, following: VersionTraffic, chance: float) -> str:
+    """Returns why the next version is rejected, or ""."""
+    valid = count_valid(following)
+    # A miss can arrive in a later report than its request, and so in another step.
+    missed = min(following.missed, valid)
+    if missed < _LEAST_MISSED or not is_above(missed, valid, TOLERANCE, chance):
+        return ""
+    if not _is_worse_overall(live, following, min(chance, MAX_CHANCE)):
+        return ""
+    return (
+        f"it {_name_fault(live, following)} {missed} of {valid} requests"
+        " that the live version handles"
+    )
+
+
+def is_in_doubt(live: VersionTraffic, following: VersionTraffic) -> bool:
+    """Returns True if the version misses too many requests, unless the live one misses as many."""
+    valid = count_valid(following)
+    has_misses = is_above(min(following.missed, valid), valid, TOLERANCE, MAX_CHANCE)
+    return has_misses and _is_worse_overall(live, following, 0.5)
+
+
+def _is_worse_overall(live: VersionTraffic, following: VersionTraffic, chance: float) -> bool:
+    """Two equally good versions can miss different requests, such as two detectors that find
+    nothing in different images. If the live version has missed none, that can't be the reason."""
+    if live.good == live.predictions:
+        return True
+    pairs = zip(accumulate(_faults(following)), accumulate(_faults(live)), strict=True)
+    return any(
+        exceeds(its, following.predictions, usual, live.predictions, chance) for its, usual in pairs
+    )
+
+
+def _faults(traffic: VersionTraffic) -> tuple[int, int, int]:
+    return traffic.invalid, traffic.non_finite, traffic.empty
+
+
+def _name_fault(live: VersionTraffic, following: VersionTraffic) -> str:
+    scale = following.predictions / max(live.predictions, 1)
+    excess = (
+        its - usual * scale for its, usual in zip(_faults(following), _faults(live), strict=True)
+    )
+    names = "refused", "returned NaN, infinity or null for", "returned empty values for"
+    return max(zip(excess, names, strict=True))[1]

@@ -1,0 +1,166 @@
+"""Runs the preflights of services, and finds out which of them serve embeddings.
+
+Only a preflight's end is stored. A new leader replays the requests again, but finds the gate's run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+
+from grampus.api.backend import BlobStore
+from grampus.clock import Clock
+from grampus.domain.model import read_manifest
+from grampus.errors import GrampusError, Refused
+from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.commands import Refusal, SubmitRun
+from grampus.ledger.runs.events import ServiceChanged
+from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
+from grampus.ledger.services.queries.preflights import (
+    Preflight,
+    find_gate_run,
+    list_live_models,
+    list_preflights,
+)
+from grampus.scheduler.proposing import propose_or_refuse
+from grampus.scheduler.wake_signal import WakeSignal
+from grampus.server.preflight.gate import follow_gate
+from grampus.server.preflight.replay import Ask, Replay
+from grampus.server.preflight.rules import Verdict, computes_embeddings, is_due, refuse
+
+log = logging.getLogger("grampus.master")
+
+INTERVAL_S = 0.25
+#: A version is rejected if it couldn't be tried for this long, although it answers health checks.
+MAX_TROUBLE_MS = 120_000
+#: The pause after a manifest couldn't be read, or a gate couldn't start.
+RETRY_S = 5.0
+
+
+class PreflightDriver:
+    """Implements `LeaderService`."""
+
+    def __init__(
+        self,
+        proposer: Proposer,
+        reads: RunReaders,
+        clock: Clock,
+        blobs: Callable[[], BlobStore],
+        key: Callable[[], bytes],
+        ask: Ask,
+    ) -> None:
+        self._proposer = proposer
+        self._reads = reads
+        self._clock = clock
+        self._blobs = blobs
+        self._key = key
+        self._ask = ask
+        self._changed, self._models_changed = WakeSignal(), WakeSignal()
+        #: The newest state of each preflight, by its key.
+        self._preflights: dict[str, Preflight] = {}
+
+    def on_commit(self, index: int, events: Sequence[object]) -> None:
+        if any(isinstance(event, ServiceChanged) for event in events):
+            self._changed.set()
+            self._models_changed.set()
+
+    def stop(self) -> None:
+        self._changed.stop()
+        self._models_changed.stop()
+
+    async def run(self, epoch: int) -> None:
+        running: dict[str, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as tasks:
+            marking = tasks.create_task(self._mark_embeddings())
+            while not self._changed.stopped:
+                self._changed.clear()
+                found = await self._reads.query_with_retries(list_preflights)
+                self._preflights = {each.key: each for each in found}
+                for key in running.keys() - self._preflights.keys():
+                    running.pop(key).cancel()
+                for key in self._preflights.keys() - running.keys():
+                    running[key] = tasks.create_task(self._follow(key))
+                if found:
+                    await asyncio.sleep(INTERVAL_S)
+                else:
+                    await self._changed.wait()
+            for task in (marking, *running.values()):
+                task.cancel()
+
+    async def _follow(self, key: str) -> None:
+        """Proposes the verdict until the preflight has ended, which cancels this task."""
+        verdict = await self._find_verdict(key)
+        while (preflight := self._preflights.get(key)) is not None:
+            command = ControlUpdate(
+                self._clock.now(), preflight.service, preflight.following.number, preflight.step,
+                preflight.since, "admit" if verdict.has_passed else "reject", verdict.reason, "",
+            )  # fmt: skip
+            await propose_or_refuse(self._proposer, [command], INTERVAL_S)
+            await asyncio.sleep(4 * INTERVAL_S)
+
+    async def _find_verdict(self, key: str) -> Verdict:
+        verdict: Verdict | None = None
+        trouble_since: int | None = None
+        while verdict is None:
+            await asyncio.sleep(INTERVAL_S)
+            preflight, began = self._preflights[key], self._clock.ticks()
+            try:
+                verdict = await self._look(preflight)
+            except GrampusError as error:
+                trouble_since = began if trouble_since is None else trouble_since
+                if self._clock.ticks() - trouble_since >= MAX_TROUBLE_MS:
+                    verdict = refuse(preflight.service, f"it couldn't be tried: {error}")
+        return verdict
+
+    async def _look(self, preflight: Preflight) -> Verdict | None:
+        _, state = await self._reads.query_with_retries(find_gate_run, preflight)
+        if not state and not is_due(preflight, self._clock.now()):
+            return None
+        if not state and preflight.is_replayed:
+            verdict = await Replay(preflight, self._key(), self._ask, self._read_blob).run()
+            if not (verdict.has_passed and preflight.gate):
+                return verdict
+        found = await self._reads.query_with_retries(follow_gate, preflight, self._clock.now())
+        if not isinstance(found, SubmitRun):
+            return found
+        (answer,) = await propose_or_refuse(self._proposer, [found], INTERVAL_S)
+        if isinstance(answer, Refusal):
+            await asyncio.sleep(RETRY_S)
+            raise Refused(answer.reason)
+        return None
+
+    async def _mark_embeddings(self) -> None:
+        known: dict[str, bool | None] = {}
+        while not self._models_changed.stopped:
+            self._models_changed.clear()
+            models = await self._reads.query_with_retries(list_live_models)
+            known = {each.manifest: known.get(each.manifest) for each in models}
+            for manifest in [each for each in known if known[each] is None]:
+                known[manifest] = await self._embeds(manifest)
+            commands = [
+                MarkEmbeddings(self._clock.now(), each.service, each.version, not each.embeds)
+                for each in models
+                if known[each.manifest] not in (None, each.embeds)
+            ]
+            if commands:
+                await propose_or_refuse(self._proposer, commands, INTERVAL_S)
+                await asyncio.sleep(INTERVAL_S)
+            elif None in known.values():
+                await asyncio.sleep(RETRY_S)
+            else:
+                await self._models_changed.wait()
+
+    async def _embeds(self, manifest: str) -> bool | None:
+        if not manifest:
+            return False
+        try:
+            async with asyncio.timeout(RETRY_S):
+                return computes_embeddings(read_manifest(await self._read_blob(manifest)))
+        except (GrampusError, TimeoutError) as error:
+            log.debug("the manifest %s can't be read: %s", manifest, error)
+            return None
+
+    async def _read_blob(self, hash: str) -> bytes:
+        return b"".join([piece async for piece in self._blobs().open(hash)])

@@ -1,0 +1,93 @@
+"""Sends the same requests to the live version and to the next one, through the leader's gateway."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import msgspec
+
+from grampus.api.service_calls import ServiceCall, ServiceReply
+from grampus.auth.endpoints import service_token
+from grampus.domain.answer_quality import STRICT_CALLERS
+from grampus.domain.model import read_manifest
+from grampus.domain.service import service_path
+from grampus.errors import ServerUnreachable
+from grampus.ledger.services.queries.preflights import Preflight, Revision
+from grampus.server.preflight.rules import Verdict, is_handled, judge_example, make_up_requests
+
+Ask = Callable[[ServiceCall], Awaitable[ServiceReply]]
+ReadBlob = Callable[[str], Awaitable[bytes]]
+
+TIMEOUT_S = 300.0
+#: A replica refuses a larger request.
+_MAX_EXAMPLE_BYTES = 16 << 20
+
+
+class Replay:
+    """Its methods raise GrampusError if the preflight should be tried again."""
+
+    def __init__(self, preflight: Preflight, key: bytes, ask: Ask, read_blob: ReadBlob) -> None:
+        """`key` is the one from which the tokens of services are derived."""
+        self._preflight = preflight
+        self._token = service_token(key, preflight.service, preflight.token_number)
+        self._ask = ask
+        self._read_blob = read_blob
+
+    async def run(self) -> Verdict:
+        live, following = self._preflight.live, self._preflight.following
+        if live.has_own_program or following.has_own_program:
+            return Verdict(True, "it wasn't tried, because its program has its own API")
+        described = await self._describe_live()
+        is_strict = bool(described.get("parameters", {}).get(STRICT_CALLERS))
+        if example := await self._read_example():
+            bodies, what = [example], f"the example of {live.model}"
+        else:
+            bodies, what = make_up_requests(described), f"a row with the inputs of {live.model}"
+        replies = []
+        for body in bodies:
+            reply = await self._infer(following, body, is_strict)
+            if is_handled(reply) or await self._does_live_handle(body):
+                replies.append(reply)
+        if not replies:
+            return Verdict(True, f"it wasn't tried, because {live.model} has no working example")
+        return judge_example(self._preflight.service, what, replies)
+
+    async def _does_live_handle(self, body: bytes) -> bool:
+        live = self._preflight.live
+        # Without a replica, this is the stored example, which the version has handled at its start.
+        return live.answers_since is None or is_handled(await self._infer(live, body, False))
+
+    async def _describe_live(self) -> dict[str, Any]:
+        if self._preflight.live.answers_since is None:
+            return {}
+        reply = await self._call(self._preflight.live, "/example", None, {})
+        is_usable = reply.status == 200 and not reply.is_cut
+        return msgspec.json.decode(reply.body, type=dict) if is_usable else {}
+
+    async def _read_example(self) -> bytes:
+        manifest = read_manifest(await self._read_blob(self._preflight.live.manifest))
+        for file in manifest.files:
+            if file.path == manifest.example and file.size <= _MAX_EXAMPLE_BYTES:
+                return b"".join([await self._read_blob(part) for part in file.parts])
+        return b""
+
+    async def _infer(self, revision: Revision, body: bytes, is_strict: bool) -> ServiceReply:
+        version = revision.model.rpartition("@")[2]
+        path = f"/v2/models/{self._preflight.service}/versions/{version}/infer"
+        headers = {} if is_strict else {"Ignore-Unknown-Inputs": "true"}
+        return await self._call(revision, path, body, headers)
+
+    async def _call(
+        self, revision: Revision, path: str, body: bytes | None, headers: dict[str, str]
+    ) -> ServiceReply:
+        headers = headers | {
+            "Authorization": f"Bearer {self._token}",
+            "Grampus-Revision": str(revision.number),
+        }
+        path = service_path(self._preflight.service) + path
+        reply = await self._ask(ServiceCall(path, headers, body, TIMEOUT_S))
+        if reply.status in (401, 429, 502, 503, 504):
+            # The gateway may not know the replica yet, or its worker has gone.
+            raise ServerUnreachable(f"a request to {revision.model} got status {reply.status}")
+        return reply

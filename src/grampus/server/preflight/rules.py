@@ -1,0 +1,84 @@
+"""Decides what a preflight sends, and what its results mean. It does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from grampus.api.service_calls import ServiceReply
+from grampus.domain.answer_quality import Quality, rate_answer
+from grampus.domain.model import Manifest
+from grampus.ledger.services.queries.preflights import Preflight
+
+#: How long a worker gets to begin starting the live version of a service that was asleep.
+PLACEMENT_MS = 5_000
+_EMBEDDING_OUTPUTS = {"embedding", "embeddings", "sentence_embedding"}
+_FAULTS = {
+    Quality.EMPTY: "returned empty values for",
+    Quality.NON_FINITE: "returned NaN, infinity or null for",
+    Quality.REFUSED: "refused",
+    None: "failed on",
+}
+
+
+class Verdict(NamedTuple):
+    has_passed: bool
+    reason: str
+
+
+def computes_embeddings(manifest: Manifest) -> bool:
+    """Goes by the name of an output, or by the pooling layer of sentence-transformers."""
+    outputs = () if manifest.signature is None else manifest.signature.outputs
+    has_pooling = any(file.path.endswith("_Pooling/config.json") for file in manifest.files)
+    return has_pooling or any(each.name in _EMBEDDING_OUTPUTS for each in outputs)
+
+
+def is_due(preflight: Preflight, now: int) -> bool:
+    """Returns True once the next version answers, and the live one does too or isn't going to."""
+    since, live = preflight.following.answers_since, preflight.live
+    if since is None:
+        return False
+    if live.answers_since is not None or not preflight.is_replayed:
+        return True
+    return not live.is_starting and now - since >= PLACEMENT_MS
+
+
+def make_up_requests(example: dict[str, Any]) -> list[bytes]:
+    """Returns a replica's row of placeholders, and the same row with ones for its zeros, because a
+    good model may divide by an input."""
+    inputs = example.get("inputs")
+    if not inputs or not all(each["data"] for each in inputs):
+        return []
+    ones = [each | {"data": [_raise_zero(value) for value in each["data"]]} for each in inputs]
+    return list(dict.fromkeys(msgspec.json.encode({"inputs": each}) for each in (inputs, ones)))
+
+
+def _raise_zero(value: Any) -> Any:
+    return value + 1 if type(value) in (int, float) and not value else value
+
+
+def is_handled(reply: ServiceReply) -> bool:
+    """One empty output proves nothing: a better detector may find nothing in an example."""
+    return rate_answer(reply.status, reply.output) in (Quality.GOOD, Quality.EMPTY)
+
+
+def judge_example(service: str, what: str, replies: Sequence[ServiceReply]) -> Verdict:
+    """`replies` are the next version's, to the forms of an example that the live one handles."""
+    if any(map(is_handled, replies)):
+        return Verdict(True, f"it handled {what}")
+    fault = _FAULTS[rate_answer(replies[0].status, replies[0].output)]
+    return refuse(service, f"it {fault} {what}{_quote_error(replies[0])}")
+
+
+def refuse(service: str, reason: str) -> Verdict:
+    advice = f"To serve it anyway, run `grampus service rollout {service} finish`"
+    return Verdict(False, f"{reason}. {advice}")
+
+
+def _quote_error(reply: ServiceReply) -> str:
+    try:
+        return f" ({str(msgspec.json.decode(reply.body)['error'])[:300]})"
+    except (msgspec.DecodeError, KeyError, TypeError):
+        return ""

@@ -1,0 +1,151 @@
+"""A new version is held back until it has been tried, and embedding models never mix."""
+
+import pytest
+
+from grampus.domain.workflow import Scaling, StepwiseUpdate
+from grampus.ledger.models.commands import RollBackModelAlias
+from grampus.ledger.services.commands import (
+    ControlUpdate,
+    FollowLoad,
+    MarkEmbeddings,
+    RetireReplica,
+    RollBackService,
+)
+from grampus.ledger.services.queries.preflights import list_live_models, list_preflights
+from grampus.ledger.services.queries.requests import list_retiring
+from grampus.ledger.services.queries.services import list_endpoints, list_updates
+from tests.unit.model_services_book import ModelServices
+from tests.unit.runs_book import refused
+
+STEPS = StepwiseUpdate(steps=(10, 100))
+ANY_UPDATE = pytest.mark.parametrize("steps", [None, STEPS, StepwiseUpdate(steps=(100,))])
+
+
+class Book(ModelServices):
+    repeat = True
+
+    def __init__(self, steps=None, replicas=2, **settings):
+        super().__init__(steps)
+        vars(self).update(settings)
+        self.serve(replicas=replicas, alias="prod")
+        self.settle()
+
+    def served(self):
+        return {each.model for each in list_endpoints(self.queries) if not each.is_held}
+
+    def phases(self):
+        """Settles, and returns the successive sets of the versions that get callers' requests."""
+        found = [self.served()]
+        while self.step():
+            if self.served() != found[-1]:
+                found.append(self.served())
+        return found
+
+    def verdict(self, action):
+        (each,) = list_preflights(self.queries)
+        version = each.following.number
+        return ControlUpdate(self.at, "web", version, each.step, each.since, action, "why", "")
+
+    def by_hand(self, action):
+        return self.do(ControlUpdate(self.at, "web", 0, 0, 0, action, "", "ann"))
+
+
+@ANY_UPDATE
+def test_a_version_gets_no_requests_until_it_is_admitted(steps):
+    book = Book(steps)
+    book.set(2)
+    assert book.phases() == [{1}]
+    assert (book.answering(), list_updates(book.queries)) == ([1, 1, 2], [])
+    assert book.service().note == "revision 2 (m@2) is being tried before it gets requests"
+    admit = book.verdict("admit")
+    book.do(admit)
+    refused(book.do(admit), "conflict")
+    assert book.phases()[-1] == ({1, 2} if steps is STEPS else {2})
+
+
+@ANY_UPDATE
+@pytest.mark.parametrize("is_rejected", [False, True])
+def test_finishing_overrides_the_preflight(steps, is_rejected):
+    book = Book(steps)
+    book.set(2)
+    book.settle()
+    reject = book.verdict("reject")
+    if is_rejected:
+        book.do(reject)
+        assert book.phases() == [{1}]
+    book.at += 1
+    book.by_hand("finish")
+    refused(book.do(reject), "conflict")
+    assert book.phases()[-1] == {2}
+    book.do(RollBackService(book.at, "web", "ann"))
+    assert book.phases()[-1] == {1}
+
+
+def test_finishing_the_steps_ends_the_comparison_of_answers():
+    book = Book(STEPS)
+    book.set(2)
+    book.settle()
+    book.do(book.verdict("admit"))
+    assert any(each.compares_answers for each in list_endpoints(book.queries))
+    book.by_hand("finish")
+    assert not any(each.compares_answers for each in list_endpoints(book.queries))
+    assert [each.compares_answers for each in list_updates(book.queries)] == [False]
+
+
+@pytest.mark.parametrize("settings", [{"repeat": False}, {"checks_answers": False}])
+def test_some_services_are_never_replayed(settings):
+    book = Book(**settings)
+    book.set(2)
+    assert book.phases()[-1] == {2}
+    book = Book(**settings, gate="evaluate")
+    book.set(2)
+    assert book.phases() == [{1}]
+    assert [each.is_replayed for each in list_preflights(book.queries)] == [False]
+
+
+def test_an_alias_that_keeps_moving_does_not_interrupt_a_preflight():
+    book = Book()
+    book.set(2)
+    book.settle()
+    book.set(3)
+    book.do(book.verdict("admit"))
+    assert book.phases()[-1] == {2}
+    assert [each.following.model for each in list_preflights(book.queries)] == ["m@3"]
+
+
+def test_a_sleeping_service_starts_the_new_version_first():
+    book = Book(replicas=None, scaling=Scaling(min=0, max=2))
+    book.do(FollowLoad(book.at, "web", 0, "idle"))
+    for each in list_retiring(book.queries):
+        book.do(RetireReplica(book.at, "web", each.run, each.since))
+    book.settle()
+    book.set(2)
+    assert [each.model for each in book.service().members] == ["m@2"]
+    assert book.phases() == [set(), {1}]
+    book.do(book.verdict("admit"))
+    assert book.phases()[-1] == {2}
+
+
+@ANY_UPDATE
+@pytest.mark.parametrize("is_known", [True, False])
+def test_two_embedding_models_never_serve_at_once(steps, is_known):
+    book = Book(steps, replicas=3)
+    assert book.do(MarkEmbeddings(book.at, "web", 7, True)) == "stale"
+    if not is_known:
+        book.set(2)
+    book.do(MarkEmbeddings(book.at, "web", 1, True))
+    assert [each.embeds for each in list_live_models(book.queries)] == [True]
+    book.set(2)
+    assert book.phases() == [{1}]
+    assert "rollout web finish" in book.service().rejected
+    book.by_hand("finish")
+    assert book.phases() == [{1}, {2}]
+    assert book.answering() == [2, 2, 2]
+    book.set(1)
+    assert book.phases() == [{2}]
+    book.do(
+        RollBackModelAlias(
+            at=book.at, model="m", alias="prod", version=1, if_version=None, by="ann"
+        )
+    )
+    assert book.phases() == [{2}, {1}]
