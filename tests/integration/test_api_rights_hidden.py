@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import msgspec
+
 from grampus.api.rights.table import RULES, On
 from grampus.domain.health.work_rules import SkippingSchedule, judge_schedules
 from grampus.domain.run import AttemptState
+from grampus.domain.workflow import Asset
 from grampus.ids import run_id_of_key
 from grampus.ledger.access.commands import RevokeRole
 from grampus.ledger.alerts.commands import OpenNotification
@@ -21,6 +24,7 @@ from tests.integration.api_team import (
     upgrade,
 )
 from tests.integration.test_api_interpreters import answer_at, staff
+from tests.unit.test_ledger_assets import workflow_of
 
 
 def test_no_list_tells_of_another_team(tmp_path: Path) -> None:
@@ -44,6 +48,7 @@ def test_no_list_tells_of_another_team(tmp_path: Path) -> None:
             )
             runs[team] = await root.start(f"{team}_pooled")
             await node.begin(runs[team])
+        await root.apply(msgspec.to_builtins(workflow_of("hr_dag", outlets=(Asset("hr_a", "a"),))))
         await root.do("POST", "/alerts/rules", {"on": ["late"], "run": "hr_main"})
         await root.apply(service("hr_api", {"type": "serve", "model": "etl_main", "alias": "prod"}))
         vera = await add_user(node, "vera", "viewer", "etl_*")
@@ -53,7 +58,7 @@ def test_no_list_tells_of_another_team(tmp_path: Path) -> None:
         problem_of(await vera.send("GET", f"/alerts/notifications/{mixed}"), 404, "not-found")
 
         paths = [
-            route.path.removeprefix("/api/v1")
+            route.path.removeprefix("/api/v1").replace("/api/v2", "/../v2")
             for route in node.app.routes
             if (rule := RULES.get(getattr(route, "operation_id", ""))) and rule.on is On.LIST
             and "{" not in route.path and "workbench" not in route.endpoint.__module__

@@ -12,7 +12,7 @@ from grampus.domain.workflow import Schedule
 def dag_schedule(dag: DagFacts) -> Schedule | None:
     """It begins paused, because Airflow is probably still running the DAG."""
     if dag.timetable is None:
-        return dag.assets and Schedule(overlap="allow", paused=True, assets=dag.assets)
+        return Schedule(overlap="allow", paused=True, assets=dag.assets) if dag.assets else None
     plain = schedule_of(dag.timetable)
     return replace(
         plain,
