@@ -41,6 +41,7 @@ from grampus.gateway.core.inference import answer_inference, is_probe, unknown_m
 from grampus.gateway.core.load import LoadMeter, update_meters
 from grampus.gateway.core.login_link import read_link
 from grampus.gateway.core.mount import Mount
+from grampus.gateway.core.openai_paths import BAD_KEY, is_openai, read_tokens, route_openai
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import EndpointTable
 from grampus.gateway.core.request import Headers, Request
@@ -163,6 +164,8 @@ class GatewayRouter:
             return self._log_in(request, sender)
         if place is None and is_probe(path := target.partition(b"?")[0].decode("latin-1")):
             return answer_inference(request.method.decode(), path, (), self._version)
+        if is_openai(target) and not self._site.is_workbench:
+            return self._plan_openai(request, now)
         caller = self._admit(service, request, sender, hosts, now)
         if isinstance(caller, OwnToken):
             return self.tokens.wait(caller.text)
@@ -224,6 +227,29 @@ class GatewayRouter:
         is_for_writes = not caller.login or not request.may_repeat
         headers.kept = KeptPlan(target, place, place.prefix + b"/", plan, until, is_for_writes)
         return plan
+
+    def _plan_openai(self, request: Request, now: int) -> Decision:
+        callers: dict[str, Caller] = {}
+        for token in read_tokens(request.headers.authorization):
+            service = "" if self._credentials.is_own_token(token) else token.partition(".")[0]
+            number = self._token_number(service)
+            found = self._credentials.identify(service, number, f"Bearer {token}", "", now)
+            caller = self._admit_holder("", found) if isinstance(found, OwnToken) else found
+            if isinstance(caller, OwnToken):
+                return self.tokens.wait(token)
+            if not isinstance(caller, Caller):
+                return BAD_KEY
+            callers[token] = caller
+        if not callers:
+            return BAD_KEY
+
+        def find_token(service: str) -> str:
+            tokens = (token for token, caller in callers.items() if caller.may_open(service))
+            return next(tokens, "") if self._has(service) else ""
+
+        models = {name for name, _ in self.endpoints.models}
+        models |= {name for name, meter in self.meters.items() if meter.service.has_model}
+        return route_openai(request, find_token, sorted(models))
 
     def _admit(
         self, service: str, request: Request, sender: Sender, hosts: tuple[str, ...], now: int
@@ -307,12 +333,15 @@ class GatewayRouter:
             token = authorization.partition(" ")[2].strip()
             if not self._credentials.is_own_token(token):
                 service = token.partition(".")[0]
-        meter = self.meters.get(service)
-        its = meter.service if meter else self.endpoints.any_revision(service)
         return self._credentials.identify(
-            service, its.token_number if its else None, authorization, request.headers.cookies, now,
+            service, self._token_number(service), authorization, request.headers.cookies, now,
             sender.scheme == "https",
         )  # fmt: skip
+
+    def _token_number(self, service: str) -> int | None:
+        meter = self.meters.get(service)
+        its = meter.service if meter else self.endpoints.any_revision(service)
+        return its.token_number if its else None
 
     def _has(self, service: str) -> bool:
         return service in self._wanted or self.endpoints.service(service) is not None

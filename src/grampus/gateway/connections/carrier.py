@@ -11,6 +11,7 @@ from grampus.gateway.connections.endpoint_connection import EndpointConnection
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.connections.tunnel import Tunnel
 from grampus.gateway.core.answers import Answer
+from grampus.gateway.core.openai_paths import ByBody
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import Replica
 from grampus.gateway.core.request import Request
@@ -18,7 +19,7 @@ from grampus.gateway.core.request import Request
 EndpointReplica = Replica[EndpointConnection]
 #: How a request is handled: it is sent to a replica (`Plan`), or the gateway itself answers,
 #: immediately (`Answer`) or later (coroutine). If that returns None, the router decides again.
-Decision = Plan[EndpointConnection] | Answer | Coroutine[Any, Any, Answer | None]
+Decision = Plan[EndpointConnection] | Answer | ByBody | Coroutine[Any, Any, Answer | None]
 
 
 class Carrier(Protocol):

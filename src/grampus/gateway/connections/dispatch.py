@@ -30,6 +30,7 @@ from grampus.gateway.core.answers import (
 )
 from grampus.gateway.core.concurrency import BUSY_FOR_S, Limit
 from grampus.gateway.core.failures import Failures
+from grampus.gateway.core.openai_paths import TOO_BUSY, TOO_LARGE, ByBody
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import AVOIDED_FOR_S
 from grampus.gateway.core.request import Request
@@ -115,9 +116,26 @@ class Dispatch(Accounting):
             self._try_next()
         elif isinstance(decision, Answer):
             self._answer_or_wait(decision)
+        elif isinstance(decision, ByBody):
+            self._route_by_body(decision)
         else:
             self._leave_queue()
             self._carrier.start(self._answer_later(decision))
+
+    def _route_by_body(self, decision: ByBody) -> None:
+        if self._await_body():
+            return
+        assert self._body is not None
+        if not self.is_received:
+            size = max(self._body.size, self.request.length or 0)
+            self.answer(TOO_LARGE if size > MAX_KEPT_BODY_BYTES else TOO_BUSY)
+            return
+        routed = decision.route(self._body.encode(is_chunked=False, is_complete=True))
+        if isinstance(routed, Answer):
+            self.answer(routed)
+        else:
+            self.request = routed
+            self.begin()
 
     def _answer_or_wait(self, answer: Answer) -> None:
         """Sends the answer, unless the cause is temporary. Then it tries again, until the time for

@@ -39,6 +39,7 @@ def list_scaled(queries: RunQueries, only: str = "") -> list[ScaledService]:
                 name, rules, wanted, reason, stays_awake=bool(updating or failing),
                 token_number=token_number, ready_within=endpoint.ready_within or DEFAULT_WAIT_MS,
                 cannot_start=bool(failing) and crashes >= MAX_CRASHES,
+                has_model=graph.tasks[0].served is not None,
             )
         )  # fmt: skip
     return found

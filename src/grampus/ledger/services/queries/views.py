@@ -182,6 +182,7 @@ class ScaledService(Struct, frozen=True):
     ready_within: int = 0
     #: True if all of its replicas crash repeatedly.
     cannot_start: bool = False
+    has_model: bool = False
 
 
 #: The replicas that a service wants: a fixed number, or None if it is stopped.

@@ -1,0 +1,111 @@
+"""Routes the requests below `/v1`, the base URL for OpenAI's clients, by the `model` in their body.
+
+Rule: a model that the caller may not use gets the same answer as one that doesn't exist. This
+module does no I/O.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from grampus.domain.service import service_path
+from grampus.gateway.core.answers import Answer
+from grampus.gateway.core.request import Headers, Request
+
+#: An API key can be the tokens of this many services, separated by commas.
+MAX_TOKENS = 16
+_MODELS = b"/v1/models"
+
+
+class ByBody(NamedTuple):
+    """A decision that needs the whole body. `route` returns the request for a service."""
+
+    route: Callable[[bytes], Request | Answer]
+
+
+class _Named(msgspec.Struct):
+    model: str
+
+
+def _error(status: int, code: str, text: str, *headers: tuple[str, str]) -> Answer:
+    kind = "invalid_request_error" if status < 500 else "server_error"
+    error = {"message": text, "type": kind, "param": None, "code": code}
+    return Answer(status, text, headers=headers, data=msgspec.json.encode({"error": error}))
+
+
+BAD_KEY = _error(
+    401,
+    "invalid_api_key",
+    "The API key isn't valid. Use your own token, or the one that `grampus service token NAME`"
+    " prints. For several services, join their tokens with commas.",
+    ("WWW-Authenticate", "Bearer"),
+)
+TOO_LARGE = _error(413, "request_too_large", "A request may have 16 MiB. Split it into several.")
+TOO_BUSY = _error(
+    503, "overloaded", "Too many large requests are arriving. Try again.", ("Retry-After", "1")
+)
+_NO_MODEL = _error(
+    400,
+    "missing_model",
+    "Send uncompressed JSON whose `model` is the name of a service. For any other request, use"
+    " /services/NAME/v1 as the base URL.",
+)
+
+
+def is_openai(target: bytes) -> bool:
+    return target.startswith(b"/v1/") or target == b"/v1"
+
+
+def read_tokens(authorization: str) -> list[str]:
+    scheme, _, key = authorization.partition(" ")
+    tokens = [each.strip() for each in key.split(",")]
+    return tokens if scheme.lower() == "bearer" and len(tokens) <= MAX_TOKENS else []
+
+
+def route_openai(
+    request: Request, find_token: Callable[[str], str], models: Sequence[str]
+) -> ByBody | Answer:
+    """`find_token` returns the caller's token for a service, or "" if they have none or there is no
+    such service. `models` are the names of all services with a model."""
+    path = request.target.partition(b"?")[0].removesuffix(b"/")
+    if request.may_repeat and path == _MODELS:
+        cards = [_card(name) for name in models if find_token(name)]
+        return Answer(200, "", data=msgspec.json.encode({"object": "list", "data": cards}))
+    if request.may_repeat and path.startswith(_MODELS + b"/"):
+        name = path.removeprefix(_MODELS + b"/").decode("latin-1")
+        if not find_token(name):
+            return _unknown(name)
+        return Answer(200, "", data=msgspec.json.encode(_card(name)))
+    if request.method != b"POST":
+        return _NO_MODEL
+
+    def route(body: bytes) -> Request | Answer:
+        try:
+            name = msgspec.json.decode(body, type=_Named).model
+        except (msgspec.DecodeError, UnicodeError, RecursionError):
+            return _NO_MODEL
+        token = find_token(name)
+        return _for_service(request, name, token) if token else _unknown(name)
+
+    return ByBody(route)
+
+
+def _for_service(request: Request, name: str, token: str) -> Request:
+    """The router checks the new request like any other."""
+    old = request.headers
+    pairs = [each for each in old.pairs if each[0].lower() not in (b"authorization", b"cookie")]
+    pairs.append((b"Authorization", f"Bearer {token}".encode("latin-1")))
+    headers = Headers(pairs, is_old=old.is_old, keeps_alive=old.keeps_alive)
+    return request._replace(target=service_path(name).encode() + request.target, headers=headers)
+
+
+def _card(name: str) -> dict[str, object]:
+    return {"id": name, "object": "model", "created": 0, "owned_by": "grampus"}
+
+
+def _unknown(name: str) -> Answer:
+    text = f"There is no service {name[:80]!r} that this key may use. See GET /v1/models."
+    return _error(404, "model_not_found", text)

@@ -1,0 +1,62 @@
+"""`/v1` on the gateway routes by the model in the body."""
+
+import json
+
+from grampus.gateway.connections import kept_body
+from tests.integration.gateway_ground import Service, bearer, gateway, raw, read_message
+from tests.integration.test_gateway_own_tokens import ANNA, PERSONAL, REVOKED
+from tests.integration.test_gateway_visitors import as_, site
+from tests.looped import gateway_looped as looped
+
+CHAT = "POST /v1/chat/completions"
+TWO_TOKENS = f"{bearer('etl_a')},{bearer('etl_b').split()[-1]}"
+OWN = f"Authorization: Bearer {PERSONAL}"
+
+
+def body(model, size=0):
+    return json.dumps({"input": "x" * size, "model": model}).encode()
+
+
+@looped
+async def test_one_key_reaches_its_own_models_and_learns_nothing_of_others():
+    async with gateway() as ground:
+        await ground.add(Service("etl_a"), Service("etl_b"), hr := Service("hr"), model=1)
+        ground.set_site(site())
+        ground.holders[PERSONAL] = ANNA
+        for key in (TWO_TOKENS, OWN):
+            for name, size in (("etl_a", 0), ("etl_b", 2 << 20)):
+                got = await ground.ask(f"{CHAT}\n{key}", body(name, size))
+                first = f"{name} POST /services/{name}/v1/chat/completions HTTP/1.1 "
+                assert got.body == first.encode() + body(name, size)
+            refusals = set()
+            for name in ("hr", "etl_c", "../hr"):
+                for got in (
+                    await ground.ask(f"{CHAT}\n{key}", body(name)),
+                    await ground.ask(f"GET /v1/models/{name}\n{key}"),
+                ):
+                    refusals.add((got.status, got.body.replace(name.encode(), b"")))
+            assert [status for status, _ in refusals] == [404]
+            listed = json.loads((await ground.ask(f"GET /v1/models\n{key}")).body)
+            assert [each["id"] for each in listed["data"]] == ["etl_a", "etl_b"]
+            for wrong in (b"", b"{}", b"[", body(7), b'{"model": "\xff"}'):
+                assert (await ground.ask(f"{CHAT}\n{key}", wrong)).status == 400
+        assert not hr.requests
+
+
+@looped
+async def test_the_key_and_the_size_are_checked_before_the_body_is_read(monkeypatch):
+    async with gateway() as ground:
+        await ground.add(Service("etl_a"), model=1)
+        ground.set_site(site())
+        ground.holders[PERSONAL] = REVOKED
+        good = bearer("etl_a")
+        wrong = as_("guest"), OWN, f"{good}x", f"{good},x", good.replace("Bearer", "token")
+        for key in (*wrong, good):
+            reader, writer = await ground.connect()
+            writer.write(raw(f"{CHAT}\n{key}", f"Content-Length: {17 << 20}"))
+            assert (await read_message(reader)).status == (413 if key == good else 401)
+        monkeypatch.setattr(kept_body, "MAX_ALL_KEPT_BYTES", 0)
+        reader, writer = await ground.connect()
+        chunk = kept_body.chunk(b"x" * (kept_body.SHORT_BODY_BYTES + 1))
+        writer.write(raw(f"{CHAT}\n{good}", "Transfer-Encoding: chunked") + chunk)
+        assert (await read_message(reader)).status == 503
