@@ -44,7 +44,7 @@ with DAG("groups"):
 def node(tmp_path_factory):
     ground, root = Ground(tmp_path_factory.mktemp("node")), tmp_path_factory.mktemp("project")
     (root / "dags.py").write_text(DAGS)
-    settings = f"airflow: 3\npython: {PYTHON}\nprefix: shop_\n"
+    settings = f"airflow: 3\naccept: [mapped_branches]\npython: {PYTHON}\nprefix: shop_\n"
     (root / "airflow.yaml").write_text(settings)
     with ground.up(slots=4) as up, ground.client(60) as client:
         client.deploy(root)
