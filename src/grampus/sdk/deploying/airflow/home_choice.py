@@ -60,7 +60,7 @@ class HomeChoice:
         is_new = self.project not in self.deployed
         # The worker that has a deployed project's home may only be away.
         is_complete = len(disks) > 1 and all(x.connected and not x.draining for x in self.workers)
-        if (is_new or is_complete) and disks and not any(set.intersection(*disks)):
+        if (is_new or is_complete) and disks and not any(disks[0].intersection(*disks)):
             text = f"{who} have no lasting disk in common for Airflow's home"
             raise _refusal(f"{text}: {_SHARED_DISK}, or set {_PRIVATE}")
         is_unknown = any(not self._disks(each) for each in groups if each != DEFAULT_GROUP)
