@@ -48,6 +48,10 @@ export interface components {
             /** @default null */
             expand: components["schemas"]["Length"] | null;
             file: string;
+            /** @default null */
+            home: components["schemas"]["AirflowHome"] | null;
+            /** @default [] */
+            inlets: components["schemas"]["Asset"][];
             /** @default  */
             mapped_group: string;
             /** @default null */
@@ -56,6 +60,8 @@ export interface components {
             max_per_run: number | null;
             /** @default  */
             operator: string;
+            /** @default null */
+            outlets: components["schemas"]["Asset"][] | null;
             /**
              * @default
              * @enum {unknown}
@@ -70,6 +76,18 @@ export interface components {
             task: string;
             /** @default [] */
             waits_for: string[];
+        };
+        AirflowHome: {
+            /** @default [] */
+            folders: string[];
+            /** @default {} */
+            links: {
+                [key: string]: string;
+            };
+            /** @default [] */
+            paths: string[];
+            /** @default  */
+            project: string;
         };
         AlertAnswer: {
             /** Format: date-time */
@@ -166,6 +184,24 @@ export interface components {
             type: "approve";
             /** @default [] */
             who: string[];
+        };
+        Asset: {
+            /** @default {} */
+            extra: Record<string, never>;
+            /** @default  */
+            group: string;
+            /** @default  */
+            name: string;
+            /** @default  */
+            uri: string;
+        };
+        AssetCondition: {
+            /** @default null */
+            asset: components["schemas"]["Asset"] | null;
+            /** @default false */
+            is_any: boolean;
+            /** @default [] */
+            of: components["schemas"]["AssetCondition"][];
         };
         AttemptAnswer: {
             attempt: number;
@@ -2295,6 +2331,7 @@ export interface components {
         ResourcesAnswer: {
             booked_memory: number;
             booked_processors: number;
+            disk?: string | null;
             gpus: components["schemas"]["GpuAnswer"][];
             labels: {
                 [key: string]: string;
@@ -2498,6 +2535,8 @@ export interface components {
             /** @default [] */
             after: string[];
             /** @default null */
+            assets: components["schemas"]["AssetCondition"] | null;
+            /** @default null */
             cron: string | null;
             /** @default null */
             end: string | null;
@@ -2667,12 +2706,16 @@ export interface components {
             items: string[];
         };
         Service: {
+            /** @default true */
+            checks_answers: boolean;
             /** @default null */
             concurrency: number | null;
             /** @default null */
             drain: number | null;
             /** @default false */
             exclusive: boolean;
+            /** @default null */
+            gate: string | null;
             /** @default null */
             scaling: components["schemas"]["Scaling"] | null;
             /** @default 1 */
