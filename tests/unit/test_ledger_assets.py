@@ -15,9 +15,10 @@ from grampus.domain.workflow import Asset, AssetCondition
 from grampus.ledger.airflow.commands import TakeOverSchedule
 from grampus.ledger.assets import publishing
 from grampus.ledger.assets.commands import OfferAssetEvents, PostAssetEvent
-from grampus.ledger.assets.queries import explain_wait, read_history
+from grampus.ledger.assets.queries import explain_wait, list_assets, read_history
 from grampus.ledger.assets.rows import read_delivered
 from grampus.ledger.runs import commands as c
+from grampus.ledger.runs.dag_rows import find_named_run
 from grampus.sdk.deploying.airflow.translation import Folder, translate
 from tests.unit.runs_book import Book, refused
 
@@ -105,6 +106,15 @@ def test_only_the_success_of_the_offering_attempt_publishes():
     assert (dags.state("p1"), dags.consumed()) == ("SUCCEEDED", [])
 
 
+def test_a_consumer_gets_events_under_its_own_name_and_references_define_nothing():
+    dags = Dags(on(Asset(A.uri, "mine"), Asset(C.uri)))
+    dags.produce(A)
+    (event,) = read_delivered(dags.db, "c")
+    assert (event.asset.name, event.dag, event.task, event.map_index) == ("mine", "p", "t", -1)
+    assert [each.asset for each in list_assets(dags.queries, Visible())] == [A, B]
+    assert explain_wait(dags.queries, "p", Visible()) == ""
+
+
 def test_a_trial_publishes_nothing():
     dags = Dags(on(A))
     packed = c.pack_definition(workflow_of("p", outlets=(A,)).content())
@@ -182,6 +192,7 @@ def test_only_airflow_2_gives_the_run_dates(airflow):
     dags.produce(A, interval=(3, 5))
     dags.do(PostAssetEvent(70, "", "b", msgspec.json.encode(AssetEvent(B))))
     (run,), at = dags.runs(), to_datetime(70)
+    assert bool(find_named_run(dags.db, "c", "logical_date", 70)) == (airflow == 2)
     kind = "dataset_triggered" if airflow == 2 else "asset_triggered"
     dates = (at, to_datetime(3), at) if airflow == 2 else (None,) * 3
     assert dates_of(run.tick, run.params, False, airflow) == (
