@@ -25,7 +25,7 @@ def merged_file(plan: Plan, root: Path, file: AirflowFile, fields: dict[str, Any
         raise UsageError(f"{text}, but this is a capture of Airflow {fields['airflow']}")
     # Once a setting is under `env`, `deploy` no longer asks before it changes dates.
     before = environment_of(file, [], read_config(file, root, []).env)
-    dates = [Setting(*each, "", 0) for each in fields["env"].items() if each[0] in DATE_DEFAULTS]
+    dates = [Setting(k, v, "", 0) for k, v in fields["env"].items() if k in DATE_DEFAULTS]
     for each in unapplied(dates, before, file.env):
         text = f"{each.variable} becomes {each.value}, which may change the dates of deployed DAGs"
         plan.conflicts.append(text)
@@ -34,7 +34,8 @@ def merged_file(plan: Plan, root: Path, file: AirflowFile, fields: dict[str, Any
     kept = []
     for name, value in fields.items():
         theirs = getattr(file, name)
-        nodes = {key.value: node for key, node in yaml.compose(text, yaml.SafeLoader).value}
+        top: Any = yaml.compose(text, yaml.SafeLoader)
+        nodes = {key.value: node for key, node in top.value}
         if (node := nodes.get(name)) is None:
             text += format_fields({name: value})
         elif theirs in (None, (), {}):
