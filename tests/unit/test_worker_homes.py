@@ -1,7 +1,9 @@
 """What a deployment does to a home, and what the tasks of each version then see."""
 
+import fcntl
 import os
 import shutil
+import signal
 import sys
 from importlib import import_module
 from importlib.machinery import SourceFileLoader
@@ -104,6 +106,20 @@ def test_files_that_are_in_use_or_behind_a_link_stay(home, tmp_path):
     assert [(home.path / name).read_text() for name in names] == ["old", "new", "old"]
 
 
+def test_a_task_that_opens_a_file_during_the_check_does_not_end_the_worker(home, monkeypatch):
+    signals, original = [], fcntl.fcntl
+
+    def spy(file, command, argument):
+        if command == fcntl.F_SETLEASE:
+            signals.append(original(file, fcntl.F_GETSIG))
+        return original(file, command, argument)
+
+    home.deploy({})
+    monkeypatch.setattr(fcntl, "fcntl", spy)
+    home.deploy({})
+    assert signals == [signal.SIGURG]
+
+
 def test_late_assignments_links_modes_and_a_missing_home(home):
     home.deploy({"etl/a": "1", "run": ""}, {"dags": "etl"}, revision=5)
     home.deploy({"etl/a": "0"}, revision=4)
@@ -124,7 +140,14 @@ def test_late_assignments_links_modes_and_a_missing_home(home):
 
 def test_a_run_keeps_its_modules_and_templates_unless_a_task_wrote_them(home, monkeypatch):
     modules = ("etl/__init__.py", "etl/changed.py", "etl/removed.py", "etl/written.py", "gone.py")
-    home.deploy({**dict.fromkeys(modules, "V = 1 # from airflow"), "a.sql": "1", "b.sql": "1"})
+    home.deploy(
+        {
+            **dict.fromkeys(modules, "V = 1 # from airflow"),
+            "dag.py": "import airflow",
+            "a.sql": "1",
+            "b.sql": "1",
+        }
+    )
     own = OwnVersion(home.path, home.source, home.record)
     assert home.describe_differences(own.code) == []
     home.deploy({**dict.fromkeys(modules[:2], "V = 2 # from airflow"), "a.sql": "2", "job.py": ""})
@@ -162,7 +185,10 @@ def test_the_images_path_is_shown_or_the_reason_is_given(tmp_path, monkeypatch):
     assert show() == show(paths=()) == show("") == (True, "")
     assert show(paths=(), has_mounts=False) == (False, "")
     assert f"ln -sfn {folder} {path}" in show(has_mounts=False)[1]
-    assert "no folder /no-such-top" in show("", ("/no-such-top/airflow",))[1]
+    assert show("", ("/no-such-top/a",))[1].endswith("/no-such-top. Use $AIRFLOW_HOME instead")
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "access", lambda path, mode: False)
+        assert "that it can read" in show()[1]
     write(path, {"venv/python": ""})
     assert show("") == (False, "")
     assert "has files on the worker" in show()[1]
