@@ -80,6 +80,7 @@ def install(home, python):
         "AIRFLOW__CORE__DEFAULT_TIMEZONE": "Asia/Tokyo",
         "AIRFLOW__CORE__FERNET_KEY": FERNET_KEY,
         "AIRFLOW__API_AUTH__JWT_SECRET": FERNET_KEY,
+        "AIRFLOW__WORKERS__EXECUTION_API_TIMEOUT": "120",
         "AIRFLOW__ETL__TARGET": "prod",
         "AIRFLOW_CONN_CRM": "http://me:crm-password@crm.invalid",
         "AIRFLOW_CONN_AIRFLOW_DB": f"sqlite:///{home}/airflow.db",
