@@ -48,6 +48,8 @@ class Sensor:
         ("pass", "", True),
         ("self.hook; self._log = 1", "", True),
         ("pass", "import weakref; group = weakref.proxy(weakref)", True),
+        ("self.cache.add_note('x')", "cache = OSError()", True),
+        ("Sensor.numbers = None", "numbers = iter(())", False),
         ("self.job = 1", "", False),
         ("Sensor.job = 1", "", False),
         ("count += 1", "", False),
@@ -71,6 +73,11 @@ def test_only_a_sensor_whose_poke_leaves_no_trace_gives_way(poke, more, leaves):
         assert sensor._get_next_poke_interval() == 5
         sensor.poke()
         assert sensor._get_next_poke_interval() == 5
+
+
+def test_an_operator_that_is_no_sensor_takes_no_turns():
+    take_one_turn(operator := type("Operator", (), {})(), InterruptedError)
+    assert not hasattr(operator, "poke")
 
 
 def attempt(sent, **position):
