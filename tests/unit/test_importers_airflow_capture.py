@@ -273,3 +273,16 @@ def test_the_script_is_written_for_an_old_python_without_grampus(tmp_path):
     assert "module='grampus" not in ast.dump(tree)
     with pytest.raises(UsageError, match="--force"):
         write_script(path, force=False)
+
+
+def test_a_secret_that_is_just_long_enough_is_stored_as_it_is(tmp_path):
+    assert imported(tmp_path, env={"TOKEN": "12345678"})[0].secrets == {"airflow_TOKEN": "12345678"}
+
+
+def test_an_empty_plugin_folder_stays_in_use(tmp_path):
+    assert imported(tmp_path, {"plugins/.gitkeep": ""})[1].plugins is None
+
+
+@pytest.mark.parametrize("files", [{"run.sh": "tools/bin/python"}, {"a.py": "HOME / 'tools'"}])
+def test_a_script_or_a_joined_path_can_name_a_virtual_environment(tmp_path, files):
+    assert "tools/bin/python" in imported(tmp_path, files, environments={"tools": []})[0].files
