@@ -69,6 +69,10 @@ class Capture(Struct, frozen=True):
     env: dict[str, str] = {}
     #: Variables that were left out, because they repeat Airflow's own keys.
     withheld: tuple[str, ...] = ()
+    #: Settings of Airflow's servers that the project's code names, as names of variables.
+    server_settings: tuple[str, ...] = ()
+    #: What the installation has added to PATH.
+    program_folders: tuple[str, ...] = ()
     #: For variables that name a file with credentials, its content.
     key_files: dict[str, str] = {}
     variables: dict[str, str] = {}

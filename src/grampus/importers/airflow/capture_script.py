@@ -153,6 +153,8 @@ def capture() -> dict[str, Any]:
         "env": env,
         "has_mail_server": _has_mail_server(),
         "withheld": withheld,
+        "server_settings": list(_read_server_settings(conf, words, env)),
+        "program_folders": _program_folders(os.environ.get("PATH", "")) if of_scheduler else [],
         "key_files": dict(_key_files(env)),
         **stored,
     }
@@ -247,6 +249,26 @@ def _own_options(conf: Any, words: set[str]) -> Iterator[tuple[str, str]]:
             is_named = name in words or {section, option} <= words
             if is_own and is_named and source in ("airflow.cfg", "env var"):
                 yield name, conf.get(section, option, fallback=value)
+
+
+def _read_server_settings(conf: Any, words: set[str], env: dict[str, str]) -> Iterator[str]:
+    """Yields the names of the settings that are left out, although the project's code has them."""
+    for section, options in conf.as_dict(display_source=True, raw=True).items():
+        for option in options:
+            name = f"AIRFLOW__{section}__{option}".upper()
+            is_left_out = _SERVER_SECTIONS.fullmatch(section) or _SERVER_OPTIONS.fullmatch(option)
+            is_named = name in words or (section in words and {option, option.upper()} & words)
+            if is_left_out and is_named and name not in env:
+                value = conf.get(section, option, fallback=None, suppress_warnings=True)
+                if value != conf.get_default_value(section, option):
+                    yield name
+
+
+def _program_folders(path: str) -> list[str]:
+    """Returns the folders of PATH that neither a worker nor the project's packages provide."""
+    usual = re.compile(r"(/usr|/usr/local|/usr/python|/snap|/root|.*/\.local)?/(s?bin|games)/?")
+    folders = set(path.split(":")) - {os.path.dirname(sys.executable)}
+    return sorted(x for x in folders if os.path.isdir(x) and not usual.fullmatch(x))
 
 
 def _has_mail_server() -> bool:

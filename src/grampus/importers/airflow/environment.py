@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from grampus.domain.airflow.own_sections import sections_variable, variable_of
 from grampus.domain.airflow.variables import secrets_in
@@ -37,11 +37,12 @@ def task_environment(plan: Plan, capture: Capture, words: Collection[str]) -> di
     """Returns `env` for airflow.yaml, and adds its secrets to the plan. `words` are those of the
     repository's files."""
     settings, own = _settings(plan, capture)
+    own_names = {variable_of(*each) for each in own}
     values = settings | _variables(plan, capture, words)
     known = {text for key, value in plan.items.items() for text in secrets_in(*key, value)}
     known |= {value for name, value in values.items() if _is_secret(name, value)}
     known = {each for each in known if len(each) >= MIN_VALUE_BYTES and not each.isalpha()}
-    env = {}
+    env, unsure = {}, []
     for name, value in sorted(values.items()):
         if name in capture.key_files:
             env[name] = f"{{{{ {_store(plan, name, capture.key_files[name])} | file }}}}"
@@ -49,7 +50,29 @@ def task_environment(plan: Plan, capture: Capture, words: Collection[str]) -> di
             env[name] = f"{{{{ {_store(plan, name, value)} }}}}"
         else:
             env[name] = literal(value)
+            if name != "TZ" and (name not in settings or name in own_names) and _has_word(value):
+                unsure.append(name)
+    if unsure:
+        plan.notes.append(
+            f"airflow.yaml has these values as plain text: {', '.join(unsure)}. If one is a"
+            " password, move it to `grampus secret set` before you commit the file"
+        )
+    plan.warnings += _left_out(capture)
     return env | sections_variable(own)
+
+
+def _has_word(value: str) -> bool:
+    """No rule can tell a word from a password."""
+    return len(value) > 3 and value.lower() not in ("true", "false") and not value.startswith("/")
+
+
+def _left_out(capture: Capture) -> Iterator[str]:
+    if capture.server_settings:
+        text = "left out these settings of Airflow's servers. If tasks read one, add it to `env`"
+        yield f"{text}: {', '.join(capture.server_settings)}"
+    if capture.program_folders:
+        text = "if tasks run programs from these folders of PATH, install them on your workers"
+        yield f"{text}: {', '.join(capture.program_folders)}"
 
 
 def _settings(plan: Plan, capture: Capture) -> tuple[dict[str, str], list[tuple[str, str]]]:
