@@ -36,6 +36,7 @@ _TABLES: dict[str, Mapping[str, object]] = {
     "sub_workflow": actions._WORKFLOW,
     "approve": approve_fields._APPROVE,
     "service": file._SERVICE,
+    "record": service_fields._RECORD,
     "health": service_fields._HEALTH,
     "replicas": service_fields._SCALING,
     "update": update_fields._UPDATE,

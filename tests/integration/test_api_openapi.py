@@ -57,6 +57,7 @@ EXPECTED = {
     "GET /api/v1/services", "POST /api/v1/services", "GET /api/v1/services/{name}",
     "DELETE /api/v1/services/{name}", "GET /api/v1/services/{name}/story",
     "GET /api/v1/services/{name}/traffic", "POST /api/v1/services/{name}/update",
+    "GET /api/v1/services/{name}/records", "GET /api/v1/services/{name}/records/outputs",
     "POST /api/v1/services/{name}/link", "GET /api/v1/services/{name}/address",
     "POST /api/v1/services/{name}/try",
     *(f"POST /api/v1/services/{{name}}/{verb}"

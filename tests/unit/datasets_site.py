@@ -78,7 +78,7 @@ class Site(World):
         workflow, version, *_ = queries.run_inputs(run)
         index = self.attempts[self.attempt_of(run)].index
         graph = queries.graph(workflow, version)
-        found, refusal = read_datasets(queries.database, graph, run, index, {})
+        found, refusal = read_datasets(queries, graph, run, index, {})
         return refusal or [each.content and each.content.data.decode() for each in found]
 
     def end(self, run, *changes, state=AttemptState.SUCCEEDED, error=""):

@@ -178,6 +178,10 @@ def _renames_outputs(workflow: Workflow) -> bool:
     return any(isinstance(task.action, Score) and task.action.rename for task in workflow.tasks)
 
 
+def _names_version(workflow: Workflow) -> bool:
+    return any(isinstance(t.action, Score) and t.action.version_column for t in workflow.tasks)
+
+
 def _marks_bad_rows(workflow: Workflow) -> bool:
     actions = (task.action for task in workflow.tasks)
     return any(isinstance(action, Score) and action.on_error != "fail" for action in actions)
@@ -314,7 +318,9 @@ NEW_FEATURES: tuple[Feature, ...] = (
     Feature(8, "Notebook.report", "reports of notebooks", _has_report),
     *_kind(4, Serve, "model services", later=("rows",)),
     Feature(10, "Serve.rows", "a limit of the rows in a batch", _limits_rows),
-    *_kind(4, Score, "scoring with models", later=("params", "rename", "on_error")),
+    *_kind(
+        4, Score, "scoring with models", later=("params", "rename", "on_error", "version_column")
+    ),
     Feature(8, "Score.params", "params of models", _has_model_params),
     Feature(10, "Score.rename", "renamed outputs of models", _renames_outputs),
     *(
@@ -426,6 +432,8 @@ NEW_FEATURES: tuple[Feature, ...] = (
         Feature(10, f"Service.{name}", f"`{name}`", partial(_has_setting, name=name))
         for name in ("concurrency", "drain")
     ),
+    Feature(11, "Service.record", "recorded requests", partial(_has_setting, name="record")),
+    Feature(11, "Score.version_column", "`version_column`", _names_version),
     Feature(11, "Service.gate", "a workflow as a gate", partial(_has_setting, name="gate")),
     Feature(
         11,

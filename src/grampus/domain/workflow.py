@@ -223,6 +223,8 @@ class Score(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True,
     rename: dict[str, str] = field(default_factory=dict)
     #: Whether a row that can't be scored fails its file, or is marked in an error column.
     on_error: Literal["fail", "mark"] = "fail"
+    #: The name of a column for the model's version, or "".
+    version_column: str = ""
 
 
 class StartWorkflow(
@@ -574,6 +576,16 @@ class Scaling(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     down_after: int = 300_000
 
 
+class Recording(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Which requests a service records, and the limits of its records."""
+
+    #: The share of the requests, up to 1.
+    sample: float = 1.0
+    #: In ms, and in bytes.
+    keep: int = 30 * 86_400_000
+    size: int = 256 << 20
+
+
 class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Makes the workflow a service: the cluster keeps a number of its runs alive, the replicas. It
     has one task, which is an endpoint."""
@@ -595,6 +607,8 @@ class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     checks_answers: bool = True
     #: A workflow that has to succeed before a new version gets requests.
     gate: str | None = None
+    #: None records nothing.
+    record: Recording | None = None
 
 
 class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

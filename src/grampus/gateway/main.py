@@ -44,6 +44,7 @@ from grampus.gateway.messages import (
     encode,
 )
 from grampus.gateway.proxy import MAX_CLIENTS, Proxy
+from grampus.gateway.recorder import Recorder
 from grampus.gateway.relay_router import RelayRouter
 from grampus.gateway.reporter import Reporter
 from grampus.gateway.router import GatewayRouter
@@ -200,6 +201,9 @@ class GatewayProcess(asyncio.Protocol):
             self._router, self._tasks, max_clients=limit_connections(MAX_CLIENTS),
             relay_tls=relay_tls, access_log=access_log, is_relay=start.keys is None,
         )  # fmt: skip
+        if start.records:
+            self._proxy.recorder = Recorder(Path(start.records), SystemClock())
+            self._running.append(self._tasks.create_task(self._proxy.recorder.run()))
         self._running.append(self._tasks.create_task(self._listen(self._proxy)))
 
     async def _listen(self, proxy: Proxy) -> None:
@@ -225,6 +229,8 @@ class GatewayProcess(asyncio.Protocol):
         if self._proxy is not None:
             await self._proxy.drain()
             self._proxy.close()
+            if self._proxy.recorder is not None:
+                await self._proxy.recorder.flush()
 
     async def _use_code(self, code: str) -> str:
         if self.is_alone.is_set():

@@ -21,7 +21,7 @@ from grampus.ledger.services.queries.views import EndpointView, Wanted
 #: user with many groups and grants some KiB.
 MAX_FRAME_BYTES = 128 << 20
 #: Increase it when a process of an earlier build must not be taken over.
-MESSAGES_NUMBER = 5
+MESSAGES_NUMBER = 6
 
 
 class Certificate(Struct, frozen=True):
@@ -50,6 +50,8 @@ class Start(Struct, frozen=True, tag="start"):
     access_log: str = ""
     #: Networks of the proxies in front of the gateway.
     trusted_proxies: tuple[str, ...] = ()
+    #: The folder for recorded requests; "" for a relay.
+    records: str = ""
 
 
 class Renewed(Struct, frozen=True, tag="renewed"):

@@ -26,6 +26,7 @@ from grampus.gateway.connections.tunnel import Tunnel
 from grampus.gateway.core.answers import unavailable
 from grampus.gateway.core.replica_selection import Replica
 from grampus.gateway.core.request import Request
+from grampus.gateway.recorder import Recorder
 from grampus.system.dead_peers import (
     CHECK_EVERY_S,
     CLIENT_SILENCE_S,
@@ -91,6 +92,7 @@ class Proxy:
         self.patience = patience
         self.kept_bytes = 0
         self.access_log = access_log
+        self.recorder: Recorder | None = None
         self._relay_tls = relay_tls
         self.second = self._loop.time()
         self.date = _http_date()

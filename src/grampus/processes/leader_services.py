@@ -24,6 +24,7 @@ from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config, Listen
 from grampus.consensus.interfaces import Listener, Replica
+from grampus.domain.datasets.records import SPOOL_FOLDER
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
 from grampus.ledger.apply_versions import PARTIAL_VERSION, WARNING_VERSION
 from grampus.ledger.homes.queries import find_deleted
@@ -99,6 +100,8 @@ from grampus.server.diagnostics.collector import Collector
 from grampus.server.maintenance.orphaned_interpreters import OrphanedInterpreters
 from grampus.server.maintenance.released_blobs import ReleasedBlobs
 from grampus.server.preflight.driver import PreflightDriver
+from grampus.server.records.keeper import RecordKeeper
+from grampus.server.records.model_inputs import ModelInputs
 from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.limits import folder_bytes
 from grampus.server.task_logs.reader import LogCopies
@@ -478,7 +481,16 @@ class LeaderServices:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(in_background("reporting traffic", self.traffic.run))
             tasks.create_task(in_background("watching ports", self._gateway.opened_ports.run))
+            tasks.create_task(in_background("storing records", self._keep_records))
             await self._gateway.run(lambda code: logins.use_gateway_code(code, self.clock.now()))
+
+    async def _keep_records(self) -> None:
+        reads, blobs = self._connections.run_readers, self._all_blobs
+        inputs = ModelInputs(reads, blobs, lambda: self._token.endpoint_key, self._gateway.ask)
+        await RecordKeeper(
+            self._config.name, self._config.data / SPOOL_FOLDER, self.proposer, reads, blobs,
+            self.clock, self.leadership.held.is_set, inputs.find,
+        ).run()  # fmt: skip
 
     async def _find_deleted(self, runs: list[str]) -> list[str]:
         """Returns those of `runs` that do not exist any more."""

@@ -108,6 +108,7 @@ SCORE: dict[str, field_reader.Convert] = {
     "params": field_reader.json_object,
     "rename": field_reader.texts,
     "on_error": field_reader.one_of(("fail", "mark")),
+    "version_column": field_reader.text,
 }
 
 
@@ -285,6 +286,7 @@ def score(
     params: Mapping[str, Any] | None = None,
     rename: Mapping[str, str] | None = None,
     on_error: str | None = None,
+    version_column: str | None = None,
     name: str | None = None,
     **options: Any,
 ) -> Any:
@@ -308,6 +310,7 @@ def score(
     `rename`: new names for the model's outputs, such as `{"label": "predicted_label"}`.
     `on_error`: with "mark", a row that can't be scored gets its reason in an `error` column instead
         of failing its file.
+    `version_column`: the name of an extra column with the model's version, such as "delay@3".
     `name`: defaults to "score", then "score_2", and so on.
     `options`: the options of `TaskFunction.options` except `python`, plus `map`: a list to run the
         task over. Templates see the current element as `{{ item }}`.
@@ -315,7 +318,7 @@ def score(
     given = {
         "model": model, "in": source, "out": target, "columns": columns, "keep": keep,
         "batch": batch, "part": part, "parts": parts, "params": params, "rename": rename,
-        "on_error": on_error,
+        "on_error": on_error, "version_column": version_column,
     }  # fmt: skip
     trace = active_trace("score")
     node = trace.claim_name(name or "score", explicit=name is not None)

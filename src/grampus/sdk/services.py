@@ -10,6 +10,7 @@ import msgspec
 from grampus.clock import SystemClock
 from grampus.errors import ServerUnreachable
 from grampus.sdk.answers import ServiceEvent, ServiceInfo, ServiceTraffic
+from grampus.sdk.answers.records import ServiceRecords
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.http.streams import RECONNECT_TIMEOUT_MS
@@ -62,6 +63,10 @@ class Service:
     def headers(self) -> dict[str, str]:
         """Returns the headers of a request to the service, with its token."""
         return {"Authorization": f"Bearer {self.token()}"}
+
+    def records(self, id: str | None = None, *, limit: int = 20) -> ServiceRecords:
+        """Returns the newest recorded requests, or those with an ID. `limit` can be up to 100."""
+        return self._api.get(f"{self._path}/records", ServiceRecords, {"id": id, "limit": limit})
 
     def scale(self, replicas: int) -> ServiceInfo:
         """Changes the number of replicas. The next `apply` of a file that has `replicas` changes it

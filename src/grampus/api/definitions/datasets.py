@@ -12,11 +12,14 @@ from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
 from grampus.datasets.index import Index
 from grampus.domain.access.reservations import refuse_dataset
 from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of
+from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, Problem, Refused
 from grampus.ledger.datasets.queries import read_version
+from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.datasets.writers import find_written
 from grampus.ledger.reservations.queries import list_reservations
+from grampus.ledger.services.queries.services import read_service
 
 #: How many hidden files a remark names, and how many chunks of a file are compared.
 _MAX_NAMED, _COMPARED_CHUNKS = 3, 16
@@ -49,7 +52,13 @@ async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:
     code, unknown, notes = await read_code(backend, workflow.bundle) or Code(), set[str](), []
     for name, paths in folders.items():
         stored = await backend.reads.query(read_version, name, None)
-        if stored is None:
+        if is_records(name):
+            service = owner_of(name)
+            # A service that doesn't exist may be part of the same deployment.
+            if await backend.reads.query(read_service, service):
+                if not await backend.reads.query(read_recording, service):
+                    notes.append(f"{service} isn't recording: add `record: true` to its file")
+        elif stored is None:
             unknown.add(name)
         elif any(file.startswith(f"{path}/") for path in paths for file in code.files):
             with suppress(Refused):  # The tasks that need a damaged version report it.

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from grampus.api.rights.rights import Rights, name_of_topic
 from grampus.domain.access.roles import Role
 from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Score, Serve, StartWorkflow, Wait, Workflow
 
@@ -38,8 +39,9 @@ def _named(workflow: Workflow, is_private: bool) -> Iterator[tuple[str, Role, st
         if task.spark:
             yield f"{where} uses the Spark service {task.spark}", Role.AUTHOR, task.spark
         for use in uses_of(task):
-            role = Role.AUTHOR if use.is_write and not is_private else Role.VIEWER
-            yield f"{where} {use.option} the dataset {use.dataset}", role, use.dataset
+            needs_author = is_records(use.dataset) or (use.is_write and not is_private)
+            role = Role.AUTHOR if needs_author else Role.VIEWER
+            yield f"{where} {use.option} the dataset {use.dataset}", role, owner_of(use.dataset)
         match task.served or task.action:
             case StartWorkflow(name=started):
                 yield f"{where} starts {started}", Role.OPERATOR, started

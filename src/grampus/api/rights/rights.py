@@ -24,12 +24,14 @@ from grampus.domain.access.caller import (
 )
 from grampus.domain.access.roles import EVERYTHING, Role
 from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.service import WORKBENCH
 from grampus.errors import Forbidden, NotFound
 
 #: Maximum number of characters of a name that a message repeats.
 _MAX_SHOWN = 210
+_WITHOUT_CONTENT = ("getDataset", "listDatasetFiles")
 _CREATE_DATASETS = ("addDatasetVersion", "putDatasetPart", "findMissingDatasetParts")
 
 
@@ -103,6 +105,12 @@ def check_route(request: Request) -> None:
             rights.require(path["model"])
         case On.MODEL:
             rights.require_visible("model", path["model"])
+        case On.DATASET if is_records(path["name"]):
+            rights.require_visible("service", service := owner_of(path["name"]))
+            if operation not in _WITHOUT_CONTENT:
+                why = "a task gets records only through `reads`"
+                is_task = caller.kind is CallerKind.TASK
+                rights.require(service, Role.AUTHOR, why=why if is_task else "")
         case On.DATASET if operation in _CREATE_DATASETS:
             rights.require(path["name"])
         case On.DATASET:

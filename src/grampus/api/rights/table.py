@@ -114,6 +114,7 @@ RULES: dict[str, Rule] = {
     **_rows(OPERATOR, On.SERVICE, "scaleService", "restartService", "stopService"),
     **_rows(OPERATOR, On.SERVICE, "rollBackService", "updateService"),
     **_rows(AUTHOR, On.SERVICE, "deleteService", "getServiceToken"),
+    **_rows(AUTHOR, On.SERVICE, "listServiceRecords", "getRecordedOutputs"),
     **_rows(AUTHOR, On.BODY, "applyService"),
     **_rows(GUEST, On.ROUTE, "createServiceLink", "getServiceAddress", "tryService"),
     # Models

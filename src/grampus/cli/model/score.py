@@ -85,6 +85,9 @@ def score(
             help="What a bad row does: fail its file, or get marked in an `error` column."
         ),
     ] = OnError.fail,
+    version_column: Annotated[
+        str, typer.Option(metavar="NAME", help="Add a column with the model's version.")
+    ] = "",
     param: Annotated[
         list[str] | None,
         typer.Option(
@@ -174,6 +177,7 @@ def score(
             model, paths, target, columns=_names(columns) or (), keep=_names(keep), batch=batch,
             parts=count, group=group, params=params, rename=renamed, resources=resources,
             on_error="mark" if on_error is OnError.mark else "fail",
+            version_column=version_column,
         )  # fmt: skip
         started = start_own_run(client, workflow)
         if wait:

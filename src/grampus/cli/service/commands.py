@@ -28,6 +28,7 @@ from grampus.cli.service import browser, logs, update
 from grampus.cli.service.last_output import find_crashed, print_last_output
 from grampus.cli.service.note_text import live_text, newest_text, note_text
 from grampus.cli.service.options import Name
+from grampus.cli.service.records import service_records
 from grampus.cli.service.served_models import service_models
 from grampus.cli.service.traffic import (
     count_beside,
@@ -203,6 +204,7 @@ def delete(connect: Connect, name: Name, yes: Yes = False) -> None:
 
 app.command("logs")(logs.logs)
 app.command("models")(service_models)
+app.command("records")(service_records)
 
 
 @app.command("history")

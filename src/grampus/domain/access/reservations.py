@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from grampus.domain.access.roles import BUILT_IN, Grant, Role, covers, overlap
 from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.records import owner_of
 from grampus.domain.flow.rules import runs_on_worker
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workflow import Task, Workflow
@@ -88,7 +89,7 @@ def refuse_task(reserved: Sequence[Reservation], name: str, task: Task) -> str:
 def refuse_dataset(reserved: Sequence[Reservation], dataset: str, group: str) -> str:
     """Returns why a task in a group cannot read or write a dataset, or ""."""
     for pattern in barred_in(reserved, group):
-        if covers(pattern, dataset):
+        if covers(pattern, owner_of(dataset)):
             groups = " or ".join(each.group for each in reserved if each.pattern == pattern)
             return (
                 f"the datasets of {pattern} stay in the reserved worker group {groups}, and this"

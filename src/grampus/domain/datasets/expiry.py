@@ -11,6 +11,8 @@ _DAY_MS = 24 * 3_600_000
 KEPT_VERSIONS = 3
 #: How long the last version of a day stays, unless its writer sets `keep`.
 DEFAULT_KEEP_MS = 7 * _DAY_MS
+#: How long a version of records outlasts the next one, for the downloads that have begun.
+RECORDS_GRACE_MS = 5 * 60_000
 
 
 class Dated(NamedTuple):
@@ -31,3 +33,13 @@ def find_expired(versions: Sequence[Dated], in_use: Collection[int], now: int) -
         if each.version not in in_use and not (is_last_of_day and now < each.at + keep):
             expired.append(each.version)
     return expired
+
+
+def find_expired_records(versions: Sequence[Dated], in_use: Collection[int], now: int) -> list[int]:
+    """The same for a service's records. A `keep` of 0 marks the versions that may have records
+    beyond the limits, which no use can keep."""
+    return [
+        each.version
+        for each, following in pairwise(versions)
+        if following.at + RECORDS_GRACE_MS <= now and (each.keep == 0 or each.version not in in_use)
+    ]

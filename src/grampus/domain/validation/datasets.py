@@ -8,6 +8,7 @@ from itertools import combinations
 from pathlib import PurePosixPath
 
 from grampus.domain.datasets.options import DATASET_OPTIONS, DatasetUse, bundle_path, uses_of
+from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS
 from grampus.domain.task_options import is_set
 from grampus.domain.templates.template import is_template
@@ -70,7 +71,9 @@ def _why_no_folder(task: Task) -> str:
 
 def _check_use(use: DatasetUse) -> Iterator[Fault]:
     field = f"{use.option}.{use.dataset}"
-    if not is_name(use.dataset):
+    if use.is_write and is_records(use.dataset):
+        yield field, "only its service writes records: move it to `reads`", None, None
+    elif not is_name(owner_of(use.dataset)):
         text = "not a valid name of a dataset"
         if "@" in use.dataset:
             text = "a task gets the latest version: write the name without `@`"

@@ -12,7 +12,9 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 from grampus.domain.cluster.lease import KEEP
+from grampus.domain.datasets.records import MAX_SIZE, MIN_KEEP_MS, MIN_SIZE
 from grampus.domain.scalars.duration import MAX_DURATION_MS, format_duration
+from grampus.domain.scalars.size import format_size
 from grampus.domain.service import ENDPOINT_TASK
 from grampus.domain.task_options import TASK_OPTIONS, is_set
 from grampus.domain.validation.locations import Locations
@@ -95,6 +97,15 @@ def _check_requests(service: Service) -> Iterator[Problem]:
         yield Problem("out of range", None, None, "concurrency", str(service.concurrency), allowed)
     if service.drain is not None:
         yield from _check_duration("drain", service.drain, 0, 86_400_000)
+    if (record := service.record) is None:
+        return
+    if not 0 < record.sample <= 1:
+        found, allowed = f"{100 * record.sample:g}%", "more than 0%, up to 100%"
+        yield Problem("out of range", None, None, "record.sample", found, allowed)
+    yield from _check_duration("record.keep", record.keep, MIN_KEEP_MS, MAX_DURATION_MS)
+    if not MIN_SIZE <= record.size <= MAX_SIZE:
+        allowed = f"{format_size(MIN_SIZE)} to {format_size(MAX_SIZE)}"
+        yield Problem("out of range", None, None, "record.size", format_size(record.size), allowed)
 
 
 def _check_update(service: Service) -> Iterator[Problem]:

@@ -1,4 +1,4 @@
-"""Counts and logs one request, under its ID.
+"""Counts, logs and records one request, under its ID.
 
 A request is counted when it ends, with the time since its arrival. One that is sent again also
 counts for the replica that didn't answer it.
@@ -6,14 +6,16 @@ counts for the replica that didn't answer it.
 
 from __future__ import annotations
 
-from random import randbytes
+from random import randbytes, random
 
 from grampus.domain.answer_quality import Quality, rate_answer
 from grampus.gateway.connections.carrier import Carrier
 from grampus.gateway.connections.interfaces import Client
+from grampus.gateway.connections.kept_body import KeptBody
 from grampus.gateway.core.answer_head import NO_MARKS, REQUEST_ID
 from grampus.gateway.core.request import Request
 from grampus.gateway.core.tally import Tally
+from grampus.gateway.recorder import Sample, extend
 from grampus.ledger.services.queries.views import EndpointView
 
 #: Statuses by which the tally counts requests without an answer: the client has left, or the
@@ -27,8 +29,19 @@ class Accounting:
     """The part of an `Exchange` that keeps track of its outcome."""
 
     __slots__ = (
-        "_arrived", "_carrier", "_doubted", "_is_pinned", "_status", "_tally", "client", "id",
-        "marks", "now", "request",
+        "_arrived",
+        "_carrier",
+        "_doubted",
+        "_is_drawn",
+        "_is_pinned",
+        "_status",
+        "_tally",
+        "client",
+        "id",
+        "marks",
+        "now",
+        "request",
+        "sample",
     )  # fmt: skip
 
     def __init__(self, client: Client, carrier: Carrier, request: Request) -> None:
@@ -39,6 +52,9 @@ class Accounting:
         self.id = request.headers.request_id or randbytes(16).hex().encode()
         #: What the present replica has said about its answer.
         self.marks = NO_MARKS
+        #: None unless the request is being recorded.
+        self.sample: Sample | None = None
+        self._is_drawn = False
         self._carrier = carrier
         self._arrived = self.now()
         self._status = 0
@@ -87,6 +103,26 @@ class Accounting:
         doubted, its_quality = self._doubted
         if doubted is not tally and quality < min(its_quality, Quality.NON_FINITE):
             doubted.missed += 1
+
+    def _draw(self, view: EndpointView, body: KeptBody | None) -> None:
+        """Decides once whether to record the request. A preflight's requests aren't traffic."""
+        request, settings, self._is_drawn = self.request, view.record, True
+        if settings is None or body is None or random() >= settings.sample:
+            return
+        if request.method != b"POST" or request.headers.revision is not None or view.is_held:
+            return
+        if b"/v2/repository/" not in request.target:
+            sample = self.sample = Sample(view.workflow, settings)
+            if body.size:
+                sample.request = extend(sample.request, body.encode(False, False))
+
+    def _record(self, sample: Sample, view: EndpointView | None, is_received: bool) -> None:
+        self.sample = None
+        if not is_received:
+            sample.request = None
+        if (recorder := self._carrier.recorder) is not None:
+            took = self.now() - self._arrived
+            recorder.add(sample, self.request, self.id, self._status, took, view)
 
     def _log(self, view: EndpointView | None) -> None:
         if (access_log := self._carrier.access_log) is not None:

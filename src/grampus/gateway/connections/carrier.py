@@ -15,6 +15,7 @@ from grampus.gateway.core.openai_paths import ByBody
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import Replica
 from grampus.gateway.core.request import Request
+from grampus.gateway.recorder import Recorder
 
 EndpointReplica = Replica[EndpointConnection]
 #: How a request is handled: it is sent to a replica (`Plan`), or the gateway itself answers,
@@ -31,6 +32,8 @@ class Carrier(Protocol):
     kept_bytes: int
     #: None if requests are not logged.
     access_log: AccessLog | None
+    #: None at a relay.
+    recorder: Recorder | None
     #: Value of the header `Date`, updated each second.
     date: str
 

@@ -112,6 +112,8 @@ class Dispatch(Accounting):
             self._is_pinned = self._is_pinned or decision.is_pinned
             if decision.moved is not None:
                 self.id = b""
+            if decision.replicas[0].view.record is not None and not self._is_drawn:
+                self._draw(decision.replicas[0].view, self._body)
             self._may_repeat = decision.repeats or self.request.may_repeat
             self._try_next()
         elif isinstance(decision, Answer):
@@ -365,6 +367,10 @@ class Dispatch(Accounting):
         if connection.exchange is cast("Asker", self):
             connection.exchange = None
         connection.replica.open -= 1
+        if self.sample is not None and self.has_begun:
+            self._record(self.sample, connection.replica.view, self.is_received)
+        elif self.sample is not None:
+            self.sample.response = bytearray()  # The client got nothing of it.
         return connection
 
     def _leave(self, status: int) -> EndpointConnection:
@@ -383,6 +389,7 @@ class Dispatch(Accounting):
         """Sends the client an answer of the gateway itself."""
         self._status = answer.status
         self._count(answer.status)
+        sample, self.sample = self.sample, None
         self._end()
         request = self.request
         self.closes_client = self.closes_client or not self.is_received
@@ -394,11 +401,19 @@ class Dispatch(Accounting):
             closes=self.closes_client, date=self._carrier.date,
         )  # fmt: skip
         self.client.write(data)
+        if sample is not None:
+            sample.response, sample.is_complete = bytearray(data.partition(b"\r\n\r\n")[2]), True
+            self._record(sample, None, self.is_received)
         self._on_done(self)
 
     def _end(self) -> None:
         if self._carrier.access_log is not None and not self._is_over:
             self._log(None if self.connection is None else self.connection.replica.view)
+        if (sample := self.sample) is not None:
+            if not self.has_begun:
+                sample.response = bytearray()
+            view = self.connection.replica.view if self.connection and self.has_begun else None
+            self._record(sample, view, self.is_received)
         self._is_over, self._awaits_body = True, False
         if self._entry is not None:
             self._entry.leave()

@@ -25,6 +25,7 @@ from grampus.gateway.core.answer_head import (
 )
 from grampus.gateway.core.concurrency import BUSY, read_concurrency
 from grampus.gateway.core.replica_selection import Replica
+from grampus.gateway.recorder import extend
 
 #: Largest head of an answer, in bytes.
 MAX_HEAD_BYTES = 256 * 1024
@@ -91,6 +92,8 @@ class EndpointConnection(asyncio.Protocol):
             self.replica.tally.add_batches(*self._plain_batches)
             if not is_rejected:
                 exchange.on_answer_begins(status)
+                if (sample := exchange.sample) is not None:
+                    sample.response = extend(sample.response, data[len(self._plain_head) :])
                 if exchange.id:
                     data = data.replace(b"\r\n", b"\r\nX-Request-Id: %b\r\n" % exchange.id, 1)
                 exchange.client.write(data)
@@ -240,6 +243,8 @@ class EndpointConnection(asyncio.Protocol):
     def on_body(self, data: bytes) -> None:
         if self._is_complete:
             return
+        if self.exchange is not None and (sample := self.exchange.sample) is not None:
+            sample.response = extend(sample.response, data)
         if self._is_chunked:
             self._out += (b"%x\r\n" % len(data), data, b"\r\n")
         else:

@@ -24,6 +24,7 @@ from grampus.gateway.core.answers import (
 )
 from grampus.gateway.core.concurrency import BUSY_FOR_S
 from grampus.gateway.core.silence import MIN_LEFT_S, MIN_OVERDUE_S, is_overdue
+from grampus.gateway.recorder import extend
 
 #: Limit of the bytes of a body that wait for a connection to the endpoint. If it is exceeded,
 #: nothing more is read from the client.
@@ -45,6 +46,8 @@ class Exchange(Dispatch):
     def on_body(self, data: bytes) -> None:
         if self._is_over:
             return
+        if (sample := self.sample) is not None:
+            sample.request = extend(sample.request, data)
         body = self._body
         if body is not None:
             body.add(data)
@@ -124,6 +127,8 @@ class Exchange(Dispatch):
         return self._is_repeatable and not has_tried and self._plan.has_live(self.now())
 
     def on_answered(self) -> None:
+        if self.sample is not None:
+            self.sample.is_complete = True
         connection = self.connection
         if connection is not None:
             self._count_answer(self._status, connection.replica.view)

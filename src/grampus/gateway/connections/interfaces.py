@@ -9,6 +9,7 @@ from typing import Protocol
 from grampus.gateway.core.answer_head import Marks
 from grampus.gateway.core.forwarded import Sender
 from grampus.gateway.core.request import Request
+from grampus.gateway.recorder import Sample
 
 
 class Client(Protocol):
@@ -52,6 +53,8 @@ class Asker(Protocol):
     #: For the header `X-Request-Id` of the answer, or b"".
     id: bytes
     marks: Marks
+    #: Gets the body of the answer, if the request is being recorded.
+    sample: Sample | None
     #: True if a relay whose attempt has no room may send the request back.
     may_be_sent_back: bool
     now: Callable[[], float]

@@ -80,6 +80,8 @@ class Headers:
         #: Only this revision of the service may answer; None if any may.
         self.revision: int | None = None
         self.upgrade = b""
+        #: How a model reads the body: as CSV, and ignoring unknown inputs.
+        self.is_csv = self.is_lenient = False
         #: Length of the body; None if it is not announced.
         self.length: int | None = None
         hosts = 0
@@ -106,6 +108,10 @@ class Headers:
                     self.authorization = value.decode("latin-1").strip()
                 case b"content-length":
                     self.length = int(value)
+                case b"content-type":
+                    self.is_csv = b"csv" in value.partition(b";")[0].lower()
+                case b"ignore-unknown-inputs":
+                    self.is_lenient = value.strip() == b"true"
                 case b"grampus-deadline":
                     self.deadline = _read_deadline(value.strip())
                 case b"x-request-id":

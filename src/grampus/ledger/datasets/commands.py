@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from grampus.domain.datasets.versions import Change
+from grampus.domain.datasets.versions import Change, Content
 
 
 class OfferChange(
@@ -85,6 +85,29 @@ class ExpireVersions(
     trial: str
 
 
+class StoreRecords(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="store-records"
+):
+    """Adds a version of a service's records. Answer: False if `base` is no longer the latest."""
+
+    at: int
+    name: str
+    base: int
+    content: Content
+    #: The blobs that only it needs, and those that only `base` needs, as in `Change.blobs`.
+    new_blobs: bytes
+    old_blobs: bytes
+    added: int
+    #: True if records of `base` have expired or made room. Then nothing keeps earlier versions.
+    has_deleted: bool
+
+
 DatasetCommand = (
-    OfferChange | PutDataset | RestoreDataset | DeleteDataset | RecordDatasetRead | ExpireVersions
+    OfferChange
+    | PutDataset
+    | RestoreDataset
+    | DeleteDataset
+    | RecordDatasetRead
+    | ExpireVersions
+    | StoreRecords
 )

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired
+from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired, find_expired_records
+from grampus.domain.datasets.records import SUFFIX, is_records
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import ExpireVersions
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -38,12 +39,13 @@ def read_expired(db: Database, name: str, trial: str, now: int) -> list[int]:
         (name, trial),
     )
     versions = [Dated(*row) for row in rows]
-    if not find_expired(versions, (), now):
+    find = find_expired_records if is_records(name) else find_expired
+    if not find(versions, (), now):
         return []
     in_use = {version for (version,) in db.query(_OF_UNFINISHED_RUNS, (name, trial))}
     if not trial:
         in_use.update(_used_by_models(db, name))
-    return find_expired(versions, in_use, now)
+    return find(versions, in_use, now)
 
 
 def _used_by_models(db: Database, name: str) -> Iterator[int]:
@@ -65,9 +67,12 @@ def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions]:
     if not queries.has_version(DATASET_VERSION):
         return []
     db = queries.database
-    sql = "SELECT name, trial FROM dataset_version GROUP BY name, trial HAVING count(*) > ?"
+    sql = (
+        "SELECT name, trial FROM dataset_version GROUP BY name, trial"
+        " HAVING count(*) > ? OR name GLOB ?"
+    )
     return [
         ExpireVersions(now, name, trial)
-        for name, trial in db.query(sql, (KEPT_VERSIONS,))
+        for name, trial in db.query(sql, (KEPT_VERSIONS, f"*{SUFFIX}"))
         if read_expired(db, name, trial, now)
     ]

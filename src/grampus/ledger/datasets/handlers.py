@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Content, unpack_hashes, version_name
 from grampus.domain.workbench import is_interpreter
 from grampus.ledger.apply_versions import DATASET_VERSION
@@ -16,8 +17,10 @@ from grampus.ledger.datasets.commands import (
     PutDataset,
     RecordDatasetRead,
     RestoreDataset,
+    StoreRecords,
 )
 from grampus.ledger.datasets.expiry import read_expired
+from grampus.ledger.datasets.records import store_records
 from grampus.ledger.runs.apply.datasets.versions import (
     Source,
     add_version,
@@ -87,6 +90,8 @@ def _acting_run(tx: RunTransaction) -> tuple[str, str]:
 
 
 def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> tuple[int, bool] | Refusal:
+    if is_records(command.name):
+        return Refusal("conflict", f"only its service adds versions to {command.name}")
     key = find_key(tx.db, command.name, _trial_of_sender(tx, command.sender), command.version)
     content = None if key is None else read_content(tx.db, key)
     if key is None or content is None:
@@ -201,5 +206,6 @@ DATASETS = Subject(
         DeleteDataset: delete_dataset,
         RecordDatasetRead: record_read,
         ExpireVersions: expire_versions,
+        StoreRecords: store_records,
     },
 )

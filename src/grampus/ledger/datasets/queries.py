@@ -8,6 +8,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.datasets.records import owner_of
 from grampus.domain.datasets.versions import Content
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.runs.dataset_rows import (
@@ -117,7 +118,7 @@ def list_datasets(
     with db.transaction():
         sql = "SELECT DISTINCT name FROM dataset WHERE trial IN ('', ?) ORDER BY name"
         trial = trial_of(db, sender)
-        names = [name for (name,) in db.query(sql, (trial,)) if visible.has(name)]
+        names = [name for (name,) in db.query(sql, (trial,)) if visible.has(owner_of(name))]
         return [view for name in names if (view := _dataset(queries, name, trial, visible))]
 
 

@@ -6,6 +6,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.records import owner_of
 from grampus.domain.lineage import SourceRun
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.handlers import MAX_READS
@@ -88,7 +89,7 @@ def read_lineage(queries: RunQueries, model: str, version: int, visible: Visible
 
 def _visible_part(run: SourceRun, visible: Visible) -> SourceRun:
     def seen(versions: tuple[str, ...]) -> tuple[str, ...]:
-        return tuple(each for each in versions if visible.has(each.partition("@")[0]))
+        return tuple(each for each in versions if visible.has(owner_of(each.partition("@")[0])))
 
     inputs = tuple(i for i in run.inputs if i.kind != "artifact" or visible.has(i.experiment))
     return msgspec.structs.replace(

@@ -228,7 +228,7 @@ def _for_replicas(workflow: Workflow) -> bytes:
     """Returns the content of a definition without the settings that no replica depends on."""
     assert workflow.service is not None
     service = replace(workflow.service, scaling=None, concurrency=None, drain=None)
-    service = replace(service, checks_answers=True, gate=None)
+    service = replace(service, checks_answers=True, gate=None, record=None)
     return replace(workflow, service=service).content()
 
 

@@ -233,7 +233,7 @@ class AssignmentBuilder:
         datasets: tuple[GivenDataset, ...] = ()
         if run.graph.has_datasets:
             datasets, unknown = read_datasets(
-                self._queries.database, run.graph, order.run, order.index, self._new_blobs
+                self._queries, run.graph, order.run, order.index, self._new_blobs
             )
             refusal = refusal or unknown
         api = None

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
+from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.runs.dataset_rows import (
+    VersionKey,
     read_content,
     read_given,
     reader_index,
@@ -13,17 +16,18 @@ from grampus.ledger.runs.dataset_rows import (
     why_read_only,
 )
 from grampus.ledger.runs.graph import Graph
-from grampus.storage.sqlite import Database
+from grampus.ledger.runs.queries.queries import RunQueries
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
 MAX_INLINE_BYTES = 32 * 1024
 
 
 def read_datasets(
-    db: Database, graph: Graph, run: str, index: int, new_blobs: dict[str, bytes]
+    queries: RunQueries, graph: Graph, run: str, index: int, new_blobs: dict[str, bytes]
 ) -> tuple[tuple[GivenDataset, ...], str]:
     """Returns the versions, or why the attempt has to fail. Adds the blobs that have to be stored
     first to `new_blobs`."""
+    db = queries.database
     task, trial, room = graph.task(index), trial_of(db, run), MAX_INLINE_BYTES
     found = []
     for name in graph.datasets_of(index):
@@ -32,6 +36,12 @@ def read_datasets(
         owner = index if name in task.writes else reader_index(graph, index)
         key = read_given(db, run, owner, name)
         content = None if key is None else read_content(db, key)
+        if is_records(name) and content is None:
+            if key is not None:
+                return (), f"its version of {name} has just expired. Retry it to read the latest"
+            if read_recording(queries, owner_of(name)) is None:
+                return (), describe_no_records(name)
+            key = VersionKey(name, "", 0)
         if key is None or (key.version and content is None):
             return (), (
                 f"there is no dataset {name}. To create it, run a task that writes it first, or"

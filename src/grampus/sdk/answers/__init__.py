@@ -81,6 +81,7 @@ from grampus.sdk.answers.packages import (
 from grampus.sdk.answers.pools import PoolHolder, PoolInfo
 from grampus.sdk.answers.questions import Question
 from grampus.sdk.answers.quotas import QuotaInfo
+from grampus.sdk.answers.records import RecordedRequest, ServiceRecords
 from grampus.sdk.answers.reruns import DependentRun, RerunPlan, RerunStep
 from grampus.sdk.answers.resources import (
     GpuInfo,
@@ -223,6 +224,7 @@ __all__ = [
     "QueuedTask",
     "QuotaInfo",
     "Reason",
+    "RecordedRequest",
     "RenderedInput",
     "RenderedInputs",
     "RenewedAuthority",
@@ -245,6 +247,7 @@ __all__ = [
     "SentEvent",
     "ServiceEvent",
     "ServiceInfo",
+    "ServiceRecords",
     "ServiceTraffic",
     "ServiceUpdate",
     "SessionHolder",

@@ -18,12 +18,14 @@ from grampus.datasets.index import read_index, without_replaced
 from grampus.datasets.progress import Progress
 from grampus.datasets.restore import read_replaced
 from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import MAX_FILES, Content
 from grampus.errors import NotFound, Refused, UsageError
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers.datasets import DatasetFile, DatasetInfo, DatasetPut, DatasetVersion
 from grampus.sdk.datasets import folders
 from grampus.sdk.datasets.parts import WORK_S, Parts, dataset_path
+from grampus.sdk.datasets.records import download_records
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.models.transfer import IGNORE, OnProgress, TransferProgress
 
@@ -98,6 +100,9 @@ class Datasets:
             self._transport.request("POST", path, query={"run": run})
         fetch = Parts(self._transport, stored.name, run).fetch
         try:
+            if is_records(stored.name):
+                download_records(_path(folder), stored.hash, fetch, replace)
+                return stored.plain()
             index = without_replaced(read_index(stored.content, fetch))
             folders.download(_path(folder), index, fetch, replace, _progress(on_progress))
         except Damaged as error:

@@ -41,6 +41,7 @@ def score_workflow(
     params: Mapping[str, str] | None = None,
     rename: Mapping[str, str] | None = None,
     on_error: Literal["fail", "mark"] = "fail",
+    version_column: str = "",
     resources: Resources | None = None,
 ) -> Loaded:
     """Returns a workflow whose tasks share the work. Relative paths start from the working
@@ -61,6 +62,7 @@ def score_workflow(
                 params={name: escape(text) for name, text in (params or {}).items()},
                 rename=dict(rename or {}),
                 on_error=on_error,
+                version_column=version_column,
                 **others,
             ),
             group=group or DEFAULT_GROUP,

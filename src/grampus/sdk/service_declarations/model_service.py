@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.sdk.declare import Duration
-from grampus.sdk.tracing.declared import record
+from grampus.sdk.tracing import declared
 from grampus.sdk.tracing.field_reader import FieldReader
 from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.trace import Traced, caller_location
@@ -59,6 +59,7 @@ def model_service(
     repeat: bool | None = None,
     concurrency: int | None = None,
     drain: Duration | None = None,
+    record: bool | Mapping[str, Any] | None = None,
     health: Mapping[str, Any] | None = None,
     requires: Sequence[str] | str | None = None,
     group: str | None = None,
@@ -87,4 +88,6 @@ def model_service(
     options = {key: value for key, value in locals().items() if key != "name"}
     caller = sys._getframe(1)
     source = Path(caller.f_code.co_filename)
-    return record(ModelService(name, str(caller.f_globals.get("__name__", "")), source, options))
+    return declared.record(
+        ModelService(name, str(caller.f_globals.get("__name__", "")), source, options)
+    )

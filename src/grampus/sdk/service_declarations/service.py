@@ -11,7 +11,7 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 from grampus.domain.workflow import Python
 from grampus.sdk.declare import Duration, first_line
 from grampus.sdk.loop_variables import LoopVariables
-from grampus.sdk.tracing.declared import record
+from grampus.sdk.tracing import declared
 from grampus.sdk.tracing.field_reader import FieldReader
 from grampus.sdk.tracing.requirements import default_requires, read_requires
 from grampus.sdk.tracing.trace import Traced, display_path
@@ -101,6 +101,7 @@ def service(
     repeat: bool | None = None,
     concurrency: int | None = None,
     drain: Duration | None = None,
+    record: bool | Mapping[str, Any] | None = None,
     group: str | None = None,
     priority: int | None = None,
     env: Mapping[str, Any] | None = None,
@@ -131,6 +132,7 @@ def service(
     repeat: bool | None = None,
     concurrency: int | None = None,
     drain: Duration | None = None,
+    record: bool | Mapping[str, Any] | None = None,
     group: str | None = None,
     priority: int | None = None,
     env: Mapping[str, Any] | None = None,
@@ -175,6 +177,8 @@ def service(
         Default: no limit.
     `drain`: how long a replica may take to finish its open requests before it is stopped. Default:
         "5m", or "1m" if the service is exclusive.
+    `record`: True keeps its POST requests and their responses in the dataset `NAME.records`. To set
+        limits, pass a dict such as {"sample": "10%", "keep": "30d", "size": "256M"}.
     `group`, `priority`, `env`, `cwd`, `python`, `secrets`, `grace`, `labels`, `image`, `mounts`,
         `description`: see `task`.
     `requires`: Python packages such as ["duckdb==1.4"], or a requirements file.
@@ -182,8 +186,10 @@ def service(
     """
     options = {key: value for key, value in locals().items() if key != "function"}
     if function is None:
-        return lambda decorated: record(ServiceFunction(_check_function(decorated), options))
-    return record(ServiceFunction(_check_function(function), options))
+        return lambda decorated: declared.record(
+            ServiceFunction(_check_function(decorated), options)
+        )
+    return declared.record(ServiceFunction(_check_function(function), options))
 
 
 def _check_function(found: object) -> Callable[..., Any]:

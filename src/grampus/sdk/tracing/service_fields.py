@@ -6,12 +6,14 @@ YAML and `@service` share it, as they share `field_reader` for workflows.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 import msgspec
 
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.model import read_reference
+from grampus.domain.scalars.size import parse_size
 from grampus.domain.service import ENDPOINT_TASK
 from grampus.domain.task_options import TASK_OPTIONS
 from grampus.domain.validation.service import check_replicas
@@ -19,6 +21,7 @@ from grampus.domain.workflow import (
     Action,
     Endpoint,
     HealthCheck,
+    Recording,
     Scaling,
     Serve,
     Service,
@@ -26,7 +29,7 @@ from grampus.domain.workflow import (
     Workflow,
 )
 from grampus.sdk.tracing.field_reader import OPTIONS, Convert, FieldReader, duration, integer, text
-from grampus.sdk.tracing.update_fields import read_update
+from grampus.sdk.tracing.update_fields import percentage, read_update
 
 _KEEP: Convert = lambda value: value  # noqa: E731
 
@@ -35,6 +38,13 @@ def boolean(value: Any) -> bool:
     if not isinstance(value, bool):
         raise ValueError("true or false")
     return value
+
+
+def _share(value: Any) -> float:
+    with suppress(ValueError):
+        if (share := percentage(value)) is not None:
+            return share
+    raise ValueError("a percentage, such as 10%")
 
 
 #: Options that are fields of the task, with the same names.
@@ -49,6 +59,7 @@ SERVICE: dict[str, Convert] = {
     "repeat": boolean,
     "concurrency": integer,
     "drain": duration,
+    "record": _KEEP,
     "requires": _KEEP,
     **{name: OPTIONS[name] for name in (*_TASK, "description") if name in OPTIONS},
 }
@@ -60,6 +71,7 @@ _SCALING: dict[str, Convert] = {
     "target": integer,
     "down_after": duration,
 }
+_RECORD: dict[str, Convert] = {"sample": _share, "keep": duration, "size": parse_size}
 _BATCH: dict[str, Convert] = {"most": integer, "rows": integer}
 #: Path at which a replica of a model answers after it has tested the model.
 MODEL_HEALTH = "/ready"
@@ -133,6 +145,7 @@ def make_service(
         drain=done.get("drain"),
         checks_answers=update.get("answers", True),
         gate=update.get("workflow"),
+        record=_read_recording(reader, done.get("record", False)),
     )
     if "answers" in update and not (is_model or model):
         reader.add_problem("update.gates.answers", "is only for a service with a `model`")
@@ -154,6 +167,13 @@ def make_service(
         reader.add_problem("replicas", problem.message, replicas, problem.allowed)
     description = done.get("description", "")
     return Workflow(name, (task,), description=description, service=service), replicas
+
+
+def _read_recording(reader: FieldReader, given: Any) -> Recording | None:
+    if isinstance(given, bool):
+        return Recording() if given else None
+    fields = reader.read_mapping(given, "record", "true, false, or sample, keep and size")
+    return Recording(**reader.read_fields(fields, "record", _RECORD))
 
 
 def _read_scaling(reader: FieldReader, given: Mapping[str, Any]) -> Scaling | None:

@@ -19,6 +19,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from grampus.domain.access.caller import Caller
+from grampus.domain.datasets.records import SPOOL_FOLDER
 from grampus.errors import GrampusError
 from grampus.gateway.core.credentials import Keys
 from grampus.gateway.core.visitors.site import Site
@@ -83,6 +84,7 @@ class GatewayFeed:
         self._has_users = asyncio.Event()
         self._access_log = "" if access_log is None else str(access_log.absolute())
         self._trusted_proxies = trusted_proxies
+        self._records = str(folder.absolute() / SPOOL_FOLDER)
         self._keys = keys
         self._read_endpoints = read_endpoints
         self._read_wanted = read_wanted
@@ -140,7 +142,7 @@ class GatewayFeed:
             self._gateway = os.urandom(8).hex()
         start = Start(
             self._keys, self._shown, authority, f"{version('grampus')} {MESSAGES_NUMBER}",
-            self._access_log, self._trusted_proxies,
+            self._access_log, self._trusted_proxies, "" if is_workbench else self._records,
         )  # fmt: skip
         return [start, Audience(replace(self.site, is_workbench=is_workbench)), self._endpoints]
 

@@ -30,7 +30,7 @@ async def call_gateway(
     if call.json is not None:
         # With a cookie, the gateway takes such a request only from its own origin.
         origin = f"{scheme}://{url.netloc.decode()}"
-        headers |= {"Content-Type": "application/json", "Origin": origin}
+        headers = {"Content-Type": "application/json", "Origin": origin} | headers
     method, body = "GET" if call.json is None else "POST", bytearray()
     try:
         async with (

@@ -8,8 +8,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from random import Random
 
 from grampus.api.backend import BlobStore
+from grampus.api.datasets.records import StoredRecords
 from grampus.clock import Clock
 from grampus.domain.model import read_manifest
 from grampus.errors import GrampusError, Refused
@@ -27,6 +29,7 @@ from grampus.ledger.services.queries.preflights import (
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.gate import follow_gate
+from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_requests
 from grampus.server.preflight.replay import Ask, Replay
 from grampus.server.preflight.rules import Verdict, computes_embeddings, is_due, refuse
 
@@ -37,6 +40,8 @@ INTERVAL_S = 0.25
 MAX_TROUBLE_MS = 120_000
 #: The pause after a manifest couldn't be read, or a gate couldn't start.
 RETRY_S = 5.0
+#: Requests are replayed from so many of the newest segments of records.
+RECENT_SEGMENTS = 8
 
 
 class PreflightDriver:
@@ -103,23 +108,25 @@ class PreflightDriver:
     async def _find_verdict(self, key: str) -> Verdict:
         verdict: Verdict | None = None
         trouble_since: int | None = None
+        recorded: list[Recorded] = []
         while verdict is None:
             await asyncio.sleep(INTERVAL_S)
             preflight, began = self._preflights[key], self._clock.ticks()
             try:
-                verdict = await self._look(preflight)
+                verdict = await self._look(preflight, recorded)
             except GrampusError as error:
                 trouble_since = began if trouble_since is None else trouble_since
                 if self._clock.ticks() - trouble_since >= MAX_TROUBLE_MS:
                     verdict = refuse(preflight.service, f"it couldn't be tried: {error}")
         return verdict
 
-    async def _look(self, preflight: Preflight) -> Verdict | None:
+    async def _look(self, preflight: Preflight, recorded: list[Recorded]) -> Verdict | None:
         _, state = await self._reads.query_with_retries(find_gate_run, preflight)
         if not state and not is_due(preflight, self._clock.now()):
             return None
         if not state and preflight.is_replayed:
-            verdict = await Replay(preflight, self._key(), self._ask, self._read_blob).run()
+            recorded[:] = recorded or await self._read_recorded(preflight.service)
+            verdict = await Replay(preflight, self._key(), self._ask, self._read_blob).run(recorded)
             if not (verdict.has_passed and preflight.gate):
                 return verdict
         found = await self._reads.query_with_retries(follow_gate, preflight, self._clock.now())
@@ -130,6 +137,12 @@ class PreflightDriver:
             await asyncio.sleep(RETRY_S)
             raise Refused(answer.reason)
         return None
+
+    async def _read_recorded(self, service: str) -> list[Recorded]:
+        stored = await StoredRecords.open(self._reads, self._blobs(), service, self._clock.now())
+        records = await stored.sample(stored.segments[:RECENT_SEGMENTS], 10 * MAX_REQUESTS)
+        Random(0).shuffle(records)
+        return await asyncio.to_thread(choose_requests, service, records)
 
     async def _mark_embeddings(self) -> None:
         known: dict[str, bool | None] = {}

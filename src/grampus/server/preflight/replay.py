@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -14,12 +15,24 @@ from grampus.domain.model import read_manifest
 from grampus.domain.service import service_path
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
-from grampus.server.preflight.rules import Verdict, is_handled, judge_example, make_up_requests
+from grampus.server.preflight.recorded import Recorded
+from grampus.server.preflight.rules import (
+    Verdict,
+    find_recorded_fault,
+    is_handled,
+    judge_example,
+    make_up_requests,
+    refuse,
+)
 
 Ask = Callable[[ServiceCall], Awaitable[ServiceReply]]
 ReadBlob = Callable[[str], Awaitable[bytes]]
 
 TIMEOUT_S = 300.0
+#: The time for one recorded request, and the time after which no further one is sent.
+RECORDED_S, REPLAY_S = 40.0, 30.0
+#: With fewer recorded requests, the example is tried too.
+ENOUGH_RECORDED = 10
 #: A replica refuses a larger request.
 _MAX_EXAMPLE_BYTES = 16 << 20
 
@@ -34,7 +47,46 @@ class Replay:
         self._ask = ask
         self._read_blob = read_blob
 
-    async def run(self) -> Verdict:
+    async def run(self, recorded: Sequence[Recorded] = ()) -> Verdict:
+        """Pass the same `recorded` for each try."""
+        replies = await self._replay(recorded)
+        handled, fault = sum(map(is_handled, replies)), find_recorded_fault(replies)
+        if fault or handled < ENOUGH_RECORDED:
+            # The example's error can be quoted, so it says more.
+            verdict = await self._try_example()
+            if not verdict.has_passed or not (fault or handled):
+                return verdict
+        if fault:
+            return refuse(self._preflight.service, fault)
+        return Verdict(True, f"it handled {handled} of {len(replies)} recorded requests")
+
+    async def _replay(self, recorded: Sequence[Recorded]) -> list[ServiceReply]:
+        live, following = self._preflight.live, self._preflight.following
+        now, replies = asyncio.get_running_loop().time, []
+        until = now() + REPLAY_S
+        # One request may even crash a replica, or make it hang.
+        odd = next((each for each in recorded if each.losses > 1), None)
+        for each in recorded:
+            if each is odd or now() > until:
+                continue
+            reply = await self._send(following, each)
+            if is_handled(reply):
+                replies.append(reply)
+            elif live.answers_since is None:
+                if each.version == live.model and reply.status >= 400:
+                    replies.append(reply)
+            elif is_handled(await self._send(live, each)):
+                replies.append(reply)
+        return replies
+
+    async def _send(self, revision: Revision, each: Recorded) -> ServiceReply:
+        try:
+            return await self._call(revision, each.path, each.body, each.headers, RECORDED_S)
+        except ServerUnreachable:
+            each.losses += 1
+            raise
+
+    async def _try_example(self) -> Verdict:
         live, following = self._preflight.live, self._preflight.following
         if live.has_own_program or following.has_own_program:
             return Verdict(True, "it wasn't tried, because its program has its own API")
@@ -79,14 +131,19 @@ class Replay:
         return await self._call(revision, path, body, headers)
 
     async def _call(
-        self, revision: Revision, path: str, body: bytes | None, headers: dict[str, str]
+        self,
+        revision: Revision,
+        path: str,
+        body: bytes | None,
+        headers: dict[str, str],
+        timeout_s: float = TIMEOUT_S,
     ) -> ServiceReply:
         headers = headers | {
             "Authorization": f"Bearer {self._token}",
             "Grampus-Revision": str(revision.number),
         }
         path = service_path(self._preflight.service) + path
-        reply = await self._ask(ServiceCall(path, headers, body, TIMEOUT_S))
+        reply = await self._ask(ServiceCall(path, headers, body, timeout_s))
         if reply.status in (401, 429, 502, 503, 504):
             # The gateway may not know the replica yet, or its worker has gone.
             raise ServerUnreachable(f"a request to {revision.model} got status {reply.status}")

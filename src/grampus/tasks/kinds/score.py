@@ -43,4 +43,5 @@ def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
                     " full path, or the task a `cwd`"
                 )
     action = replace(action, params=evaluate(action.params, scope))
-    return score_tables(action, folder, source, target, scope["run"]["id"], task.name)
+    version = "@".join(os.environ.get(f"GRAMPUS_MODEL_{each}", "") for each in ("NAME", "VERSION"))
+    return score_tables(action, folder, source, target, scope["run"]["id"], task.name, version)

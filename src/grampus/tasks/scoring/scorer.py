@@ -72,7 +72,7 @@ class UnknownOutputs(TaskFailure):
 class Scorer:
     """Scores pieces with an open model."""
 
-    def __init__(self, action: Score, model: Model, has_files: bool) -> None:
+    def __init__(self, action: Score, model: Model, has_files: bool, version: str = "") -> None:
         """`has_files`: whether the rows contain files."""
         try:
             model.check_params(action.params)
@@ -85,6 +85,7 @@ class Scorer:
         #: The columns that the model returns, without rows; {} if they are not known yet.
         self._no_outputs = as_columns(empty_outputs(model.signature), 0)
         self._marks = [ERROR] if action.on_error == "mark" else []
+        self._version = [pa.scalar(version)] if action.version_column else []
         #: The number of marked rows in finished results, and the place and error of the first.
         self.bad_rows, self.first_bad = 0, ""
 
@@ -162,6 +163,7 @@ class Scorer:
                     writer = _writer(writing.path, piece, rows, header, batch)
                     first = {name: each.type for name, each in outputs.items()}
                 results = in_columns(outputs, first, batch.num_rows)
+                marks += [pa.repeat(each, batch.num_rows) for each in self._version]
                 writer.write([*(batch.column(at) for at in kept), *results, *marks])
                 writing.rows += batch.num_rows
             if writer is None:
@@ -170,6 +172,7 @@ class Scorer:
                 writer = _writer(writing.path, piece, rows, header)
                 none = with_gaps(none, 0, []) if self._marks else none
                 marks = [error_column(0, []) for _ in self._marks]
+                marks += [pa.repeat(each, 0) for each in self._version]
                 writer.write([*(rows.empty_column(at) for at in kept), *none.values(), *marks])
         except RowFault as fault:
             raise _located(fault, path, writing.rows, rows) from fault
@@ -187,9 +190,15 @@ class Scorer:
     def _header(self, path: str, rows: Rows, kept: Sequence[int], outputs: list[str]) -> list[str]:
         names = [rows.columns[at] for at in kept]
         try:
-            return result_names(names, outputs, self._marks, self._action.rename)
+            names = result_names(names, outputs, self._marks, self._action.rename)
         except TaskFailure as error:
             raise TaskFailure(f"the result of {path} {error}") from None
+        if not (column := self._action.version_column):
+            return names
+        if column in names or column in rows.columns[len(rows.schema) :]:
+            text = f"the result of {path} has a column {column!r} already"
+            raise TaskFailure(f"{text}: choose another name for the version's column")
+        return [*names, column]
 
     def _kept(self, rows: Rows) -> list[int]:
         """Returns the numbers of the columns that are copied into the result. Those of a partition

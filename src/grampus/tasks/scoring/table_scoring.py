@@ -41,12 +41,18 @@ T = TypeVar("T")
 
 
 def score_tables(
-    action: Score, model_folder: str, source: Sequence[str], target: str, run: str, task: str
+    action: Score,
+    model_folder: str,
+    source: Sequence[str],
+    target: str,
+    run: str,
+    task: str,
+    version: str = "",
 ) -> dict[str, int]:
     """Scores the pieces that this task is the first to claim in its run.
 
     `source` and `target` are those of `action` without templates. Returns the result of the task.
-    Raises TaskFailure."""
+    `version` is a name such as `delay@3`. Raises TaskFailure."""
     model = cache(lambda: open_model(Path(model_folder)))
     files = find_files(source, target, notice, lambda: bool(model().upload_inputs))
     are_tables = is_table(files[0].path)
@@ -70,6 +76,7 @@ def score_tables(
         # Results of earlier releases stay valid without these options.
         *sorted(action.rename.items()),
         *([action.on_error] if action.on_error != "fail" else []),
+        *([action.version_column, version] if action.version_column else []),
     )
     keys = {piece: piece.key(settings) for piece in pieces}
     before = {piece for piece in pieces if _is_done(results, piece, keys[piece], run)}
@@ -84,7 +91,7 @@ def score_tables(
         if results.find(piece.result, key) or not results.claim(key, is_own):
             continue
         if scorer is None:
-            scorer = Scorer(action, model(), not are_tables or bool(model().file_inputs))
+            scorer = Scorer(action, model(), not are_tables or bool(model().file_inputs), version)
         try:
             found = scorer.score(piece, partitions.get(piece.file, {}), key, results)
         except TaskFailure as error:

@@ -19,6 +19,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.worker.process.file_tree import remove
 
@@ -156,6 +157,9 @@ class Copies:
             copy.save()
         except OSError:
             self.discard(copy)
+        else:
+            if is_records(copy.record.dataset):  # They would outlast their expiry here.
+                self.discard(copy)
 
     def discard(self, copy: Copy) -> None:
         """Forgets a copy. If it is lent, its files go with the attempt's working directory."""

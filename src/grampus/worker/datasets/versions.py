@@ -13,6 +13,7 @@ from grampus.datasets.entries import REPLACED_PATH, Entry
 from grampus.datasets.index import Index, read_index
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.restore import read_replaced
+from grampus.domain.datasets.records import RECORDS_FILE, is_records
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.worker.datasets.deployed_files import DeployedFiles
 
@@ -36,6 +37,8 @@ class Opened:
 
 def open_version(given: GivenDataset, deployed: str, fetch: Fetch) -> Opened:
     """`deployed` is the dataset's folder in the bundle, or "". Raises Damaged and OSError."""
+    if is_records(given.dataset):
+        return Opened(None, DeployedFiles("", None, b""), {RECORDS_FILE})
     if given.content is None:
         return Opened(None, DeployedFiles(deployed, None, b""))
     index = read_index(given.content, fetch)

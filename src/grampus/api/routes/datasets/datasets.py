@@ -43,6 +43,7 @@ from grampus.datasets.blobs import Damaged
 from grampus.datasets.entries import show_path
 from grampus.datasets.index import MAX_PACK_BYTES
 from grampus.domain.access.roles import Role
+from grampus.domain.datasets.records import RECORDS_FILE, describe_no_records, is_records
 from grampus.domain.datasets.versions import (
     MAX_FILES,
     MAX_RANGE_BYTES,
@@ -99,6 +100,8 @@ def _dataset(view: DatasetView) -> DatasetAnswer:
 
 
 def _no_dataset(name: str) -> NotFound:
+    if is_records(name):
+        return NotFound(describe_no_records(name))
     return NotFound(f"there is no dataset {name}. To list them, run: grampus dataset list")
 
 
@@ -122,6 +125,8 @@ async def _find(
 async def _require_writable(backend: Backend, name: str) -> None:
     if not is_name(name):
         text = "not a valid name of a dataset"
+        if is_records(name):
+            text = "only its service writes records"
         raise InvalidInput([Problem(text, field="name", found=repr(name), allowed=NAME)])
     await require_version(backend, DATASET_VERSION, "a dataset")
 
@@ -195,7 +200,11 @@ async def list_files(
     run: TheViewpoint,
     limit: Annotated[int, Query(ge=1, le=MAX_FILES, description="How many to list.")] = 1_000,
 ) -> DatasetFileList:
-    index = await read_stored_index(backend, await _find(backend, rights, name, version, run))
+    stored = await _find(backend, rights, name, version, run)
+    if is_records(name):
+        file = DatasetFile(path=RECORDS_FILE, kind="file", size=stored.content.size, target="")
+        return DatasetFileList(items=[file])
+    index = await read_stored_index(backend, stored)
     files = (
         DatasetFile(path=each.name, kind=each.kind, size=each.size, target=show_path(each.target))
         for each in index.entries.values()

@@ -24,10 +24,11 @@ from grampus.ledger.apply_versions import (
     SCALING_VERSION,
     SERVICE_VERSION,
 )
+from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.models.followed import (
     explain_unfollowed,
 )
-from grampus.ledger.models.rejections import Definitions, list_rejections
+from grampus.ledger.models.rejections import Definitions, list_rejections, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.preflights import (
     compares_answers,
@@ -201,6 +202,8 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
                 has_own_program=graph.tasks[0].model is not None,
                 is_held=is_replica and is_held(queries, workflow, version),
                 compares_answers=share is not None and compares_answers(queries, workflow, version),
+                record=read_recording(queries, workflow) if is_replica else None,
+                model_text=model_text(graph.tasks[0].served),
             )
         )  # fmt: skip
     return found

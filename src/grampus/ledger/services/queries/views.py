@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.service import ReplicaState
-from grampus.domain.workflow import Scaling, StepwiseUpdate
+from grampus.domain.workflow import Recording, Scaling, StepwiseUpdate
 
 
 class ReplicaView(Struct, frozen=True):
@@ -244,6 +244,9 @@ class EndpointView(Struct, frozen=True):
     is_held: bool = False
     #: True if the live version gets the requests that this next one doesn't handle.
     compares_answers: bool = False
+    #: The setting of its service, and its model for the records, such as `delay@3`.
+    record: Recording | None = None
+    model_text: str = ""
 
     @property
     def is_model_server(self) -> bool:

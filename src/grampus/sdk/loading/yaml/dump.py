@@ -117,8 +117,14 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
         top["concurrency"] = service.concurrency
     if service.drain is not None:
         top["drain"] = format_duration(service.drain)
+    if (record := service.record) is not None:
+        top["record"] = {
+            "sample": f"{100 * record.sample:.10g}%",
+            "keep": format_duration(record.keep),
+            "size": format_size(record.size),
+        }
     elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain", "checks_answers", "gate")
-    update = _changed(service, Service(), elsewhere)
+    update = _changed(service, Service(), (*elsewhere, "record"))
     if service.update is not None:
         update |= write_steps(service.update, _changed(service.update, StepwiseUpdate()))
     if not service.checks_answers:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
+import threading
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -13,10 +15,11 @@ from typing import IO
 
 from msgspec.structs import replace
 
-from grampus.datasets.blobs import MISSING, Damaged
+from grampus.datasets.blobs import MISSING, Damaged, Fetch
 from grampus.datasets.index import Index
 from grampus.datasets.restore import restore
 from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.scalars.size import describe_size
 from grampus.errors import Refused
@@ -28,6 +31,7 @@ from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.datasets.copies import Copies, Copy, Loan
 from grampus.worker.datasets.copy_thread import CopyThread
 from grampus.worker.datasets.dlt_state import forget_other_folders
+from grampus.worker.datasets.records import write_records
 from grampus.worker.datasets.versions import Opened, clone, open_version
 from grampus.worker.datasets.work_paths import (
     FIXED_FOLDERS,
@@ -74,7 +78,8 @@ class DatasetLending:
         """`folder` is the worker's. `has_mounts` says whether the warden can show folders."""
         self.copies = Copies(folder.absolute() / "datasets" / "copies", now)
         self._fixed = folder.resolve() / FIXED_FOLDERS
-        self._transfer, self._has_mounts = transfer, has_mounts
+        self._transfer, self._has_mounts, self._now = transfer, has_mounts, now
+        self._one_at_a_time = threading.Lock()
         #: The fixed folders that attempts have.
         self._occupied: set[str] = set()
 
@@ -133,6 +138,11 @@ class DatasetLending:
 
         def work() -> tuple[Opened, bytes]:
             opened = open_version(given, part.deployed, open_blob)
+            if is_records(given.dataset):
+                write_records(
+                    given, copy, partial(self._open_once, open_blob), thread.progress, self._now()
+                )
+                return opened, b""
             index = opened.index
             if neighbor and index and not copy.files.exists() and self._lacks_packs(index):
                 clone(neighbor, copy.files, index, thread.progress)
@@ -179,6 +189,14 @@ class DatasetLending:
             return file
 
         with thread.call(open_file()) as file:
+            yield file
+
+    @contextmanager
+    def _open_once(self, fetch: Fetch, hash: str) -> Iterator[IO[bytes]]:
+        """Leaves no copy of the blob on a cluster's worker."""
+        with self._one_at_a_time, fetch(hash) as file:
+            if self._transfer.cleanup is not None:
+                self._transfer.blobs.remove(hash, math.inf)
             yield file
 
     def let_go(self, staged: StagedAttempt, hash: str) -> None:

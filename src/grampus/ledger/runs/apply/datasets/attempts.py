@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.datasets.damage import advise, find_damage
+from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
@@ -85,7 +86,12 @@ def _keeps_version(
     if (key := read_given(db, run, reader, name)) is None:
         return False
     if db.value(f"SELECT round FROM dataset_use WHERE {_CURRENT}", (run, reader, name)) == round:
-        return True
+        if not is_records(name) or has_version(db, key):
+            return True
+        text = f"records of {name} expired while it ran, so later attempts read a newer version"
+        if reader in graph.maps:
+            add_warning(tx, run, text, index=reader)
+        return False
     has_results = reader in graph.maps and db.one(
         "SELECT 1 FROM element WHERE run = ? AND idx >= ? AND idx < ? AND state = 'SUCCEEDED'",
         (run, element_index(reader, 0), element_index(reader + 1, 0)),

@@ -1,0 +1,1 @@
+"""The stored form of recorded requests, and the table that readers get. See ../DESIGN.md."""
