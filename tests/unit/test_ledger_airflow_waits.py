@@ -131,6 +131,20 @@ def test_a_cancelled_task_does_not_go_on(name, count, has_process):
     assert not dag.db.one("SELECT 1 FROM airflow_wait")
 
 
+@pytest.mark.parametrize(("name", "count"), [("a", None), ("a.0", 1)])
+@pytest.mark.parametrize("trigger", ["pauses", "starts", "cleans up", "is a timer"])
+def test_a_cancel_that_the_trigger_has_missed_gives_a_warning(name, count, trigger):
+    dag, has_process = Waits(waiting("a", count)), trigger in ("starts", "cleans up")
+    more = {"is_timer": True} if trigger == "is a timer" else {}
+    dag.hand_over(name, due=0 if has_process else HOUR, **more)
+    dag.propose(CancelTask(dag.now, "r", "a", "ada"))
+    if trigger == "cleans up":
+        dag.propose(HandOverTry(dag.now, "r", name, 2, HandOver("")))
+    if has_process:
+        dag.stop(name, "CANCELLED", -15)
+    assert dag.db.value("SELECT count(*) FROM run_warning") == (trigger in ("pauses", "starts"))
+
+
 def test_a_timer_has_no_process_and_many_turns_leave_few_rows():
     dag = Waits(waiting("a"))
     for _ in range(3 * KEPT_ATTEMPTS):

@@ -82,6 +82,8 @@ class HandOver(Struct, frozen=True, tag=True):
     holds: tuple[Held, ...] = ()
     #: The servers store it encrypted.
     state: Annotated[str, Meta(max_length=MAX_STATE)] = ""
+    #: The trigger only waits for a time, so it has nothing to clean up.
+    is_timer: bool = False
 
 
 class ReadHandOver(Struct, frozen=True, tag=True):

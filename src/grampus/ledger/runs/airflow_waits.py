@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import NamedTuple
 
 import msgspec
@@ -42,12 +41,6 @@ def read_wait(db: Database, graph: Graph, run: str, index: int) -> WaitRow | Non
         (run, index),
     )
     return None if row is None else WaitRow(msgspec.json.decode(row[0], type=HandOver), *row[1:])
-
-
-def close_waits(db: Database, graph: Graph, run: str, indexes: Iterable[int]) -> None:
-    for index in indexes:
-        if can_hand_over(db, graph, index):
-            db.execute("DELETE FROM airflow_wait WHERE run = ? AND idx = ?", (run, index))
 
 
 def current_task(db: Database, graph: Graph, run: str, index: int) -> Task:

@@ -19,7 +19,7 @@ from grampus.domain.airflow.waiting import Held
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.tasks.airflow import library
 from grampus.tasks.airflow.engine.attempt import Attempt
-from grampus.tasks.airflow.engine.deferral import Deferral, HandedOver, pass_on
+from grampus.tasks.airflow.engine.deferral import Deferral, HandedOver, pass_on, stay
 from grampus.tasks.airflow.engine.term_watch import cancelling_on_term
 
 #: On a crowded worker, turns get longer, because a trigger may sleep before it first checks.
@@ -49,10 +49,10 @@ def held_by(task: Any, settings: Settings) -> tuple[Held, ...]:
 
 
 async def first_event(
-    trigger: Any, deferral: Deferral, attempt: Attempt, on_term: Callable[[], None] = lambda: None
+    trigger: Any, deferral: Deferral, attempt: Attempt, on_cancel: Callable[[], None] = lambda: None
 ) -> Any:
     """Raises TriggerTimeout, CancelledError after TERM, and whatever the trigger raises."""
-    turn = None
+    turn, is_cancelled = None, False
     if attempt.is_crowded and not deferral.holds:
         seconds = TURNS_S[min(deferral.turns, len(TURNS_S) - 1)]
         turn = asyncio.get_running_loop().call_later(seconds, _give_way, deferral, attempt)
@@ -61,6 +61,12 @@ async def first_event(
         # The event may have come in time, while the trigger had no process.
         left = max(left, _LAST_CHECK_S)
     timeout = asyncio.timeout(left)
+
+    def on_term() -> None:
+        nonlocal is_cancelled
+        if is_cancelled := not _is_still_deferred(attempt):
+            on_cancel()
+
     try:
         with cancelling_on_term(on_term):
             async with timeout:
@@ -70,7 +76,7 @@ async def first_event(
             raise TriggerTimeout from None
         raise
     except asyncio.CancelledError:
-        if not library.is_before(3, 3) and not is_still_deferred(attempt):
+        if is_cancelled and not library.is_before(3, 3):
             await trigger.on_kill()
         raise
     finally:
@@ -78,9 +84,11 @@ async def first_event(
             turn.cancel()
         with suppress(Exception):  # As in Airflow's triggerer.
             await trigger.cleanup()
+        if is_cancelled:
+            stay(attempt)  # Otherwise the run warns that the trigger has missed this.
 
 
-def is_still_deferred(attempt: Attempt) -> bool:
+def _is_still_deferred(attempt: Attempt) -> bool:
     """Returns True if only the worker stops, so that the trigger's job has to keep running."""
     if attempt.phase != "trigger":
         return False

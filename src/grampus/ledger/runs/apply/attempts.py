@@ -16,7 +16,7 @@ from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import CLEAR_REASON_VERSION, LEASE_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
-from grampus.ledger.runs.airflow_waits import close_waits, current_task, pool_claims, read_wait
+from grampus.ledger.runs.airflow_waits import current_task, pool_claims, read_wait
 from grampus.ledger.runs.apply import endpoints
 from grampus.ledger.runs.apply.booked.ends import BookedEnd, end_booking, grow_memory, was_preempted
 from grampus.ledger.runs.apply.booked.gangs import end_member
@@ -38,6 +38,7 @@ from grampus.ledger.runs.apply.rows.partial_rows import (
     store_partial,
 )
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, make_ready, read_run, table_of
+from grampus.ledger.runs.apply.rows.wait_rows import close_waits
 from grampus.ledger.runs.apply.task_control import take_cancel
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.warden_losses import FREE_LOSS, is_free_loss
@@ -375,7 +376,7 @@ def _finish(
         go_on(tx, command, row, graph, index, attempt, wait)
         return
     if wait:
-        close_waits(tx.db, graph, row.id, [index])
+        close_waits(tx, graph, row.id, [index])
     if suspends:
         suspend(tx, at, row, graph)
         return

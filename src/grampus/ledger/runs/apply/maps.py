@@ -29,10 +29,10 @@ from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.ledger.apply_versions import PARTIAL_VERSION
 from grampus.ledger.runs.airflow_rows import read_instances
-from grampus.ledger.runs.airflow_waits import close_waits
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials, keeps_partial
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, emit_ready
+from grampus.ledger.runs.apply.rows.wait_rows import close_waits
 from grampus.ledger.runs.apply.rows.work_rows import open_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import MapProgress, TaskFinished
@@ -290,7 +290,7 @@ def count_end(
     )  # fmt: skip
     if task in graph.looking:
         close_looks(tx, row.id, [index])
-    close_waits(tx.db, graph, row.id, [index])
+    close_waits(tx, graph, row.id, [index])
     found = read_map(tx, row.id, task)
     if graph.is_airflow and state == TaskState.SKIPPED and not found.halted:
         succeeded = True  # The element has skipped itself, so it is done.
@@ -340,7 +340,7 @@ def halt_map(
     )
     if index in graph.looking:
         close_looks(tx, row.id, ended)
-    close_waits(tx.db, graph, row.id, ended)
+    close_waits(tx, graph, row.id, ended)
     has_work = index in graph.starts or waits_for_leader(graph.tasks[index])
     works = [index, *ended] if has_work else [index]
     tx.db.executemany(

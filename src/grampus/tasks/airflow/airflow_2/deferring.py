@@ -23,7 +23,6 @@ from grampus.tasks.airflow.triggers import (
     TriggerTimeout,
     first_event,
     held_by,
-    is_still_deferred,
     moment_of,
 )
 
@@ -81,10 +80,5 @@ async def _first_event(deferral: Deferral, ti: Any, attempt: Attempt) -> Any:
     arguments = BaseSerialization.deserialize(deferral.trigger_arguments)
     trigger = import_string(deferral.trigger)(**arguments)
     trigger.task_instance, trigger.trigger_id = ti, 1
-
-    def show_cancel() -> None:
-        """Triggers such as BigQuery's cancel their job if their task is no longer deferred."""
-        if not is_still_deferred(attempt):
-            ti.set_state("failed")
-
-    return await first_event(trigger, deferral, attempt, show_cancel)
+    # Triggers such as BigQuery's cancel their job if their task is no longer deferred.
+    return await first_event(trigger, deferral, attempt, lambda: ti.set_state("failed"))

@@ -97,5 +97,6 @@ def pass_on(attempt: Attempt, deferral: Deferral, due: int = 0) -> None:
         due = max(deferral.moment, 0)
         reason = f"deferred until {to_datetime(due).isoformat(' ', 'seconds')}"
     due = max(min(due, deferral.limit or due), 0)
-    attempt.cluster.hand_over(HandOver(phase, reason, due, deferral.holds, state))
+    is_timer = bool(deferral.moment)
+    attempt.cluster.hand_over(HandOver(phase, reason, due, deferral.holds, state, is_timer))
     raise HandedOver

@@ -15,10 +15,11 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import FLOW_VERSION, NOTEBOOK_NEEDS_VERSION
-from grampus.ledger.runs.airflow_waits import close_waits, current_task
+from grampus.ledger.runs.airflow_waits import current_task
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
+from grampus.ledger.runs.apply.rows.wait_rows import close_waits
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import TaskBegun, TaskFinished, TaskReady
@@ -220,7 +221,7 @@ def finish_tasks(
         [(after, reason, ended_at or at, row.id, index) for index, _, after in ended],
     )
     if graph.is_airflow:
-        close_waits(tx.db, graph, row.id, [index for index, _, _ in ended])
+        close_waits(tx, graph, row.id, [index for index, _, _ in ended])
     if graph.looking:
         close_looks(tx, row.id, [index for index, _, _ in ended if index in graph.looking])
     for index, _, after in ended:
