@@ -51,6 +51,7 @@ def test_waiting_takes_no_slot_and_a_deferred_task_survives_its_worker(tmp_path,
         finish(client, cancelled, "CANCELLED")
         has_no_hook = version == 3 and any(f"-3.{x}." in AIRFLOW_PYTHON for x in (1, 2))
         assert words("cancelled") == ["submitted", "watched", "killed"] or has_no_hook
+        assert not client.run(cancelled).warnings
     with ground.up(slots=1), ground.client(120) as client:
         until(lambda: len(words("survives")) > 2, 120)
         (project.marks / "survives.done").touch()
@@ -80,3 +81,4 @@ def test_sensors_and_triggers_take_turns_on_a_crowded_worker(tmp_path, version):
             finish(client, run)
         assert words("survives") == ["submitted", "watched", "watched"]
         assert len(client.task(sensors, "counting").attempts) == 1
+        assert "took turns" in client.run(crowd).warnings[0].text

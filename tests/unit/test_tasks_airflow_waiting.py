@@ -4,13 +4,15 @@ import os
 import subprocess
 import sys
 import venv
+from datetime import timedelta
 from functools import cached_property
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
+from grampus.domain.airflow.dates import to_datetime
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Settings, TaskFacts
 from grampus.domain.airflow.requests import HandOver
 from grampus.domain.airflow.waiting import MAX_STATE, frees_slots
@@ -19,7 +21,7 @@ from grampus.tasks.airflow import library, virtualenvs
 from grampus.tasks.airflow.engine import deferral
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.engine.deferral import Deferral, HandedOver, pass_on, take_over
-from grampus.tasks.airflow.poking import take_one_turn
+from grampus.tasks.airflow.poking import count_earlier_turns, save_first_look, take_one_turn
 from grampus.tasks.airflow.triggers import held_by
 
 DEFERRAL = Deferral(trigger="a.Job", trigger_arguments={}, method="m", arguments={}, started=1)
@@ -32,7 +34,8 @@ def counter(n=0):
     return add
 add = counter()
 class Sensor:
-    on_execute_callback = _pre_execute_hook = None
+    on_execute_callback = _pre_execute_hook = execution_timeout = None
+    timeout = 100
     hook = cached_property(lambda self: object())
     def _get_next_poke_interval(self): return 5
     def poke(self):
@@ -50,6 +53,13 @@ class Sensor:
         ("pass", "import weakref; group = weakref.proxy(weakref)", True),
         ("self.cache.add_note('x')", "cache = OSError()", True),
         ("Sensor.numbers = None", "numbers = iter(())", False),
+        ("client.submit()", "", False),
+        ("from client import submit; submit()", "", False),
+        ("pass", "poke = client.submit", False),
+        ("pass", "def __init__(self): self.check = client.submit", False),
+        ("pass", "def __init__(self): self.on_failure_callback = client.submit", True),
+        ("self.job", "job = cached_property(lambda self: 1)", False),
+        ("self.job()", "import functools; job = functools.cache(lambda self: 1)", False),
         ("self.job = 1", "", False),
         ("Sensor.job = 1", "", False),
         ("count += 1", "", False),
@@ -61,8 +71,13 @@ class Sensor:
         ("pass", "mode = property()", False),
     ],
 )
-def test_only_a_sensor_whose_poke_leaves_no_trace_gives_way(poke, more, leaves):
-    names = {"__name__": "dag", "cached_property": cached_property}
+def test_only_a_sensor_whose_poke_leaves_no_trace_gives_way(
+    monkeypatch, capsys, poke, more, leaves
+):
+    monkeypatch.setitem(sys.modules, "client", client := ModuleType("client"))
+    client.__file__ = "/site-packages/client.py"
+    exec("jobs = []\ndef submit(*_): jobs.append(1)", vars(client))
+    names = {"__name__": "dag", "client": client, "cached_property": cached_property}
     exec(SENSOR.format(poke=poke, more=more), names)
     take_one_turn(sensor := names["Sensor"](), InterruptedError)
     sensor.poke()
@@ -73,6 +88,24 @@ def test_only_a_sensor_whose_poke_leaves_no_trace_gives_way(poke, more, leaves):
         assert sensor._get_next_poke_interval() == 5
         sensor.poke()
         assert sensor._get_next_poke_interval() == 5
+    assert ("new process" in capsys.readouterr().err) == leaves
+
+
+@pytest.mark.parametrize(
+    ("gave_way", "waited", "left"),
+    [(True, 70, (30, 130)), (True, 900, (0, 5)), (False, 70, (100, 200))],
+)
+def test_a_sensors_timeouts_cover_its_turns_and_it_stays_for_their_end(gave_way, waited, left):
+    names = {"__name__": "dag", "cached_property": cached_property}
+    exec(SENSOR.format(poke="pass", more=""), names)
+    take_one_turn(sensor := names["Sensor"](), InterruptedError)
+    sensor.execution_timeout = timedelta(seconds=200)
+    saved = save_first_look(attempt([], is_crowded=gave_way), to_datetime(0))
+    count_earlier_turns(sensor, saved, waited * 1000)
+    sensor.poke()
+    assert not gave_way or sensor._get_next_poke_interval() == 5
+    sensor.poke()
+    assert (sensor.timeout, sensor.execution_timeout.seconds) == left
 
 
 def test_an_operator_that_is_no_sensor_takes_no_turns():
@@ -100,6 +133,7 @@ def test_the_next_attempt_gets_the_deferral(fields, phase, due):
     with pytest.raises(HandedOver):
         pass_on(attempt(sent), given)
     assert (sent[0].phase, sent[0].due, sent[0].holds) == (phase, due, given.holds)
+    assert sent[0].is_timer == ("moment" in fields)
     following = attempt(sent, phase=phase)
     assert take_over(following) == given
     following.cluster.recall.assert_called_once_with("memory")

@@ -20,7 +20,7 @@ from airflow.sdk.execution_time import supervisor as _preloaded  # noqa: F401
 from airflow.sdk.execution_time import task_runner
 
 from grampus.clock import SystemClock
-from grampus.domain.airflow.dates import read_date, to_datetime, to_ms
+from grampus.domain.airflow.dates import to_datetime, to_ms
 from grampus.domain.airflow.facts import Settings
 from grampus.domain.workflow import Airflow
 from grampus.tasks.airflow import deferring
@@ -33,7 +33,13 @@ from grampus.tasks.airflow.engine.term_watch import end_if_terminated
 from grampus.tasks.airflow.expansion import skipped_by_element
 from grampus.tasks.airflow.other_runs import DagRun
 from grampus.tasks.airflow.parsing import parse
-from grampus.tasks.airflow.poking import take_one_turn, why_later
+from grampus.tasks.airflow.poking import (
+    count_earlier_turns,
+    read_first_look,
+    save_first_look,
+    take_one_turn,
+    why_later,
+)
 from grampus.tasks.airflow.supervisor import Supervisor, make, run_model
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.run_warnings import warn
@@ -106,7 +112,9 @@ def run_task(task: Any, supervisor: Supervisor) -> Outcome:
         return waiting
     serve_child(task, supervisor)
     supervisor.upstream = task.get_flat_relative_ids(upstream=True)
-    supervisor.first_look = read_date(attempt.saved) if attempt.saved else to_datetime(clock.now())
+    supervisor.first_look = (
+        read_first_look(attempt.saved) if attempt.saved else to_datetime(clock.now())
+    )
     looks = attempt.looks if attempt.saved else 0
     if deferral := take_over(attempt):
         supervisor.xcom, supervisor.skips = deferral.xcom, deferral.skips
@@ -114,13 +122,14 @@ def run_task(task: Any, supervisor: Supervisor) -> Outcome:
         from airflow.sdk.bases.sensor import AirflowRescheduleException
 
         take_one_turn(task, AirflowRescheduleException)
+    count_earlier_turns(task, attempt.saved, clock.now())
     while True:
         state, error = _execute(task, supervisor, looks, deferral)
         if state != "up_for_reschedule":
             return _outcome(task, supervisor, state, error)
         due = to_ms(supervisor.end.reschedule_date)
         if attempt.spec.task.poll is not None or attempt.can_hand_over:
-            saved = supervisor.first_look.isoformat()
+            saved = save_first_look(attempt, supervisor.first_look)
             return Outcome("later", why_later(attempt), due=due, saved=saved)
         time.sleep(max(due - clock.now(), 0) / 1000)
         supervisor.xcom.clear()

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from sqlalchemy import select
 
 from grampus.clock import SystemClock
-from grampus.domain.airflow.dates import read_date, to_datetime, to_ms
+from grampus.domain.airflow.dates import to_datetime, to_ms
 from grampus.domain.airflow.facts import name_of
 from grampus.domain.airflow.requests import TaskStatus
 from grampus.tasks.airflow.airflow_2 import database, rows, xcoms
@@ -30,7 +30,13 @@ from grampus.tasks.airflow.engine.deferral import Deferral, pass_on, stay, take_
 from grampus.tasks.airflow.engine.rendered_fields import record_fields
 from grampus.tasks.airflow.engine.term_watch import end_if_terminated
 from grampus.tasks.airflow.expansion import skipped_by_element
-from grampus.tasks.airflow.poking import take_one_turn, why_later
+from grampus.tasks.airflow.poking import (
+    count_earlier_turns,
+    read_first_look,
+    save_first_look,
+    take_one_turn,
+    why_later,
+)
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.run_warnings import warn
 
@@ -44,13 +50,14 @@ def run_task(task: Any, supervisor: Supervisor) -> Outcome:
     if waiting := wait_for_past(task, attempt, supervisor.runs, clock.now()):
         return waiting
     supervisor.enter_run(task.dag)
-    started = read_date(attempt.saved) if attempt.saved else to_datetime(clock.now())
+    started = read_first_look(attempt.saved) if attempt.saved else to_datetime(clock.now())
     deferral = take_over(attempt)
     _insert_instance(task, supervisor, to_datetime(deferral.started) if deferral else started)
     if deferral:
         _restore(task, supervisor, deferral)
     elif attempt.is_crowded:
         take_one_turn(task, AirflowRescheduleException)
+    count_earlier_turns(task, attempt.saved, clock.now())
     get_listener_manager().hook.on_starting(component=Runner())
     try:
         while True:
@@ -59,7 +66,8 @@ def run_task(task: Any, supervisor: Supervisor) -> Outcome:
                 return _outcome(task, supervisor, state, error)
             due = max(to_ms(each.reschedule_date) for each in _rows("task_reschedule", supervisor))
             if attempt.spec.task.poll is not None or attempt.can_hand_over:
-                saved = _first_look(supervisor) or started.isoformat()
+                earlier = "" if attempt.is_crowded else _first_look(supervisor)
+                saved = earlier or save_first_look(attempt, started)
                 return Outcome("later", why_later(attempt), due=due, saved=saved)
             time.sleep(max(due - clock.now(), 0) / 1000)
     finally:
@@ -95,7 +103,7 @@ def _insert_instance(task: Any, supervisor: Supervisor, started: datetime) -> No
     }
     # A sensor reads from these rows when it first looked, and how often.
     first = _first_look(supervisor)
-    since = read_date(first) if first else started
+    since = read_first_look(first) if first else started
     tries = {attempt.earlier_tries + 1} if first else set()
     if attempt.saved:
         tries.add(_try_number(supervisor))
