@@ -7,11 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from grampus.domain.airflow.facts import Settings
+from grampus.domain.airflow.facts import DagFacts, FileFacts, Settings, TaskFacts
 from grampus.domain.workflow import AirflowHome
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.home_choice import HomeChoice
 from grampus.sdk.deploying.airflow.home_layout import check_loops, find_layout
+from grampus.sdk.deploying.airflow.translation import Folder, translate
 
 OPT = ("/opt/airflow",)
 COMPOSE = """
@@ -97,10 +98,29 @@ def test_a_new_project_chooses_unless_its_workers_share_a_disk(asked, deployed, 
     assert re.search(expected, outcome)
 
 
-def test_a_search_through_a_link_to_the_top_is_refused():
+def test_the_first_task_with_a_process_checks_that_the_home_has_not_changed_the_dag():
+    tasks = (
+        TaskFacts("a", upstream=("b",), decides=True),
+        TaskFacts("b", upstream=("c",)),
+        TaskFacts("c", empty=True),
+    )
+    files = [FileFacts("w.py", (DagFacts("w", tasks, options="x", dag_count=2),), library="3.3.2")]
+    for project, expected in (("shop", {"b": 2}), ("", {})):
+        (verdict,) = translate(files, Folder(Settings(3), home=AirflowHome(project)))
+        settings = {task.name: task.airflow.settings for task in verdict.workflow.tasks}
+        assert {k: v["dag_count"] for k, v in settings.items() if "options" in v} == expected
+
+
+def test_a_link_to_the_top_always_gets_a_warning():
+    zipfile.ZipFile(bundle := io.BytesIO(), "w").close()
+    assert "twice" in check_loops(AirflowHome(links={"dags": "."}), bundle.getvalue())[0]
+
+
+@pytest.mark.parametrize("file", [("a.py", "glob(pattern, recursive=True)"), ("a.sh", "find -L .")])
+def test_a_search_through_a_link_to_the_top_is_refused(file):
     with zipfile.ZipFile(bundle := io.BytesIO(), "w") as archive:
-        archive.writestr("a.py", "glob(pattern, recursive=True)")
-    check_loops(AirflowHome(links={"dags": "etl"}), bundle.getvalue())
+        archive.writestr(*file)
+    assert not check_loops(AirflowHome(links={"dags": "etl"}), bundle.getvalue())
     with pytest.raises(InvalidInput, match="into a folder dags/"):
         check_loops(AirflowHome(links={"dags": "."}), bundle.getvalue())
 

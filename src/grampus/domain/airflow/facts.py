@@ -37,8 +37,11 @@ class Settings(Struct, frozen=True, omit_defaults=True):
     assets: bool = False
     #: By DAG id, the cron line that replaces its schedule, or None for manual runs only.
     schedules: dict[str, str | None] = {}
-    #: If its file reads variables: `TaskFacts.shape`, or `DagFacts.options` for the last task.
+    #: If its file reads variables: `TaskFacts.shape`.
     shape: str = ""
+    #: One task of a run checks that variables and the home haven't changed these `DagFacts`.
+    options: str = ""
+    dag_count: int = 0
     #: Whether a deferred or rescheduled try goes on in further attempts. The ledger reads this too.
     frees_slots: bool = False
     #: The pools in which deferred tasks keep their places.
@@ -152,6 +155,8 @@ class DagFacts(Struct, frozen=True, omit_defaults=True):
     #: The variables that its file reads on import, and a digest of its schedule and limits.
     variables: tuple[str, ...] = ()
     options: str = ""
+    #: How many DAGs its file creates.
+    dag_count: int = 0
 
 
 class FileFacts(Struct, frozen=True, omit_defaults=True):

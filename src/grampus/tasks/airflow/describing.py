@@ -93,7 +93,7 @@ def with_variables(facts: DagFacts, dag: Any, variables: tuple[str, ...]) -> Dag
     """Adds the digests with which attempts notice that these variables have changed the DAG."""
     shapes = task_digests(dag)
     tasks = tuple(replace(task, shape=shapes[task.id]) for task in facts.tasks)
-    return replace(facts, tasks=tasks, variables=variables, options=options_digest(facts))
+    return replace(facts, tasks=tasks, variables=variables)
 
 
 def options_digest(facts: DagFacts) -> str:

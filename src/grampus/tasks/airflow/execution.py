@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -20,9 +20,10 @@ from grampus.domain.airflow.versions import is_emulated
 from grampus.tasks.airflow import library
 from grampus.tasks.airflow.airflow_2.library import load_airflow_2
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
-from grampus.tasks.airflow.image_paths import complete_home
+from grampus.tasks.airflow.image_paths import complete_home, warn_of_other_home
 from grampus.tasks.airflow.links import link_to_console
-from grampus.tasks.airflow.own_version import OwnVersion
+from grampus.tasks.airflow.own_version import OwnVersion, deploy_again
+from grampus.tasks.airflow.secrets_backends import watch_backends
 from grampus.tasks.airflow.virtualenvs import share_packages
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.run_warnings import warn
@@ -61,11 +62,16 @@ def run(attempt: Attempt) -> Outcome:
     if attempt.step.file:
         complete_home(root, attempt.step.home, with_links=own is None)
     _load()
-    from grampus.tasks.airflow import parsing, reading, runtime
+    from grampus.tasks.airflow import names, parsing, reading, runtime
 
     if not is_emulated(settings.airflow, library.version()):
         library.add_own_sections()
         library.export_paths(root, settings)
+        watch_backends(names.conf, attempt.cluster)
+    if own and attempt.step.home:
+        attempt.cluster.on_read = cache(partial(warn_of_other_home, root, attempt.step.home))
+        for name in attempt.spec.task.env:  # Their values may be secrets.
+            attempt.cluster.on_read(f"environment variable {name}", os.environ.get(name, ""))
     if not attempt.step.file:
         _check_library()
     supervisor = runtime.Supervisor(attempt, settings)
@@ -78,9 +84,9 @@ def run(attempt: Attempt) -> Outcome:
         files = [msgspec.structs.replace(file, library=library.version()) for file in files]
         return Outcome("success", xcom={"files": msgspec.json.decode(msgspec.json.encode(files))})
     dag = parsing.deployed_dag(root, attempt.step, settings)
+    if settings.options:
+        _compare_options(dag, settings)
     if attempt.step.role == "callbacks":
-        if settings.shape:
-            _compare_options(dag, settings)
         return runtime.run_callbacks(dag, supervisor)
     task = dag.task_dict[attempt.step.task]
     if not is_emulated(settings.airflow, library.version()):
@@ -93,10 +99,10 @@ def run(attempt: Attempt) -> Outcome:
 def _compare_options(dag: Any, settings: Settings) -> None:
     from grampus.tasks.airflow.describing import describe, options_digest
 
-    if options_digest(describe(dag, {}, SystemClock().now(), has_assets=True)) != settings.shape:
+    if options_digest(describe(dag, {}, SystemClock().now(), has_assets=True)) != settings.options:
         warn(
-            "the DAG's schedule, operators, retries or limits have changed since it was deployed,"
-            " probably because of a variable. To apply that, run `grampus deploy` again"
+            "the DAG's schedule, operators, retries or limits have changed since it was deployed:"
+            f" {deploy_again()}"
         )
 
 

@@ -9,9 +9,11 @@ import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from urllib.parse import unquote
 
 from grampus.domain.airflow.homes import IMAGE_PATHS
 from grampus.domain.workflow import AirflowHome
+from grampus.tasks.run_warnings import warn
 
 
 def complete_home(root: Path, home: AirflowHome | None, *, with_links: bool) -> None:
@@ -25,6 +27,21 @@ def complete_home(root: Path, home: AirflowHome | None, *, with_links: bool) -> 
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         with suppress(FileExistsError):
             (root / name).symlink_to(target)
+
+
+def warn_of_other_home(root: Path, home: AirflowHome, what: str, value: str) -> None:
+    """Checks a value that `deploy` couldn't see. The worker has checked `home.paths`."""
+    for path in IMAGE_PATHS:
+        is_named = path not in home.paths and _names(unquote(value), path)
+        if is_named and not (os.path.exists(path) and root.samefile(path)):
+            warn(
+                f"the {what} names {path}, which isn't Airflow's home on this worker. If it should"
+                f" be, add `AIRFLOW_HOME: {path}` under `env` in airflow.yaml"
+            )
+
+
+def _names(text: str, path: str) -> bool:
+    return path in text and re.search(rf"(?<![\w.]){path}(?![\w.-])", text) is not None
 
 
 def uses_of_missing_homes(root: Path, dag_file: Path) -> dict[str, str]:
@@ -50,5 +67,5 @@ def _uses(source: bytes, homes: list[str]) -> Iterator[tuple[int, str]]:
     for node in nodes:
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
             for home in homes if node not in docstrings else ():
-                if re.search(rf"(?<![\w.]){home}(?![\w.-])", node.value):
+                if _names(node.value, home):
                     yield node.lineno, home

@@ -16,6 +16,17 @@ from grampus.domain.airflow.homes import CODE_VARIABLE, RECORD_VARIABLE
 from grampus.tasks.airflow.home_record import ABSENT, content_of, read_record
 
 
+def deploy_again() -> str:
+    """Returns the advice for a DAG file that no longer gives what was deployed."""
+    text = "run `grampus deploy` again, and start a new run"
+    if record := os.environ.get(RECORD_VARIABLE):
+        text += (
+            ". `deploy` doesn't see files that tasks have written: if they shape the DAG, first"
+            f" copy them into your project from {Path(record).with_name('home')} on the worker"
+        )
+    return text
+
+
 class OwnVersion:
     def __init__(self, home: Path, code: Path, record: Path) -> None:
         """`code` has the files of the run's version."""

@@ -16,9 +16,10 @@ from grampus.domain.airflow.homes import USUAL_PATH
 from grampus.domain.workflow import Airflow
 from grampus.tasks.airflow.import_errors import read_traceback
 from grampus.tasks.airflow.names import DAG, forget_plugins, new_dag_bag, parsing_context
-from grampus.tasks.airflow.own_version import OwnVersion
+from grampus.tasks.airflow.own_version import OwnVersion, deploy_again
 from grampus.tasks.airflow.shapes import graph_digest, task_digests
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
 
 
 class BrokenFile(TaskFailure):
@@ -73,15 +74,17 @@ def deployed_dag(root: Path, step: Airflow, settings: Settings) -> Any:
         path = own.code / step.file
         _name_modules_without(own.code)
     with parsing_context(dag_id=step.dag, task_id=step.task):
-        dag = parse(root / settings.dags, path).get(step.dag)
-    if dag is None:
-        raise TaskFailure(f"{step.file} no longer creates {step.dag}: run `grampus deploy` again")
+        dags = parse(root / settings.dags, path)
+    if 0 < settings.dag_count < len(dags):
+        warn(f"{step.file} now creates DAGs that aren't deployed: {deploy_again()}")
+    if (dag := dags.get(step.dag)) is None:
+        raise TaskFailure(f"{step.file} no longer creates {step.dag}: {deploy_again()}")
     replace_schedule(dag, settings)
     # If this task isn't affected, it runs, and the run's last task reports the change.
     if graph_digest(dag) != settings.graph and task_digests(dag).get(step.task) != settings.shape:
         raise TaskFailure(
             f"the tasks or dependencies of {step.dag} have changed since it was deployed, for"
-            " example because of a variable: run `grampus deploy` again, and start a new run"
+            f" example because of a variable: {deploy_again()}"
         )
     return dag
 

@@ -26,7 +26,7 @@ from grampus.domain.airflow.dates import first_other_tick, to_datetime, to_ms
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Timetable
 from grampus.domain.airflow.tables import likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
-from grampus.tasks.airflow.describing import Lines, describe, with_variables
+from grampus.tasks.airflow.describing import Lines, describe, options_digest, with_variables
 from grampus.tasks.airflow.engine.attempt import Supervising
 from grampus.tasks.airflow.hooks import uncalled_hooks, with_hooks
 from grampus.tasks.airflow.image_paths import complete_home, uses_of_missing_homes
@@ -125,7 +125,9 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
         else []
     )
     facts = [_describe(dags[id], lines, supervisor) for id in sorted(dags)]
-    facts = [replace(dag, findings=(*dag.findings, *warnings)) for dag in facts]
+    facts = [
+        replace(dag, findings=(*dag.findings, *warnings), dag_count=len(dags)) for dag in facts
+    ]
     mask = supervisor.cluster.masked
     facts = [replace(dag, params=describe_params(dags[dag.id], mask)) for dag in facts]
     homes = uses_of_missing_homes(root, path) if facts else {}
@@ -142,6 +144,8 @@ def _describe(dag: Any, lines: Lines, supervisor: Supervising) -> DagFacts:
     replace_schedule(dag, settings)
     facts = describe(dag, lines, SystemClock().now(), settings.assets)
     read = _without_caches(sorted(supervisor.cluster.variables))
+    if settings.assets:
+        facts = replace(facts, options=options_digest(facts))
     if read and settings.assets:
         facts = with_variables(facts, dag, read)
     return replace(facts, is_rescheduled=dag.dag_id in settings.schedules)

@@ -161,7 +161,7 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
             project.notes.append(Problem(f"{text}, so that the next change doesn't go unnoticed"))
         dags = collect(project, files, folder, bundle)
         choice.check({task.group for each in dags.loaded for task in each.workflow.tasks})
-        check_loops(folder.home, bundle)
+        project.notes += map(Problem, check_loops(folder.home, bundle))
         project.notes += map(Problem, choice.notes())
         return dags
 

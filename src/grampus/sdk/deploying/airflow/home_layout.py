@@ -19,7 +19,9 @@ _PROSE = (".md", ".rst")
 _MAX_BYTES = 1 << 20
 _PLAIN_PATH = r"(?:/\w[\w.-]*)+"
 _OWN_HOME = re.compile(rf"^[^#\n]*\bAIRFLOW_HOME[=: ]+[\"']?({_PLAIN_PATH})/?[\"'\s]", re.MULTILINE)
-_FOLLOWS_LINKS = re.compile(rb"(?:recursive|followlinks|recurse_symlinks) *= *True|/\*\*/")
+_FOLLOWS_LINKS = re.compile(
+    rb"(?:recursive|followlinks|recurse_symlinks) *= *True|/\*\*/|\bfind +-L\b"
+)
 #: A volume in its short and long forms, and a line of a Dockerfile.
 _PLACEMENTS = (
     r"- +{source}:{target}(?::[\w,]+)?",
@@ -64,20 +66,21 @@ def find_layout(
     return AirflowHome("", tuple(paths), links, tuple(folders))
 
 
-def check_loops(home: AirflowHome | None, bundle: bytes) -> None:
-    """Raises InvalidInput if code could find each file many times, through a link to the top."""
+def check_loops(home: AirflowHome | None, bundle: bytes) -> list[str]:
+    """A link to the top lets code find each file many times. Raises InvalidInput if some seems to,
+    and otherwise returns a warning, because any program may follow links."""
     loops = [name for name, to in home.links.items() if not to.strip("./")] if home else []
     if not loops:
-        return
+        return []
+    why = (
+        f"could find files twice, because {loops[0]}/ in Airflow's home is a link to the whole"
+        f" project. Move your files into a folder {loops[0]}/ next to airflow.yaml"
+    )
     with zipfile.ZipFile(io.BytesIO(bundle)) as archive:
         for name in archive.namelist():
-            if name.endswith((".py", ".sql")) and _FOLLOWS_LINKS.search(archive.read(name)):
-                text = (
-                    f"searches folders recursively, and could find files twice, because {loops[0]}/"
-                    " in Airflow's home is a link to the whole project. Move your files into a"
-                    f" folder {loops[0]}/ next to airflow.yaml"
-                )
-                raise InvalidInput([Problem(text, name)])
+            if name.endswith((".py", ".sql", ".sh")) and _FOLLOWS_LINKS.search(archive.read(name)):
+                raise InvalidInput([Problem(f"searches folders recursively, and {why}", name)])
+    return [f"a task that searches or copies folders recursively {why}"]
 
 
 def _names(text: str, path: str) -> bool:

@@ -6,6 +6,7 @@ import dataclasses
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from graphlib import TopologicalSorter
 from typing import Any
 
 import msgspec
@@ -192,10 +193,14 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
 def _workflow(path: str, dag: DagFacts, folder: Folder) -> Workflow:
     own = {id: line for id, line in folder.settings.schedules.items() if id == dag.id}
     settings = replace(folder.settings, graph=dag.graph, schedules=own)
-    tasks = [_operator(path, dag, task, settings, folder) for task in dag.tasks]
+    checking = replace(settings, options=dag.options, dag_count=dag.dag_count)
+    first = _first_to_run(dag) if folder.home and folder.home.project and not dag.variables else ""
+    tasks = [
+        _operator(path, dag, x, checking if x.id == first else settings, folder) for x in dag.tasks
+    ]
     if dag.has_callbacks or dag.variables:
         # It fails the run if variables have changed the graph, because new tasks haven't run.
-        settings = replace(settings, shape=dag.options)
+        settings = checking if dag.variables else settings
         step = Airflow(
             path,
             dag.id,
@@ -224,6 +229,15 @@ def _workflow(path: str, dag: DagFacts, folder: Folder) -> Workflow:
         owners=tuple(filter(is_label, dag.owners))[:MAX_LABELS],
         airflow_rules=folder.settings.airflow,
     )
+
+
+def _first_to_run(dag: DagFacts) -> str:
+    """Returns a task with a process that no branch can skip."""
+    with_process = {task.id for task in dag.tasks if not task.empty}
+    order = TopologicalSorter(
+        {x.id: sorted(x.upstream) for x in sorted(dag.tasks, key=lambda x: x.id)}
+    )
+    return next((id for id in order.static_order() if id in with_process), "")
 
 
 def _operator(

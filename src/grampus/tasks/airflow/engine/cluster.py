@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing
 from typing import Any, TypeVar
 
@@ -35,6 +36,8 @@ class Cluster:
         #: The variables that it has asked for, and the events that its success publishes.
         self.variables: set[str] = set()
         self.asset_events: list[AssetEvent] = []
+        #: Gets each variable or connection that is read: its kind and name, and its value.
+        self.on_read: Callable[[str, str], None] = lambda what, value: None
 
     def read(self, request: requests.Request, kind: type[T]) -> T:
         return msgspec.json.decode(self._ask(request), type=kind)
@@ -152,6 +155,7 @@ class Cluster:
         self._secrets.update(filter(str.strip, item.secrets))
         for text in item.secrets:
             self._masked.add(text, f"{kind} {name}")
+        self.on_read(f"{kind} {name}", item.value)
         return item.value
 
     def _ask(self, request: requests.Request) -> bytes:
