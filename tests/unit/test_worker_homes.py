@@ -1,21 +1,27 @@
 """What a deployment does to a home, and what the tasks of each version then see."""
 
+import errno
 import fcntl
 import os
 import shutil
 import signal
 import sys
+from functools import partial
 from importlib import import_module
 from importlib.machinery import SourceFileLoader
 from itertools import count, product
+from unittest.mock import Mock
 
 import pytest
 from jinja2 import Environment, FileSystemLoader
 
 from grampus.domain.airflow.homes import GivenHome
 from grampus.domain.workflow import AirflowHome
+from grampus.system import file_calls
+from grampus.tasks.airflow import image_paths
 from grampus.tasks.airflow.image_paths import complete_home
 from grampus.tasks.airflow.own_version import OwnVersion
+from grampus.tasks.airflow.secrets_backends import watch_backends
 from grampus.worker.homes import deployed_files, shown_home
 from grampus.worker.homes.deployed_files import HomeFolder
 
@@ -104,6 +110,47 @@ def test_files_that_are_in_use_or_behind_a_link_stay(home, tmp_path):
         assert "linked/f, logged.db, open," in home.deploy(dict.fromkeys(names, "new"))
     home.again()
     assert [(home.path / name).read_text() for name in names] == ["old", "new", "old"]
+
+
+@pytest.fixture(params=["local", "nfs", "no links"])
+def disk(request, monkeypatch):
+    def unsupported(*arguments, **options):
+        raise OSError(errno.EINVAL, "")
+
+    if request.param != "local":
+        monkeypatch.setattr(file_calls, "_libc", object)
+    if request.param == "no links":
+        monkeypatch.setattr(os, "link", unsupported)
+
+
+@pytest.mark.parametrize("is_new_file", [False, True])
+@pytest.mark.parametrize(("old", "new"), [("a", "b"), (None, "b"), ("a", None)])
+def test_a_write_after_the_last_check_stays(home, disk, monkeypatch, old, new, is_new_file):
+    def write_late(path):
+        if path.name == "f":
+            write(home.path, {"d/f": None} if is_new_file else {})
+            write(home.path, {"d/f": "task"})
+
+    home.deploy({"d/f": old})
+    monkeypatch.setattr(deployed_files, "_is_being_written", write_late)
+    warning = home.deploy({"d/f": new})
+    assert ("d/f, which a task" in warning, "wrote" in warning) == (True, False)
+    assert home.files() == {"d/f": "task"}
+
+
+@pytest.mark.parametrize("new", ["b", None])
+def test_a_write_from_another_machine_is_kept_and_reported(home, disk, monkeypatch, new):
+    monkeypatch.setattr(deployed_files, "_is_being_written", lambda path: False)
+    home.deploy({"f": "a"})
+    with open(home.path / "f", "a") as file:
+        assert home.deploy({"f": new}) == ""
+        file.write("task")
+    (kept,) = home.path.parent.glob("replaced/*/files/f")
+    for _ in range(5):
+        assert (str(kept) in home.again(), kept.read_text()) == (True, "atask")
+        home.deploy({"f": new})
+    kept.unlink()
+    assert (home.again(), len(os.listdir(home.path.parent / "replaced"))) == ("", 3)
 
 
 def test_a_task_that_opens_a_file_during_the_check_does_not_end_the_worker(home, monkeypatch):
@@ -195,3 +242,26 @@ def test_the_images_path_is_shown_or_the_reason_is_given(tmp_path, monkeypatch):
     assert "would hide" in show(needed=[f"{path}/venv/python"])[1]
     path.symlink_to(path.rename(folder))
     assert show(has_mounts=False) == (False, "")
+
+
+@pytest.mark.parametrize("there", ["nothing", "a folder", "the home", "a warning of the worker"])
+def test_a_backends_value_that_misses_the_home_is_reported(tmp_path, monkeypatch, capsys, there):
+    class Backend:
+        def get_variable(self, key):
+            return {"data": f"{path}/data", "other": f"{path}-2"}.get(key)
+
+        def get_connection(self, conn_id):
+            return Mock(extra=path.replace("/", "%2F")) if conn_id == "fs" else None
+
+    monkeypatch.setattr(image_paths, "IMAGE_PATHS", [path := f"{tmp_path}/opt"])
+    if there in ("a folder", "the home"):
+        os.symlink(tmp_path if there == "the home" else tmp_path.parent, path)
+    home = AirflowHome("shop", (path,) if "worker" in there else ())
+    cluster = Mock(variables=set(), on_read=partial(image_paths.warn_of_other_home, tmp_path, home))
+    watch_backends(Mock(getimport=Mock(side_effect=[ImportError, Backend])), cluster)
+    names = ("data", "other", "fs")
+    assert [bool(Backend().get_variable(key=x)) for x in names] == [True, True, False]
+    assert [bool(Backend().get_connection(x)) for x in names] == [False, False, True]
+    assert cluster.variables == {"data", "other"}
+    named = [line.split()[3] for line in capsys.readouterr().err.splitlines()]
+    assert named == (["data", "fs"] if there in ("nothing", "a folder") else [])

@@ -21,6 +21,7 @@ from msgspec import Struct
 from grampus.domain.airflow.homes import GivenHome
 from grampus.tasks.airflow.home_record import ABSENT, LINK, content_of, read_record
 from grampus.tasks.tracking.file_archive import name_files
+from grampus.worker.homes.replaced_files import ReplacedFiles, put_file, remove_file
 
 _CACHE = "__pycache__"
 #: SQLite and DuckDB keep committed rows in such files, before they change the database itself.
@@ -43,6 +44,7 @@ class HomeFolder:
         self._folder = folder
         self.path, self.record = folder / "home", folder / "deployed.json"
         self._status, self._draft = folder / "status.json", folder / "draft"
+        self._replaced = ReplacedFiles(folder / "replaced")
 
     def update(self, given: GivenHome, source: Path) -> list[str]:
         """`source` has the files of `given.bundle`. Returns warnings."""
@@ -62,6 +64,12 @@ class HomeFolder:
                 kept = self._apply(wanted, source, warnings)
                 status = _Status(given.bundle, given.links, given.revision, kept)
                 self._write(self._status, status)
+            written = self._replaced.sweep()
+        warnings += [
+            f"a task wrote to {path.name} while a deployment replaced or removed it. Move the"
+            f" task's version back into Airflow's home, or delete it: {path}"
+            for path in written
+        ]
         if status.kept:
             warnings.append(
                 f"the deployment didn't replace {_names(list(status.kept))}, which a task has"
@@ -111,15 +119,17 @@ class HomeFolder:
         changes = {name: new for name, new in wanted.items() if before[name] != [new]}
         either = {name: list(dict.fromkeys([*before[name], new])) for name, new in changes.items()}
         self._write(self.record, record | either)
+        existing = {name: either[name] for name in changes if before[name] != [ABSENT]}
+        aside = self._replaced.begin(existing, self._write)
         kept, left, restored = {}, [], []
         # Removals come first, because a file may become a folder.
         for name, new in sorted(changes.items(), key=lambda each: (each[1] != ABSENT, each[0])):
             was_deleted = ABSENT not in before[name] and not os.path.lexists(self.path / name)
             if new == ABSENT:
                 del record[name]
-                if not self._remove(name, either[name]):
+                if not self._remove(name, either[name], aside):
                     left.append(name)
-            elif self._replace(name, new, source, either[name]):
+            elif self._replace(name, new, source, either[name], aside):
                 record[name] = [new]
                 if was_deleted:
                     restored.append(name)
@@ -148,7 +158,7 @@ class HomeFolder:
             return not path.exists()
         return content_of(path, deployed) in (ABSENT, *deployed) and not _is_being_written(path)
 
-    def _replace(self, name: str, new: str, source: Path, deployed: list[str]) -> bool:
+    def _replace(self, name: str, new: str, source: Path, deployed: list[str], aside: Path) -> bool:
         path = self.path / name
         if content_of(path, [new]) != new:
             self._draft.unlink(missing_ok=True)
@@ -161,15 +171,17 @@ class HomeFolder:
             if not self._is_free(name, deployed):
                 return False
             path.parent.mkdir(parents=True, exist_ok=True)
-            self._draft.replace(path)
+            if not put_file(self._draft, path, aside / name, deployed):
+                return False
         _remove_compiled(path)
         return True
 
-    def _remove(self, name: str, deployed: list[str]) -> bool:
+    def _remove(self, name: str, deployed: list[str], aside: Path) -> bool:
         """Returns False if it has left a task's file there."""
         if not self._is_free(name, deployed):
             return not (self.path / name).is_file()
-        (path := self.path / name).unlink(missing_ok=True)
+        if not remove_file(path := self.path / name, aside / name, deployed):
+            return False
         _remove_compiled(path)
         for folder in (Path(name).with_name(_CACHE), *Path(name).parents[:-1]):
             with suppress(OSError):  # It isn't empty.
