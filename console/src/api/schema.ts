@@ -1939,6 +1939,21 @@ export interface components {
             /** @default  */
             file: string;
         };
+        OutputPoint: {
+            /** Format: date-time */
+            end: string;
+            /** Format: date-time */
+            start: string;
+            value: number;
+        };
+        OutputSeries: {
+            output: string;
+            points: components["schemas"]["OutputPoint"][];
+            version: string;
+        };
+        OutputSeriesList: {
+            items: components["schemas"]["OutputSeries"][];
+        };
         OverviewAnswer: {
             conditions: components["schemas"]["ConditionAnswer"][];
             held: number;
@@ -2191,6 +2206,35 @@ export interface components {
             data: unknown;
             event: number;
             topic: string;
+        };
+        RecordAnswer: {
+            duration_ms: number;
+            id: string;
+            input: string;
+            note: string;
+            output: string;
+            path: string;
+            revision: number;
+            rows: number;
+            status: number;
+            /** Format: date-time */
+            time: string;
+            version: string;
+        };
+        Recording: {
+            /** @default 2592000000 */
+            keep: number;
+            /** @default 1 */
+            sample: number;
+            /** @default 268435456 */
+            size: number;
+        };
+        RecordList: {
+            dropped: number;
+            items: components["schemas"]["RecordAnswer"][];
+            sample: number;
+            size: number;
+            stored: number;
         };
         RegistrationPage: {
             items: components["schemas"]["ListedRegistration"][];
@@ -2652,6 +2696,8 @@ export interface components {
             target: string;
             /** @enum {unknown} */
             type: "score";
+            /** @default  */
+            version_column: string;
         };
         SecretAnswer: {
             author: string;
@@ -2716,6 +2762,8 @@ export interface components {
             exclusive: boolean;
             /** @default null */
             gate: string | null;
+            /** @default null */
+            record: components["schemas"]["Recording"] | null;
             /** @default null */
             scaling: components["schemas"]["Scaling"] | null;
             /** @default 1 */

@@ -14,6 +14,7 @@ import { AfterRejection, ServiceActions } from "../services/actions"
 import { TrafficCharts } from "../services/charts"
 import { OpenLink } from "../services/open_link"
 import { conditionOf, describeVersion, MARKS, needsPerson } from "../services/present"
+import { Records } from "../services/records"
 import { Replicas } from "../services/replicas"
 import { ServiceStory } from "../services/story"
 import { Traffic } from "../services/traffic"
@@ -105,6 +106,7 @@ export function ServicePage({ name }: { name: string }) {
       )}
       {service.update && <UpdateSteps service={service} update={service.update} />}
       <TrafficCharts name={name} title="Traffic" />
+      <Records name={name} />
       <div className="service-columns">
         <div>
           <Replicas service={service} />

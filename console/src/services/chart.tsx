@@ -5,7 +5,7 @@ import { axisTop, type Sample, stepPath } from "./chart_scale"
 export interface Series {
   name: string
   /** Colour and pattern of its line. */
-  look: "main" | "second" | "bad"
+  look: "main" | "second" | "third" | "bad"
   samples: Sample[]
 }
 
@@ -29,18 +29,22 @@ const LEFT = 52
 const TOP = 8
 const BOTTOM = 22
 
+const DAY_MS = 86_400_000
+const day = (time: number): string =>
+  new Date(time).toLocaleDateString("en-US", { month: "short", day: "numeric" })
+
 export const clock = (time: number, seconds = false): string =>
   new Date(time).toLocaleTimeString("en-GB", { timeStyle: seconds ? "medium" : "short" })
 
 /** Values over time. The legend has those under the pointer, or else the latest ones. */
 export function Chart({ title, series, format, least, from, to, pointed, onPoint }: ChartProps) {
   const [ref, width] = useWidth()
-  const top = axisTop(
-    series.flatMap(({ samples }) => samples),
-    least,
-  )
+  const all = series.flatMap(({ samples }) => samples)
+  const below = all.map((each) => ({ ...each, value: -(each.value ?? 0) }))
+  const top = axisTop(all, least)
+  const bottom = below.some(({ value }) => value > 0) ? -axisTop(below, least) : 0
   const x = (time: number) => LEFT + (Math.max(0, time - from) / (to - from)) * (width - LEFT)
-  const y = (value: number) => TOP + (1 - value / top) * (HEIGHT - TOP - BOTTOM)
+  const y = (value: number) => TOP + ((top - value) / (top - bottom)) * (HEIGHT - TOP - BOTTOM)
   const shown = ({ samples }: Series) => {
     const found =
       pointed === null
@@ -77,7 +81,7 @@ export function Chart({ title, series, format, least, from, to, pointed, onPoint
       >
         {width > 0 && (
           <>
-            {[0, top / 2, top].map((value) => (
+            {[bottom, (bottom + top) / 2, top].map((value) => (
               <g key={value}>
                 <path className="chart-grid" d={`M${LEFT} ${y(value)}H${width}`} />
                 <text x={LEFT - 6} y={y(value) + 4} textAnchor="end">
@@ -87,14 +91,14 @@ export function Chart({ title, series, format, least, from, to, pointed, onPoint
             ))}
             {ticks.map(([time, anchor]) => (
               <text key={anchor} x={x(time)} y={HEIGHT - 4} textAnchor={anchor}>
-                {clock(time)}
+                {to - from > 2 * DAY_MS ? day(time) : clock(time)}
               </text>
             ))}
             {series.toReversed().map(({ name, look, samples }) => (
               <path key={name} className={`chart-line chart-${look}`} d={stepPath(samples, x, y)} />
             ))}
             {pointed !== null && (
-              <path className="chart-pointer" d={`M${x(pointed)} ${TOP}V${y(0)}`} />
+              <path className="chart-pointer" d={`M${x(pointed)} ${TOP}V${y(bottom)}`} />
             )}
           </>
         )}
