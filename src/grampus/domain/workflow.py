@@ -583,7 +583,7 @@ class Recording(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     sample: float = 1.0
     #: In ms, and in bytes.
     keep: int = 30 * 86_400_000
-    size: int = 256 << 20
+    size: int = 256_000_000
 
 
 class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

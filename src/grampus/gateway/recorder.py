@@ -18,8 +18,8 @@ from random import getrandbits
 from msgspec import Raw, msgpack
 
 from grampus.clock import Clock
-from grampus.datasets.records.segments import Spooled, segment_bytes
-from grampus.domain.datasets.records import MAX_BODY_BYTES
+from grampus.datasets.records.segments import Spooled
+from grampus.domain.datasets.records import MAX_BODY_BYTES, SEGMENT_BYTES
 from grampus.domain.workflow import Recording
 from grampus.gateway.core.request import Request
 from grampus.ledger.services.queries.views import EndpointView
@@ -94,7 +94,7 @@ class Recorder:
         ))  # fmt: skip
         batch = self._open.get(service)
         if batch is None or batch.room < len(data):
-            batch = _Batch(service, sample.settings.keep, segment_bytes(sample.settings.size))
+            batch = _Batch(service, sample.settings.keep, SEGMENT_BYTES)
             self._open[service] = batch
             self._batches.append(batch)
         batch.records.append(Raw(data))

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from msgspec import Struct, msgpack
+from msgspec.structs import replace
 
-from grampus.datasets.records.segments import segment_bytes
+from grampus.domain.datasets.records import SEGMENT_BYTES
 
 #: A segment expires with its oldest record, so it spans at most this part of `keep`.
 _SPANS = 100
@@ -15,6 +16,8 @@ _TINY_BYTES = 64 << 10
 #: Deleted blobs stay on the disks for about this long. If younger records made room for new ones,
 #: heavy traffic would fill the disks whatever the limit.
 MIN_STAY_MS = 15 * 60_000
+#: A server that was down may add its records this much later.
+_LATE_MS = 86_400_000
 
 
 class Segment(Struct, frozen=True, array_like=True):
@@ -44,11 +47,23 @@ class Listing(Struct, frozen=True):
     dropped: int = 0
     #: By the model's version. They name the values of requests that only have positions.
     inputs: dict[str, tuple[Input, ...]] = {}
+    #: Since when those of these versions that have no replica haven't had one.
+    retired: dict[str, int] = {}
     #: The files that each server has added last, so that it never adds one twice.
     taken: dict[str, tuple[str, ...]] = {}
 
 
 read_listing = msgpack.Decoder(Listing).decode
+
+
+def with_inputs(listing: Listing, served: dict[str, tuple[Input, ...]], now: int) -> Listing:
+    """Adds the versions that are being served, and forgets those without any records left."""
+    oldest = min((each.first for each in listing.segments), default=now) - _LATE_MS
+    since = {each: listing.retired.get(each, now) for each in listing.inputs if each not in served}
+    retired = {each: at for each, at in since.items() if at > oldest}
+    return replace(
+        listing, inputs={x: listing.inputs[x] for x in retired} | served, retired=retired
+    )
 
 
 def fit(listing: Listing, new: Sequence[Segment], now: int) -> tuple[list[Segment], list[Segment]]:
@@ -78,7 +93,7 @@ def group(listing: Listing, old: Sequence[Segment], new: Sequence[Segment]) -> l
             both = groups[-1] + tail
             before, size = (sum(each.size for each in part) for part in (groups[-1], tail))
             span = max(each.last for each in both) - min(each.first for each in both)
-            if before + size > segment_bytes(listing.size) or span > listing.keep // _SPANS:
+            if before + size > SEGMENT_BYTES or span > listing.keep // _SPANS:
                 break
             if before > max(2 * size, _TINY_BYTES):
                 break

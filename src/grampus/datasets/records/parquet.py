@@ -17,11 +17,11 @@ from typing import Any
 import msgspec
 
 from grampus.datasets.blobs import Fetch, read_blob
-from grampus.datasets.index import MAX_PACK_BYTES
 from grampus.datasets.records.bodies import inflate
 from grampus.datasets.records.listing import Listing, read_listing
 from grampus.datasets.records.rows import Row, Rows, read_rows
 from grampus.datasets.records.segments import Record, read_record, split_segment
+from grampus.domain.datasets.versions import MAX_RANGE_BYTES
 from grampus.errors import UsageError
 
 #: Callers can send any columns, so only the most frequent ones are kept.
@@ -32,7 +32,7 @@ _NUMBERS = {"bool", "int", "float"}
 
 def download(root: str, fetch: Fetch, blobs: Path) -> None:
     """Copies the blobs of a version into a folder. Raises Damaged."""
-    listed = read_blob(fetch, root, MAX_PACK_BYTES)
+    listed = read_blob(fetch, root, MAX_RANGE_BYTES)
     (blobs / root).write_bytes(listed)
     for each in read_listing(listed).segments:
         (blobs / each.hash).write_bytes(read_blob(fetch, each.hash, each.size))

@@ -46,6 +46,8 @@ def read_rows(record: Record, inputs: Sequence[Input]) -> Rows:
     try:
         rows, is_selection = _read_request(record, request or b"", inputs)
         asked = [_columns("input", _name_inputs(row, inputs)) for row in rows]
+        if asked and type(asked[0].get("input")) is list:
+            notes.append("the names of its inputs are unknown")
     except UNREADABLE:
         notes.append(f"the request {_describe(request)}")
     try:

@@ -64,8 +64,3 @@ split_segment = msgpack.Decoder(list[Raw]).decode
 
 def join_segments(segments: Iterable[bytes]) -> bytes:
     return msgpack.encode([record for each in segments for record in split_segment(each)])
-
-
-def segment_bytes(size_limit: int) -> int:
-    """Returns the size at which a segment is full."""
-    return min(4 << 20, size_limit // 16)

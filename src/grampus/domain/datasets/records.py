@@ -8,9 +8,11 @@ SUFFIX = ".records"
 RECORDS_FILE = "records.parquet"
 #: Where a gateway leaves them, in the data folder of its server.
 SPOOL_FOLDER = "records"
-MIN_KEEP_MS, MIN_SIZE, MAX_SIZE = 60_000, 16 << 20, 4 << 30
-#: A longer request or response is left out of its record.
-MAX_BODY_BYTES = 1 << 20
+MIN_KEEP_MS, MIN_SIZE, MAX_SIZE = 60_000, 10**7, 2 << 30
+#: A blob over 1 MiB would go to the bucket, which keeps deleted objects for weeks.
+SEGMENT_BYTES = (1 << 20) - 16
+#: A longer request or response is left out, so that every record fits into a segment.
+MAX_BODY_BYTES = 480 << 10
 
 
 def records_of(service: str) -> str:

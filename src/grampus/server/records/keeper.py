@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Container
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,7 +16,14 @@ from msgspec.structs import replace
 
 from grampus.api.backend import BlobStore
 from grampus.api.datasets.records import read_whole
-from grampus.datasets.records.listing import Input, Listing, Segment, fit, group, read_listing
+from grampus.datasets.records.listing import (
+    Listing,
+    Segment,
+    fit,
+    group,
+    read_listing,
+    with_inputs,
+)
 from grampus.datasets.records.segments import Spooled, join_segments
 from grampus.domain.datasets.records import records_of
 from grampus.domain.datasets.versions import Content, pack_hashes
@@ -27,6 +34,7 @@ from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.retention import MAX_CLOCK_DOUBT_MS
 from grampus.scheduler.trusted_clock import TrustedClock
+from grampus.server.records.model_inputs import Inputs
 from grampus.server.records.spool import list_files, read_files, remove_files
 
 log = logging.getLogger("grampus.server")
@@ -45,7 +53,7 @@ class RecordKeeper:
     blobs: BlobStore
     clock: TrustedClock
     is_leader: Callable[[], bool]
-    find_inputs: Callable[[str, Container[str]], Awaitable[dict[str, tuple[Input, ...]]]]
+    find_inputs: Callable[[str, Inputs], Awaitable[Inputs]]
 
     async def run_once(self) -> None:
         spooled = await asyncio.to_thread(list_files, self.folder, self._expiry_time())
@@ -78,8 +86,9 @@ class RecordKeeper:
             return done
         listing = before
         if settings:
-            inputs = before.inputs | await self.find_inputs(service, before.inputs)
-            listing = replace(before, keep=settings.keep, size=settings.size, inputs=inputs)
+            served = await self.find_inputs(service, before.inputs)
+            listing = replace(before, keep=settings.keep, size=settings.size)
+            listing = with_inputs(listing, served, self.clock.now())
         elif not (files or before.segments):
             await self.proposer.propose(DeleteDataset(self.clock.now(), name))
             return []

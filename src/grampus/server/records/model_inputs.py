@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 import msgspec
@@ -20,6 +20,9 @@ from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.services import list_endpoints
 from grampus.ledger.services.queries.views import EndpointView
 
+#: By the version of the model.
+Inputs = dict[str, tuple[Input, ...]]
+
 
 class ModelInputs:
     def __init__(
@@ -31,11 +34,11 @@ class ModelInputs:
     ) -> None:
         self._reads, self._blobs, self._key, self._ask = reads, blobs, key, ask
 
-    async def find(self, service: str, known: Container[str]) -> dict[str, tuple[Input, ...]]:
-        """Returns the inputs of the other versions that have a replica which answers."""
+    async def find(self, service: str, known: Inputs) -> Inputs:
+        """Returns the inputs of the versions that have a replica which answers."""
         views = await self._reads.query(list_endpoints)
         served = {x.model_text: x for x in views if x.workflow == service and x.is_model_server}
-        found = {}
+        found = {version: known[version] for version in served if version in known}
         for version, view in served.items():
             if version not in known:
                 with suppress(GrampusError, msgspec.DecodeError, KeyError):
