@@ -1,6 +1,7 @@
 """What a pipeline gets for texts, images and audio. The files and their decoders are real, and
 the pipelines are stand-ins: `tests/acceptance/test_huggingface.py` has the real ones."""
 
+import base64
 import io
 import sys
 from contextlib import nullcontext
@@ -10,11 +11,13 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from grampus.domain.huggingface import HuggingFaceModel
+from grampus.domain.huggingface import TASKS, HuggingFaceModel
 from grampus.sdk.models.loaded import LoadedModel
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.loaders.huggingface import opening
 from grampus.tasks.models.loaders.huggingface.cells import IMAGE_FORMATS, read_image
 from grampus.tasks.models.loaders.huggingface.opening import open_pipeline
+from grampus.tasks.models.loaders.huggingface.params import PARAMS
 from grampus.tasks.scoring.columns import match_columns
 from grampus.tasks.wrong_input import WrongInput
 from tests.integration.replica_ground import replica
@@ -153,6 +156,109 @@ def test_a_photo_is_turned_upright_and_odd_images_are_refused():
     for size, kind, cause in [((1, 101), "PNG", "1 x 101"), ((4, 4), "PPM", "none of the formats")]:
         with pytest.raises(WrongInput, match=cause):
             read_image(as_file(Image.new("L", size), kind))
+
+
+class Tensor(np.ndarray):
+    def to(self, *_):
+        return self
+
+
+class Tokens(dict):
+    to = Tensor.to
+
+
+class Letters:
+    """A tokenizer whose tokens are characters, after one special token."""
+
+    model_max_length, padding_side = 10**30, "right"
+
+    def __call__(self, first, second="", max_length=None, return_offsets_mapping=False, **_):
+        if isinstance(first, list):
+            return {"input_ids": [f"^{each}" for each in first]}
+        found = Tokens(ids=np.array([[*f"^{first}{second}"[:max_length]]]).view(Tensor))
+        found.sequence_ids = lambda: [None] + [0] * len(first) + [1] * len(second)
+        if return_offsets_mapping:
+            places = [0, *range(len(first)), *range(len(second))]
+            found["offset_mapping"] = np.array([[(at, at + 1) for at in places]])
+        return found
+
+    def decode(self, tokens, **_):
+        return "".join(tokens)
+
+
+@pytest.fixture
+def bare(monkeypatch):
+    def bare(task, compute, **languages):
+        parts = Echo(None)
+        vars(compute).update(vars(parts.model), device="cpu", generate=compute)
+        compute.config.is_encoder_decoder = True
+        names = "max_new_tokens max_length decoder_start_token_id eos_token_id forced_bos_token_id"
+        compute.generation_config = SimpleNamespace(**dict.fromkeys(names.split()))
+        parts.model, parts.tokenizer = compute, Letters()
+        vars(parts.tokenizer).update(languages)
+        parts.processor = lambda images, **_: Tokens(size=images.size)
+        monkeypatch.setitem(sys.modules, "transformers", SimpleNamespace())
+        monkeypatch.setattr(opening, "BareModel", lambda *_, **__: parts)
+        model = open_pipeline(SimpleNamespace(files="."), HuggingFaceModel(task))
+        return lambda params=None, **row: LoadedModel(model).predict(
+            {name: [cell] for name, cell in row.items()}, params=params
+        )
+
+    return bare
+
+
+def test_an_answer_is_found_anywhere_in_a_long_context(bare):
+    def point(ids):
+        assert ids.shape[1] <= 20
+        none = 5 * (ids == "^")
+        return SimpleNamespace(
+            start_logits=9 * (ids == "<") + none, end_logits=9 * (ids == ">") + none
+        )
+
+    ask = bare("question-answering", point)
+    for at in range(45):
+        (found,) = ask(question="<?>", context="." * at + "<abc>" + "." * (44 - at))["predict"]
+        assert (found["start"], found["answer"]) == (at, "<abc>")
+    (found,) = ask({"handle_impossible_answer": True}, question="?", context="abc")["predict"]
+    assert found["answer"] == ""
+    for question, context, cause in [("?" * 10, "a", "shorten the question"), ("?", "", "empty")]:
+        with pytest.raises(WrongInput, match=cause):
+            ask(question=question, context=context)
+
+
+def test_a_written_text_says_if_it_was_cut_and_no_language_is_guessed(bare):
+    def repeat(ids, max_new_tokens, forced_bos_token_id=""):
+        return [[*ids[0], *str(forced_bos_token_id)][: max_new_tokens + 1]]
+
+    def write(text, **params):
+        return tuple(ask(params, text=text)["predict"][0].values())
+
+    ask = bare("text2text-generation", repeat)
+    assert (write("abc"), write("abc", max_new_tokens=2)) == (("abc", "stop"), ("ab", "length"))
+    assert write("a" * 30, truncate=True)[0] == "a" * 19
+    with pytest.raises(WrongInput, match="at most 20"):
+        write("a" * 20)
+    ask = bare("text2text-generation", repeat, src_lang="en", lang_code_to_id={"en": 1, "de": 2})
+    assert write("a", src_lang="en", tgt_lang="de")[0] == "a2"
+    for params, cause in [({}, "needs the params"), ({"src_lang": "x"}, "knows no language")]:
+        with pytest.raises(WrongInput, match=cause):
+            write("a", tgt_lang="de", **params)
+
+
+def test_an_image_gets_a_vector_a_text_or_a_mask(bare, opened, monkeypatch):
+    assert PARAMS.keys() == TASKS.keys()
+    file = as_file(Image.new("RGB", (6, 4)), "PNG")
+    ask = bare("image-feature-extraction", lambda size: {"pooler_output": np.array([size])})
+    assert ask(image=file)["embedding"].tolist() == [[6, 4]]
+    ask = bare("image-to-text", lambda size, **_: [f"^{size}"])
+    assert ask(image=file)["predict"][0]["generated_text"] == "(6, 4)"
+    monkeypatch.setattr(Echo, "__call__", lambda _, image, **__: [{"mask": image}])
+    (found,) = LoadedModel(opened("image-segmentation")).predict({"image": [file]})["predict"]
+    assert base64.b64decode(found[0]["mask"]) == file
+    model = LoadedModel(opened("zero-shot-image-classification"))
+    for params, cause in [({}, "needs the param"), ({"candidate_labels": ["a " * 19]}, "shorten")]:
+        with pytest.raises(WrongInput, match=cause):
+            model.predict({"image": [file]}, params=params)
 
 
 def tone(seconds, rate=RATE):

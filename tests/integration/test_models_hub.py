@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
@@ -12,8 +13,10 @@ from msgspec.structs import replace
 
 from grampus.domain.huggingface import with_audio_library
 from grampus.domain.model import Manifest, ModelFormat
+from grampus.domain.model_obstacles import find_obstacle
 from grampus.domain.model_warning import find_warning
 from grampus.errors import InvalidInput, Refused, ServerUnreachable
+from grampus.sdk.models.hub import library
 from grampus.sdk.models.hub.download import download_model
 from grampus.sdk.models.prepare import LibraryOptions, prepare
 from grampus.sdk.models.registry import Models
@@ -48,6 +51,10 @@ def described(model):
     return json.loads(next(each.source for each in model.files if each.path == model.entry))
 
 
+def obstacle_of(model):
+    return find_obstacle(hash_files(model, lambda progress: None)[0])
+
+
 def test_one_copy_of_the_weights_is_kept_for_each_module(tmp_path):
     others = (
         "pytorch_model.bin tf_model.h5 model.fp16.safetensors onnx/config.json training_args.bin"
@@ -68,7 +75,11 @@ def test_one_copy_of_the_weights_is_kept_for_each_module(tmp_path):
         ("WhisperForConditionalGeneration", LibraryOptions(), "automatic-speech-recognition"),
         ("BertModel", LibraryOptions(), ""),
         ("BertModel", LibraryOptions(task="embeddings"), "embeddings"),
-        ("BertForSequenceClassification", LibraryOptions(hub_task="text-ranking"), ""),
+        ("BertForSequenceClassification", LibraryOptions(hub_task="text-ranking"), "text-ranking"),
+        ("BertForQuestionAnswering", LibraryOptions(), "question-answering"),
+        ("LlamaForCausalLM", LibraryOptions(hub_task="question-answering"), "text-generation"),
+        ("LlamaForCausalLM", LibraryOptions(hub_task="text-to-speech"), ""),
+        ("VitsModel", LibraryOptions(hub_task="text-to-speech"), "text-to-audio"),
         (
             "BartForSequenceClassification",
             LibraryOptions(hub_task="zero-shot-classification"),
@@ -81,17 +92,97 @@ def test_the_task_of_a_model(tmp_path, architecture, options, task):
     model = prepare(save(tmp_path, BERT | {"config.json": config}), library=options)
     assert described(model) == {"task": task}
     assert any("--task" in each for each in model.notes) == (not task)
+    assert ("--task" in obstacle_of(model)) == (not task)
 
 
 @pytest.mark.parametrize(
-    "files",
+    ("kind", "task"), [("CrossEncoder", "text-ranking"), ("SparseEncoder", "")]
+)
+def test_other_models_of_sentence_transformers_are_not_taken_for_classifiers(tmp_path, kind, task):
+    files = {"config_sentence_transformers.json": {"model_type": kind}, "modules.json": []}
+    assert described(prepare(save(tmp_path, BERT | files))) == {"task": task}
+
+
+SEES = {"preprocessor_config.json": {"image_mean": []}}
+
+
+@pytest.mark.parametrize(
+    ("name", "setting", "files", "task"),
     [
-        {"config_sentence_transformers.json": {"model_type": "CrossEncoder"}, "modules.json": []},
-        {"config_sentence_transformers.json": {"model_type": "SparseEncoder"}, "modules.json": []},
+        ("T5ForConditionalGeneration", "is_encoder_decoder", {}, "text2text-generation"),
+        (
+            "SForConditionalGeneration",
+            "is_encoder_decoder",
+            {"processor_config.json": {"a": 1}},
+            "",
+        ),
+        ("LayoutLMForQuestionAnswering", "max_2d_position_embeddings", {}, ""),
+        ("ViltForQuestionAnswering", "", SEES, ""),
+        ("Dinov2Model", "", SEES, "image-feature-extraction"),
+        ("VisionEncoderDecoderModel", "", SEES, ""),
+        (
+            "LForConditionalGeneration",
+            "",
+            SEES | {"chat_template.jinja": b""},
+            "image-text-to-text",
+        ),
     ],
 )
-def test_other_models_of_sentence_transformers_are_not_taken_for_classifiers(tmp_path, files):
-    assert described(prepare(save(tmp_path, BERT | files))) == {"task": ""}
+def test_a_class_with_several_uses_gets_its_task_from_the_other_files(
+    tmp_path, name, setting, files, task
+):
+    config = {"config.json": {"architectures": [name], setting: True}}
+    assert described(prepare(save(tmp_path, BERT | config | files))) == {"task": task}
+
+
+def test_a_manifest_says_what_cannot_be_served(tmp_path):
+    cases = {
+        "--base-model": ADAPTER,
+        "add `shell`": {"a.txt": b"a"},
+        "no tokenizer": {"config.json": CONFIG, "model.safetensors": WEIGHTS},
+        "no processor": BERT | {"config.json": {"architectures": ["Wav2Vec2ForCTC"]}},
+        "DoRA": BERT | ADAPTER | {"adapter_config.json": {"use_dora": True}},
+        "while peft": BERT | weights_named("query.base_layer.weight"),
+    }
+    for number, (cause, files) in enumerate(cases.items()):
+        assert cause in obstacle_of(prepare(save(tmp_path / str(number), files)))
+    assert obstacle_of(prepare(save(tmp_path / "good", BERT | ADAPTER))) == ""
+
+
+def test_an_adapter_is_joined_with_its_base_and_keeps_its_own_tokenizer(hub, tmp_path, monkeypatch):
+    monkeypatch.setattr(Models, "add_prepared", lambda self, name, prepared, **_: prepared)
+    config = {"base_model_name_or_path": "o/r", "task_type": "TOKEN_CLS"}
+    lora = save(tmp_path / "lora", ADAPTER | {"adapter_config.json": config, "vocab.txt": b"c"})
+    hub.files["tokenizer.json"] = b"{}"
+    assert prepare(lora).notes[0].endswith("--base-model hf://o/r")
+    model = Models(None).add("m", lora, base_model="hf://models/o/r")
+    assert (stored(model), described(model)) == (
+        {*BERT, *ADAPTER},
+        {"task": "token-classification"},
+    )
+    assert [each.size for each in model.files if each.path == "vocab.txt"] == [1]
+    whole = save(tmp_path / "whole", BERT | ADAPTER)
+    for source, cause in [(whole, "only for an adapter"), (lora, "without an adapter of its own")]:
+        with pytest.raises(InvalidInput, match=cause):
+            prepare(source, base_model=whole)
+
+
+def test_the_hubs_client_handles_tokens_rate_limits_and_large_files(hub, monkeypatch):
+    monkeypatch.setattr(library, "MAX_HTTP_BYTES", len(WEIGHTS) - 1)
+    for hub.is_limited, error in [(False, Refused), (True, ServerUnreachable)]:
+        with pytest.raises(error, match="install the hub's client"):
+            fetch()
+    client = SimpleNamespace(
+        get_token=lambda: "right",
+        http_backoff=lambda *_, **__: setattr(hub, "is_limited", False),
+        hf_hub_download=lambda _, path, local_dir, **__: save(local_dir, BERT) / path,
+    )
+    for name in ("huggingface_hub", "huggingface_hub.utils"):
+        monkeypatch.setitem(sys.modules, name, client)
+    monkeypatch.setattr(library, "is_installed", lambda: True)
+    hub.is_gated = True
+    assert stored(fetch()[1]) == set(BERT)
+    assert "model.safetensors" not in dict(hub.asked)
 
 
 def test_a_folder_with_one_onnx_file_stays_an_onnx_model(tmp_path):
@@ -154,6 +245,8 @@ def test_a_snapshot_in_the_cache_is_read_through_its_links_and_no_others(tmp_pat
 class Hub(BaseHTTPRequestHandler):
     def do_GET(self):
         hub, token = self.server, self.headers.get("Authorization")
+        if hub.is_limited:
+            return self.send(429, b"")
         if self.path.startswith("/api/models/o/r/revision/"):
             siblings = [
                 {
@@ -191,6 +284,8 @@ def hub(tmp_path, monkeypatch):
     with ThreadingHTTPServer(("127.0.0.1", 0), Hub) as server:
         server.files, server.asked, server.damaged = dict(BERT), [], {}
         server.is_gated, server.breaks_at, server.has_ranges = False, 1 << 30, True
+        server.is_limited = False
+        monkeypatch.setattr(library, "is_installed", lambda: False)
         monkeypatch.setenv("HF_ENDPOINT", f"http://127.0.0.1:{server.server_port}")
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")

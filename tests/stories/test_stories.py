@@ -445,6 +445,10 @@ def test_a_program_gets_the_files_of_a_model_and_follows_its_alias(grampus, clie
         grampus("model", "add", "menu", "menu", "--alias", "prod")
 
     add("soup")
+    for model in ("menu", "menu@1", "menu@prod"):
+        (here / "menus.yaml").write_text(f"service: menus\nmodel: {model}\n")
+        with pytest.raises(Exception, match=r"menu@1 can't be served: .* add `shell`"):
+            client.apply(here / "menus.yaml")
     command = "exec python3 -m http.server $PORT --bind 127.0.0.1 -d $GRAMPUS_MODEL_DIR"
     (here / "menus.yaml").write_text(
         f"service: menus\nmodel: menu@prod\nshell: {command}\nstrip_path: true\n"

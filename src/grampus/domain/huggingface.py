@@ -15,14 +15,16 @@ from grampus.domain.model import Manifest, ModelFormat, Signature, Tensor
 
 #: Path of the `HuggingFaceModel` among the files of a version, as JSON. It is the version's entry.
 DESCRIPTION_PATH = "grampus/huggingface.json"
-#: The task of a model that sentence-transformers opens. The others are pipelines of transformers.
+#: sentence-transformers opens these models and rerankers, and transformers all others.
 EMBEDDINGS = "embeddings"
 EMBEDDING_OUTPUT = "embedding"
 GENERATION = "text-generation"
+RANKING, QUESTIONS, TEXT_TO_TEXT = "text-ranking", "question-answering", "text2text-generation"
+IMAGE_EMBEDDINGS = "image-feature-extraction"
 #: The oldest version of `transformers serve` that replicas are known to work with.
 CHAT_SINCE = "5.27"
 CHAT_LIBRARY = f"transformers[serving]>={CHAT_SINCE}"
-#: The optional second input of a text classifier.
+#: The second input of a reranker, and the optional one of a text classifier.
 TEXT_PAIR = "text_pair"
 ADAPTER_CONFIG = "adapter_config.json"
 _ADAPTER_WEIGHTS = ("adapter_model.safetensors", "adapter_model.bin")
@@ -40,6 +42,14 @@ class ModelTask(NamedTuple):
     takes: Literal["text", "image", "audio"]
     #: How the names of the classes in `architectures` of `config.json` end.
     classes: tuple[str, ...]
+    #: The names of the inputs, if there are two.
+    pair: tuple[str, ...] = ()
+    #: The class that opens the model, if no pipeline does.
+    auto_class: str = ""
+
+    @property
+    def inputs(self) -> tuple[str, ...]:
+        return self.pair or (self.takes,)
 
 
 #: Keyed by the task names of transformers. A model gets the first task whose classes match.
@@ -56,6 +66,17 @@ TASKS = {
         "audio", ("ForCTC", "WhisperForConditionalGeneration")
     ),
     "audio-classification": ModelTask("audio", ("ForAudioClassification",)),
+    RANKING: ModelTask("text", (), ("text", TEXT_PAIR)),
+    QUESTIONS: ModelTask("text", (), ("question", "context"), "AutoModelForQuestionAnswering"),
+    TEXT_TO_TEXT: ModelTask("text", (), (), "AutoModelForSeq2SeqLM"),
+    IMAGE_EMBEDDINGS: ModelTask("image", (), (), "AutoModel"),
+    "image-to-text": ModelTask("image", (), (), "AutoModelForImageTextToText"),
+    "image-text-to-text": ModelTask("image", (), ("image", "text"), "AutoModelForImageTextToText"),
+    "zero-shot-image-classification": ModelTask("image", ("CLIPModel", "SiglipModel")),
+    "zero-shot-object-detection": ModelTask("image", ()),
+    "image-segmentation": ModelTask("image", ("Segmentation",)),
+    "depth-estimation": ModelTask("image", ("ForDepthEstimation",)),
+    "text-to-audio": ModelTask("text", ("VitsModel",)),
 }
 _PACKAGES = {
     "text": (),
@@ -70,19 +91,24 @@ def signature_for(task: str) -> Signature | None:
     """Returns the signature of a task. The outputs of a pipeline depend on its params."""
     if task not in TASKS:
         return None
-    outputs = (Tensor(EMBEDDING_OUTPUT, "FP32", (-1, -1)),) if task == EMBEDDINGS else ()
-    return Signature((Tensor(TASKS[task].takes, "BYTES", (-1,)),), outputs)
+    inputs = tuple(Tensor(name, "BYTES", (-1,)) for name in TASKS[task].inputs)
+    vectors = Tensor(EMBEDDING_OUTPUT, "FP32", (-1, -1))
+    return Signature(inputs, (vectors,) if task in (EMBEDDINGS, IMAGE_EMBEDDINGS) else ())
 
 
 def packages_for(task: str, paths: Collection[str] = ()) -> tuple[str, ...]:
     """Returns the requirements of a model with these files, if its user has named none."""
     if task not in TASKS:
         return ()
-    libraries = {EMBEDDINGS: "sentence-transformers>=5", GENERATION: CHAT_LIBRARY}
+    libraries = {
+        EMBEDDINGS: "sentence-transformers>=5",
+        RANKING: "sentence-transformers>=6",
+        GENERATION: CHAT_LIBRARY,
+    }
     found = (libraries.get(task, "transformers>=5"), "torch", *_PACKAGES[TASKS[task].takes])
     if applied_adapters(paths):
         found = (*found, "peft")
-    if "tokenizer.json" not in paths and any(path.endswith(".model") for path in paths):
+    if "tokenizer.json" not in paths and any(path.endswith((".model", ".spm")) for path in paths):
         return (*found, "protobuf", "sentencepiece")  # They convert the tokenizer.
     return found
 

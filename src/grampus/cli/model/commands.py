@@ -142,6 +142,13 @@ def add(
             " (default: from its configuration).",
         ),
     ] = None,
+    base_model: Annotated[
+        str | None,
+        typer.Option(
+            metavar="PATH",
+            help="For an adapter such as LoRA: the folder or hf:// address of its base model.",
+        ),
+    ] = None,
     trust_remote_code: Annotated[
         bool,
         typer.Option(
@@ -173,7 +180,7 @@ def add(
                 name, path, metrics=metrics, alias=alias, if_version=if_version, requires=env,
                 include=include or (), example=example, holdout=holdout,
                 columns=[each.strip() for each in (columns or "").split(",") if each.strip()],
-                types=types, replaceable=replaceable or (), task=task,
+                types=types, replaceable=replaceable or (), task=task, base_model=base_model,
                 trust_remote_code=trust_remote_code, from_run=from_run, on_progress=progress,
             )  # fmt: skip
         except ConditionFailed as error:

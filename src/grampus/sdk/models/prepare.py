@@ -20,6 +20,7 @@ from grampus.domain.huggingface import ADAPTER_CONFIG
 from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, ModelFormat, Signature, Tensor
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import InvalidInput, Problem, UsageError
+from grampus.sdk.models.formats.adapter_folder import suggest_base, with_base
 from grampus.sdk.models.formats.code_files import included_files
 from grampus.sdk.models.formats.examples import EXAMPLE_PATH, read_example, write_example
 from grampus.sdk.models.formats.file_example import (
@@ -28,7 +29,7 @@ from grampus.sdk.models.formats.file_example import (
     read_media_file,
     with_file_inputs,
 )
-from grampus.sdk.models.formats.huggingface_folder import NEEDS_BASE, from_huggingface
+from grampus.sdk.models.formats.huggingface_folder import from_huggingface
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
 from grampus.sdk.models.formats.reader import (
     from_callable,
@@ -84,6 +85,7 @@ def prepare(
     types: Mapping[str, str] | None = None,
     folder: Path | None = None,
     library: LibraryOptions | None = None,
+    base_model: Path | None = None,
 ) -> PreparedModel:
     """Returns the model at `source`. The parameters are those of `Models.add`. `folder` is where
     modules and `include` are searched; default is the working directory.
@@ -91,10 +93,17 @@ def prepare(
     Raises InvalidInput with place and reason, and UsageError."""
     folder = folder or Path.cwd()
     library = library or LibraryOptions()
-    found = _read_source(source, folder, library)
+    if base_model is None:
+        found = _read_source(source, folder, library)
+    else:
+        path = (folder / str(source)).resolve()
+        joined = with_base(path, list_model_files(path), (folder / base_model).resolve())
+        found = from_huggingface(path, joined, **library._asdict())
     if found.format != ModelFormat.HUGGINGFACE and (library.task or library.trust_remote_code):
         option = "task" if library.task else "trust_remote_code"
         text = f"is for models of Hugging Face, and this one has the format {found.format}"
+        if any(each.path == ADAPTER_CONFIG for each in found.files):
+            text = suggest_base(folder / str(source))
         raise InvalidInput([Problem(text, field=option)])
     names, is_table = tuple(columns), is_example_table(example)
     doubts = found.doubts
@@ -251,7 +260,7 @@ def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedM
         return _as_files(files, f"{text} file instead")
     if not models:
         is_adapter = (path / ADAPTER_CONFIG).is_file()
-        return _as_files(files, NEEDS_BASE) if is_adapter else _as_files(files)
+        return _as_files(files, suggest_base(path)) if is_adapter else _as_files(files)
     if is_onnx(Path(models[0])):
         return from_onnx(path, models[0], files)
     return from_pickle(path, models[0], folder, files)

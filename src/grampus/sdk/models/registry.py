@@ -92,6 +92,7 @@ class Models:
         types: Mapping[str, str] | None = None,
         task: str | None = None,
         trust_remote_code: bool = False,
+        base_model: str | Path | None = None,
         from_run: str | None = None,
         on_progress: OnProgress = IGNORE,
     ) -> AddedModel:
@@ -121,6 +122,8 @@ class Models:
         `task`: what a Hugging Face model does, such as "text-classification" or "embeddings".
             Default: from its configuration.
         `trust_remote_code`: lets workers run the Python files of a Hugging Face model.
+        `base_model`: for an adapter such as LoRA, the folder or `hf://` address of the model that
+            it was trained on. The version contains both.
         `from_run`: takes `source` from the files that a task has kept, given as `RUN/TASK`, or
             `RUN/TASK.3` for an element. The version gets that task's lineage and last metrics.
         `on_progress`: called while files are downloaded, read and uploaded.
@@ -133,11 +136,13 @@ class Models:
         with (
             _kept(self._transport, from_run, source, on_progress) as kept,
             _fetched(source if kept is None else None, on_progress) as found,
+            _fetched(base_model, on_progress) as base,
         ):
             source = source if kept is None else kept.path
             library = LibraryOptions(task, trust_remote_code=trust_remote_code)
             if found is not None:
                 library = library._replace(hub_task=found.task, left_out=found.left_out)
+            base_model = base_model if base is None else base.path
             prepared = prepare(
                 source if found is None else found.path,
                 requires=Path(requires) if isinstance(requires, str) else requires,
@@ -148,7 +153,11 @@ class Models:
                 columns=columns,
                 types=types,
                 library=library,
+                base_model=None if base_model is None else Path(base_model),
             )
+            if base is not None:
+                notes = (f"the base model is {base.address}", *prepared.notes)
+                prepared = msgspec.structs.replace(prepared, notes=notes)
             if found is not None:
                 prepared = prepared.with_source(str(found.address))
             return self.add_prepared(

@@ -15,7 +15,8 @@ from grampus.serving.openai.chat_answer import DONE, write_event
 from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_request import ChatRequest, read_chat
 from grampus.serving.openai.embeddings import KIND, read_embeddings, write_embeddings
-from grampus.serving.openai.errors import BadParam, read_fields, write_error
+from grampus.serving.openai.errors import BadParam, convert, read_fields, write_error
+from grampus.serving.openai.rerank import RerankRequest, write_ranking
 from grampus.serving.output_check import describe_output
 from grampus.serving.refusal import Refusal
 from grampus.serving.settings import Settings
@@ -23,13 +24,14 @@ from grampus.serving.waiting import Query, Result
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
+from grampus.tasks.models.loaders.huggingface.reranker import Reranker
 
 Handler = Callable[[Request], None]
 Outcome = Result | bytes | Exception
 #: Other paths that OpenAI's clients try, and what to use instead.
 _NOT_OFFERED = {
     "responses": "/v1/chat/completions",
-    "completions": "/v1/chat/completions or /invocations",
+    "completions": "/v1/chat/completions or /invocations. In LlamaIndex, pass is_chat_model=True",
     "audio/transcriptions": "/invocations",
 }
 
@@ -58,6 +60,7 @@ class OpenAiRoutes:
         yield "GET", f"{root}/models/{name}", partial(_say, card)
         yield "POST", f"{root}/embeddings", partial(_guarded, self._embed)
         yield "POST", f"{root}/chat/completions", partial(_guarded, self._chat)
+        yield "POST", f"{root}/rerank", partial(_guarded, self._rerank)
         for other, instead in _NOT_OFFERED.items():
             refusal = Refusal(404, f"this service has no /v1/{other}: use {instead}")
             yield "POST", f"{root}/{other}", partial(_send_error, error=refusal)
@@ -75,7 +78,7 @@ class OpenAiRoutes:
 
     def _embed(self, request: Request) -> None:
         if not isinstance(self._model, EmbeddingModel):
-            raise Refusal(404, f"this model has no embeddings: its task is {self._model.task}")
+            raise Refusal(404, f"this model has no text embeddings: its task is {self._model.task}")
         asked = read_embeddings(read_fields(request.body), self._model.dimensions)
         self._check_name(request, asked.model)
         inputs = asked.inputs()
@@ -83,6 +86,24 @@ class OpenAiRoutes:
         send = partial(self._send, request, write)
         rows = len(inputs["text"])
         self._enqueue(request, Query(inputs, 0, rows, KIND, None, send, request.is_wanted))
+
+    def _rerank(self, request: Request) -> None:
+        model = self._model
+        if not isinstance(model, Reranker):
+            advice = "If it is a reranker, add it with --task text-ranking"
+            raise Refusal(404, f"this model's task is {model.task}. {advice}")
+        if model.score_shape:
+            raise Refusal(404, "this model has several scores for each pair: use /invocations")
+        asked = convert(read_fields(request.body), RerankRequest)
+        self._check_name(request, asked.model)
+        inputs = asked.inputs()
+        send = partial(self._send, request, partial(write_ranking, asked, self._settings.name))
+        if asked.params:
+            compute = partial(model.predict_with, inputs, asked.params)
+            query = Query(inputs, 0, 0, None, None, send, request.is_wanted, compute)
+        else:
+            query = Query(inputs, 0, len(asked.documents), KIND, None, send, request.is_wanted)
+        self._enqueue(request, query)
 
     def _chat(self, request: Request) -> None:
         model, name = self._model, self._settings.name

@@ -13,7 +13,9 @@ from grampus.sdk.models.formats.weight_files import choose_files, is_huggingface
 
 SCHEME = "hf://"
 _NAME = r"[A-Za-z0-9][\w.-]*"
-_ADDRESS = re.compile(rf"hf://({_NAME}/{_NAME})(?:@(refs/pr/\d+|[^/]+))?(?:/(.*?))?/?", re.ASCII)
+_ADDRESS = re.compile(
+    rf"hf://(?:models/)?({_NAME}/{_NAME})(?:@(refs/pr/\d+|[^/]+))?(?:/(.*?))?/?", re.ASCII
+)
 _SHARD = re.compile(r"-\d{5}-of-\d{5}(?=\.gguf\Z)")
 #: Hidden files, and paths that would leave the folder, on Windows too.
 _SKIPPED = re.compile(r"(\A|/)(\.|/|\Z|.:)|\\")

@@ -1,7 +1,7 @@
 """Lists and downloads the files of one commit of a repository on the hub.
 
-It uses the variables of `huggingface_hub`, and the token that `hf auth login` saves. That library
-isn't needed for two kinds of requests, and would add its requirements to every project's.
+`huggingface_hub` can't resume a file in a later command, so ordinary files are downloaded here.
+`library.py` has what is left to it. It is optional, to keep it out of every project's packages.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.errors import InvalidInput, Problem, Refused, ServerUnreachable
+from grampus.sdk.models.hub import library
 from grampus.sdk.models.hub.address import HubAddress
 from grampus.system.user_folders import home_folder
 
@@ -67,10 +68,9 @@ class Hub:
 
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._endpoint = (environ.get("HF_ENDPOINT") or ENDPOINT).rstrip("/")
-        self._token = find_token(environ)
+        self._environ = environ
+        self._token = ""
         headers = {"Accept-Encoding": "identity"}
-        if self._token:  # httpx drops it when a redirect leads to another host.
-            headers["Authorization"] = f"Bearer {self._token}"
         self._http = httpx.Client(
             headers=headers, follow_redirects=True, timeout=httpx.Timeout(TIMEOUT_S, connect=15)
         )
@@ -111,21 +111,30 @@ class Hub:
         """Downloads a file, or the rest of it. `on_size` gets how many bytes are there."""
         partial = target.with_name(f".{target.name}.part")
         partial.parent.mkdir(parents=True, exist_ok=True)
+        if self.size_of(commit, file) > library.MAX_HTTP_BYTES:
+            scratch = target.with_name(".large")
+            library.download(self._endpoint, commit.address, file.path, scratch).replace(partial)
+            on_size(partial.stat().st_size)
+        else:
+            self._complete(commit, file, partial, on_size)
+        if not _is_whole(file, partial):
+            partial.unlink()
+            raise Refused(f"{file.path} arrived damaged. To retry, run the same command again")
+        partial.replace(target)
+
+    def _complete(
+        self, commit: Commit, file: HubFile, partial: Path, on_size: Callable[[int], None]
+    ) -> None:
         partial.touch()
         tries = 0
         while True:
             before = partial.stat().st_size
             try:
-                self._continue(commit, file, partial, on_size)
-                break
+                return self._continue(commit, file, partial, on_size)
             except ServerUnreachable:
                 tries = 1 if partial.stat().st_size > before else tries + 1
                 if tries == MAX_TRIES:
                     raise
-        if not _is_whole(file, partial):
-            partial.unlink()
-            raise Refused(f"{file.path} arrived damaged. To retry, run the same command again")
-        partial.replace(target)
 
     def _continue(
         self, commit: Commit, file: HubFile, partial: Path, on_size: Callable[[int], None]
@@ -150,14 +159,24 @@ class Hub:
         self, method: str, url: str, address: HubAddress, headers: Mapping[str, str] | None = None
     ) -> Iterator[httpx.Response]:
         try:
-            with self._http.stream(method, url, headers=headers) as response:
-                self._check(response, address)
-                yield response
+            for may_wait in (library.is_installed(), False):
+                sent = {**(headers or {}), **self._authorize()}
+                with self._http.stream(method, url, headers=sent) as response:
+                    if response.status_code != httpx.codes.TOO_MANY_REQUESTS or not may_wait:
+                        self._check(response, address)
+                        yield response
+                        return
+                library.wait_for_rate_limit(url, sent, TIMEOUT_S)
         except httpx.HTTPError as error:
             raise ServerUnreachable(
                 f"the download from {self._endpoint} failed: {error or type(error).__name__}. To"
                 " resume, run the same command again"
             ) from error
+
+    def _authorize(self) -> dict[str, str]:
+        """A token can expire between two files. httpx drops it on a redirect to another host."""
+        self._token = library.get_token() if library.is_installed() else find_token(self._environ)
+        return {"Authorization": f"Bearer {self._token}"} if self._token else {}
 
     def _check(self, response: httpx.Response, address: HubAddress) -> None:
         status, code = response.status_code, response.headers.get("x-error-code", "")
@@ -165,7 +184,8 @@ class Hub:
             return
         if status == httpx.codes.TOO_MANY_REQUESTS or status >= 500:
             text = f"{self._endpoint} answered {status}. To resume, run the same command later"
-            raise ServerUnreachable(text)
+            advice = library.advise("wait for rate limits") if status < 500 else ""
+            raise ServerUnreachable(text + advice)
         page = f"{self._endpoint}/{address.repository}"
         if code == "GatedRepo" and self._token:
             text = f"is gated, and your token has no access: request it at {page}"
@@ -177,6 +197,8 @@ class Hub:
             text = f"doesn't exist, or your token has no access to it (the hub answered {status})"
         else:
             text = f"doesn't exist, or needs a token (the hub answered {status}): {_LOG_IN}"
+        if self._token and status == httpx.codes.UNAUTHORIZED:
+            text += f". The token may have expired{library.advise('have it renewed')}"
         raise InvalidInput([Problem(text, str(address))])
 
 

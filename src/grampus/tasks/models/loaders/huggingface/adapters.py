@@ -9,44 +9,20 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 
-from grampus.domain.huggingface import (
-    ADAPTER_CONFIG,
-    applied_adapters,
-    describe_lost_adapter,
-    has_adapter_weights,
-)
+from grampus.domain.huggingface import ADAPTER_CONFIG, applied_adapters
+from grampus.domain.model_obstacles import MARKS
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.adapter_files import find_marks
 from grampus.tasks.models.model import ModelFolder, missing_library
 
-_MERGE = "Save the result of `model.merge_and_unload()` and the tokenizer into a new folder"
-#: The limit of the safetensors format.
-_MAX_HEADER_BYTES = 100_000_000
 
-
-def check_adapters(version: ModelFolder) -> None:
+def check_adapters(version: ModelFolder, *, has_own_code: bool) -> None:
     """Raises TaskFailure where transformers would silently skip an adapter, or a part of it."""
-    manifest = version.manifest
-    paths = {file.path for file in manifest.files}
-    for folder in applied_adapters(paths):
-        if not has_adapter_weights(folder, paths):
-            raise TaskFailure(f"this version {describe_lost_adapter(manifest)}")
-        if find_spec("peft") is None:
-            raise missing_library("peft", "the model's adapter")
-        if json.loads((version.files / folder / ADAPTER_CONFIG).read_bytes()).get("use_dora"):
-            raise TaskFailure(f"transformers loads only a part of a DoRA adapter. {_MERGE}")
-
-
-def check_base_weights(version: ModelFolder) -> None:
-    """Raises TaskFailure if they have the names that peft gives the layers it wraps."""
-    for path in sorted(version.files.glob("model*.safetensors")):
-        with path.open("rb") as file:
-            size = int.from_bytes(file.read(8), "little")
-            header = file.read(min(size, _MAX_HEADER_BYTES))
-        if b'.base_layer.weight"' in header:
-            raise TaskFailure(
-                f"{path.name} was saved while peft was wrapping the model's layers, so transformers"
-                f" would fill them with random weights. {_MERGE}"
-            )
+    files = {file.path: version.files / file.path for file in version.manifest.files}
+    if applied_adapters(files) and find_spec("peft") is None:
+        raise missing_library("peft", "the model's adapter")
+    for mark in find_marks(files, has_own_code=has_own_code):  # Versions of 0.3.0 record none.
+        raise TaskFailure(MARKS[mark])
 
 
 @contextmanager

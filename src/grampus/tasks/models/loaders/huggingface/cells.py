@@ -19,7 +19,7 @@ MAX_ASPECT = 100
 
 
 class Pair(NamedTuple):
-    """The cells of a row with two texts. The second is None if this row has only one."""
+    """The cells of a row with two inputs. The second is None if this row has only one."""
 
     text: object
     text_pair: object
@@ -29,6 +29,11 @@ def read_pair(cell: object) -> tuple[str, str | None]:
     """Returns a row's text, and its second text if it has one."""
     first, second = cell if isinstance(cell, Pair) else (cell, None)
     return read_text(first), None if second is None else read_text(second)
+
+
+def read_both(cell: object) -> tuple[str, str]:
+    first, second = read_pair(cell)
+    return first, read_text(second)
 
 
 def read_text(cell: object) -> str:

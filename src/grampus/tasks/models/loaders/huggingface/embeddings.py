@@ -12,7 +12,7 @@ from grampus.tasks.models.loaders.huggingface.adapters import with_own_base
 from grampus.tasks.models.loaders.huggingface.cells import read_text
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
 from grampus.tasks.models.loaders.huggingface.params import TRUNCATE, truncates_by_default
-from grampus.tasks.models.loaders.huggingface.random_weights import refuse_random_embeddings
+from grampus.tasks.models.loaders.huggingface.random_weights import refuse_random_outputs
 from grampus.tasks.models.loaders.huggingface.token_limit import TokenLimit, count_positions
 from grampus.tasks.models.model import ModelFolder
 from grampus.tasks.models.tensors import Array
@@ -36,7 +36,7 @@ class EmbeddingModel(LibraryModel):
                 )
 
         self._model = load()
-        refuse_random_embeddings(self._model, load)
+        refuse_random_outputs(self._model, load, lambda each: each.encode(["A first text."]))
         positions = count_positions(self._model)
         if positions < (_find_limit(self._model) or 0):
             self._model.max_seq_length = positions

@@ -31,7 +31,7 @@ class LibraryModel(Model):
             names = (self._input, TEXT_PAIR)
             self.signature = Signature(tuple(Tensor(name, "BYTES", (-1,)) for name in names))
             self.optional_inputs = frozenset({TEXT_PAIR})
-        self.misplaced_columns = frozenset({TEXT_PAIR}) - self.optional_inputs
+        self.misplaced_columns = frozenset({TEXT_PAIR}) - self.optional_inputs - {*TASKS[task].pair}
 
     @property
     def listed_signature(self) -> Signature | None:
@@ -45,9 +45,10 @@ class LibraryModel(Model):
     ) -> dict[str, Array]:
         self.check_params(params or ())
         check_inputs(self.signature, inputs, self.optional_inputs)
-        cells = inputs[self._input].ravel().tolist()
-        if TEXT_PAIR in inputs:
-            cells = [*map(Pair, cells, inputs[TEXT_PAIR].ravel().tolist())]
+        first, second = TASKS[self.task].pair or (self._input, TEXT_PAIR)
+        cells = inputs[first].ravel().tolist()
+        if second in inputs:
+            cells = [*map(Pair, cells, inputs[second].ravel().tolist())]
         return self._predict(cells, read_params(self.task, params))
 
     @abstractmethod

@@ -3,33 +3,64 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
 import msgspec
 
-from grampus.domain.huggingface import EMBEDDINGS, TASKS, HuggingFaceModel
-from grampus.domain.model import NEEDS_PROGRAM
+from grampus.domain.huggingface import (
+    EMBEDDINGS,
+    GENERATION,
+    IMAGE_EMBEDDINGS,
+    QUESTIONS,
+    RANKING,
+    TASKS,
+    TEXT_TO_TEXT,
+    HuggingFaceModel,
+)
+from grampus.domain.model_obstacles import find_obstacle
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.models.loaders.huggingface.adapters import check_adapters, check_base_weights
+from grampus.tasks.models.loaders.huggingface.adapters import check_adapters
+from grampus.tasks.models.loaders.huggingface.any_pipeline import AnyPipeline
+from grampus.tasks.models.loaders.huggingface.bare_model import BareModel
+from grampus.tasks.models.loaders.huggingface.image_embeddings import ImageEmbeddings
 from grampus.tasks.models.loaders.huggingface.pipelines import (
     GenerationModel,
     ImageModel,
     TextModel,
 )
+from grampus.tasks.models.loaders.huggingface.questions import QuestionModel
 from grampus.tasks.models.loaders.huggingface.random_weights import refuse_random_weights
+from grampus.tasks.models.loaders.huggingface.reranker import Reranker
+from grampus.tasks.models.loaders.huggingface.sequences import ImageToText, TextToText
 from grampus.tasks.models.model import Model, ModelFolder
+
+#: The tasks that need more than `AnyPipeline` does.
+_KINDS: dict[str, Callable[[str, Any], Model]] = {
+    "text-classification": TextModel,
+    "token-classification": TextModel,
+    "zero-shot-classification": TextModel,
+    "fill-mask": TextModel,
+    GENERATION: GenerationModel,
+    QUESTIONS: QuestionModel,
+    TEXT_TO_TEXT: TextToText,
+    "image-classification": ImageModel,
+    "object-detection": ImageModel,
+    IMAGE_EMBEDDINGS: ImageEmbeddings,
+    "image-to-text": ImageToText,
+    "image-text-to-text": ImageToText,
+}
 
 
 def read_description(version: ModelFolder) -> HuggingFaceModel:
     """Raises TaskFailure if Grampus can't serve the model's task, or apply its adapter."""
     description = msgspec.json.decode(version.entry.read_bytes(), type=HuggingFaceModel)
+    if obstacle := find_obstacle(version.manifest):
+        raise TaskFailure(obstacle)
     if description.task not in TASKS:
-        raise TaskFailure(NEEDS_PROGRAM)
-    check_adapters(version)
-    if not description.trust_remote_code:  # A model's own code may wrap its layers again.
-        check_base_weights(version)
+        raise TaskFailure(f"the task {description.task} needs a newer Grampus on this machine")
+    check_adapters(version, has_own_code=description.trust_remote_code)
     return description
 
 
@@ -40,6 +71,8 @@ def open_huggingface(version: ModelFolder) -> Model:
             from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
 
             return EmbeddingModel(version, description)
+        if description.task == RANKING:
+            return Reranker(version, description)
         return open_pipeline(version, description)
 
 
@@ -47,9 +80,10 @@ def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Model:
     import transformers
 
     def load() -> Any:
-        return transformers.pipeline(
-            description.task, str(version.files), trust_remote_code=description.trust_remote_code
-        )
+        folder, trust = str(version.files), description.trust_remote_code
+        if auto_class := TASKS[description.task].auto_class:
+            return BareModel(auto_class, folder, trust_remote_code=trust)
+        return transformers.pipeline(description.task, folder, trust_remote_code=trust)
 
     pipeline = load()
     with refuse_random_weights(pipeline.model, lambda: load().model):
@@ -58,22 +92,12 @@ def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Model:
 
 def _try_pipeline(task: str, pipeline: Any) -> Model:
     """Returns the model, which has answered a few made-up rows."""
-    if task == "text-generation":
-        return GenerationModel(task, pipeline)
-    match TASKS[task].takes:
-        case "text":
-            return TextModel(task, pipeline)
-        case "image":
-            return ImageModel(task, pipeline)
-        case "audio":
-            # Only these models have PyAV.
-            from grampus.tasks.models.loaders.huggingface.audio_pipelines import (
-                SoundModel,
-                SpeechModel,
-            )
+    if TASKS[task].takes != "audio":
+        return _KINDS.get(task, AnyPipeline)(task, pipeline)
+    # Only these models have PyAV.
+    from grampus.tasks.models.loaders.huggingface.audio_pipelines import SoundModel, SpeechModel
 
-            kind = SoundModel if task == "audio-classification" else SpeechModel
-            return kind(task, pipeline)
+    return (SoundModel if task == "audio-classification" else SpeechModel)(task, pipeline)
 
 
 @contextmanager

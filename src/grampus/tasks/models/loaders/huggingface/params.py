@@ -10,7 +10,13 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from grampus.domain.huggingface import EMBEDDINGS
+from grampus.domain.huggingface import (
+    EMBEDDINGS,
+    IMAGE_EMBEDDINGS,
+    QUESTIONS,
+    RANKING,
+    TEXT_TO_TEXT,
+)
 from grampus.tasks.wrong_input import WrongInput
 
 #: Whether an input that is too long is cut, and the variable that sets this for all requests.
@@ -19,6 +25,9 @@ _Count = Annotated[int, Meta(ge=1, le=1_000_000)]
 _Share = Annotated[float, Meta(ge=0, le=1)]
 _Label = Annotated[str, Meta(min_length=1, max_length=200)]
 _Labels = Annotated[list[_Label], Meta(min_length=1, max_length=1000)]
+_Template = Annotated[str, Meta(pattern=r"\A[^{}]{0,200}\{\}[^{}]{0,200}\Z")]
+_GENERATION = {"max_new_tokens": _Count, "temperature": Annotated[float, Meta(ge=0, le=2)]}
+_SEARCH = {**_GENERATION, "num_beams": Annotated[int, Meta(ge=1, le=16)]}
 _SCORES = {"top_k": _Count, "function_to_apply": Literal["softmax", "sigmoid", "none"]}
 
 PARAMS: dict[str, dict[str, Any]] = {
@@ -31,18 +40,29 @@ PARAMS: dict[str, dict[str, Any]] = {
     "zero-shot-classification": {
         TRUNCATE: bool,
         "candidate_labels": _Labels,
-        "hypothesis_template": Annotated[str, Meta(pattern=r"\A[^{}]{0,200}\{\}[^{}]{0,200}\Z")],
+        "hypothesis_template": _Template,
         "multi_label": bool,
     },
     "fill-mask": {"top_k": Annotated[int, Meta(ge=1, le=1000)]},
-    "text-generation": {
-        "max_new_tokens": _Count,
-        "temperature": Annotated[float, Meta(ge=0, le=2)],
-    },
+    "text-generation": _GENERATION,
     "image-classification": _SCORES,
     "object-detection": {"threshold": _Share},
     "automatic-speech-recognition": {"return_timestamps": bool, "language": str, TRUNCATE: bool},
     "audio-classification": {TRUNCATE: bool, **_SCORES},
+    RANKING: {TRUNCATE: bool},
+    QUESTIONS: {"max_answer_len": _Count, "handle_impossible_answer": bool},
+    TEXT_TO_TEXT: {TRUNCATE: bool, **_SEARCH, "src_lang": _Label, "tgt_lang": _Label},
+    IMAGE_EMBEDDINGS: {},
+    "image-to-text": _SEARCH,
+    "image-text-to-text": _SEARCH,
+    "zero-shot-image-classification": {
+        "candidate_labels": _Labels,
+        "hypothesis_template": _Template,
+    },
+    "zero-shot-object-detection": {"candidate_labels": _Labels, "threshold": _Share},
+    "image-segmentation": {"threshold": _Share, "mask_threshold": _Share},
+    "depth-estimation": {},
+    "text-to-audio": {},
 }
 
 

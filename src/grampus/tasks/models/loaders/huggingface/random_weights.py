@@ -35,8 +35,10 @@ def refuse_random_weights(model: Any, load_again: Callable[[], Any]) -> Iterator
             raise _refusal(name)
 
 
-def refuse_random_embeddings(model: Any, load_again: Callable[[], Any]) -> None:
-    """Raises TaskFailure if a second load gives other vectors. It doesn't matter which layers run:
+def refuse_random_outputs(
+    model: Any, load_again: Callable[[], Any], compute: Callable[[Any], Any]
+) -> None:
+    """Raises TaskFailure if a second load gives other outputs. It doesn't matter which layers run:
     BERT's pooler often lacks its weights, but its result is not used."""
     suspects = [
         name
@@ -45,7 +47,7 @@ def refuse_random_embeddings(model: Any, load_again: Callable[[], Any]) -> None:
         for name in _find_unloaded(part)
     ]
     if suspects:
-        first, second = (each.encode(["A first text."]) for each in (model, load_again()))
+        first, second = compute(model), compute(load_again())
         if not abs(first - second).max() <= _TOLERANCE * abs(first).max():
             raise _refusal(suspects[0])
 

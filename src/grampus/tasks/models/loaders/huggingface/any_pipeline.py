@@ -1,0 +1,63 @@
+"""Runs any pipeline that needs no special care, one row at a time. A row in `TASKS` and one in
+`PARAMS` are all that such a task needs."""
+
+from __future__ import annotations
+
+import base64
+import io
+from collections.abc import Mapping
+from typing import Any
+
+from grampus.tasks.models.loaders.huggingface.cells import read_image, read_text
+from grampus.tasks.models.loaders.huggingface.pipelines import PipelineModel
+from grampus.tasks.models.loaders.huggingface.token_limit import TokenLimit, find_limit
+from grampus.tasks.wrong_input import WrongInput
+
+_LABELS = "candidate_labels"
+#: Bark's pipeline cuts texts here, whatever its tokenizer says.
+_BARK_TOKENS = 256
+
+
+class AnyPipeline(PipelineModel):
+    def _try(self) -> None:
+        row: Any = "Hello"
+        if self._input == "image":
+            from PIL import Image
+
+            row = Image.linear_gradient("L").convert("RGB")
+        self._call(row, {_LABELS: ["sky"]} if _LABELS in self.param_names else {})
+
+    def _answer(self, cells: list[object], params: dict[str, Any]) -> list[Any]:
+        if _LABELS in self.param_names:
+            if _LABELS not in params:
+                raise WrongInput(f'the model needs the param "{_LABELS}", a list of labels')
+            has_template = "hypothesis_template" in self.param_names
+            default = "This is a photo of {}." if has_template else "{}"
+            self._check([*map(params.get("hypothesis_template", default).format, params[_LABELS])])
+        read = read_image if self._input == "image" else read_text
+        return [self._call(read(cell), params) for cell in cells]
+
+    def _call(self, row: Any, params: dict[str, Any]) -> Any:
+        if isinstance(row, str):
+            self._check([row])
+        return _as_json(self._pipeline(row, **params))
+
+    def _check(self, texts: list[str]) -> None:
+        model = self._pipeline.model
+        tokenizer = self._pipeline.tokenizer or self._pipeline.processor.tokenizer
+        most = _BARK_TOKENS if model.config.model_type == "bark" else find_limit(tokenizer, model)
+        counts = TokenLimit(tokenizer, most, "shorten it").count(texts, [False] * len(texts))
+        if not (all(texts) and all(counts)):
+            raise WrongInput("the text has nothing that the model can read")
+
+
+def _as_json(value: Any) -> Any:
+    """Tensors become lists, and images become PNG files in base64, as in Hugging Face's API."""
+    if isinstance(value, Mapping):
+        return {name: _as_json(each) for name, each in value.items()}
+    if isinstance(value, list):
+        return [*map(_as_json, value)]
+    if hasattr(value, "getpixel"):
+        value.save(file := io.BytesIO(), "PNG")
+        return base64.b64encode(file.getvalue()).decode()
+    return value.tolist() if hasattr(value, "tolist") else value
