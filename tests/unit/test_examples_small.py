@@ -206,6 +206,14 @@ def test_the_dashboard_is_a_service_of_one_file():
     assert files(loaded) == {"dashboard.py"}
 
 
+def test_the_feedback_loop_reads_what_its_service_records():
+    script = (EXAMPLES / "feedback/loop.py").read_text()
+    compile(script, "loop.py", "exec")
+    (service,) = load(EXAMPLES / "feedback/rent.yaml")
+    assert service.workflow.service.record
+    assert f'"{service.workflow.name}.records"' in script
+
+
 def test_the_fine_tuned_model_is_served_under_the_name_that_its_script_gives_it():
     script = (EXAMPLES / "finetune/train.py").read_text()
     compile(script, "train.py", "exec")

@@ -1,0 +1,85 @@
+"""A model that learns from its own traffic. It needs scikit-learn, pandas and the `serving` extra.
+
+grampus workflow apply loop.py
+grampus run start rent_train --wait
+grampus service apply rent.yaml --wait
+python customers.py                      # traffic, and later the true rents
+grampus run start rent_learn --wait      # drift check and update
+grampus run result last check_drift
+python customers.py                      # traffic for the canary
+grampus service history rent
+"""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import joblib
+import numpy as np
+import pandas as pd
+from scipy.stats import ks_2samp
+from sklearn.linear_model import SGDRegressor
+
+from grampus import models, task, workflow
+
+#: The area is in 100 m², the distance in 10 km, and the rent in thousands.
+FEATURES = ["area", "distance"]
+
+
+@task(writes={"rent_training": "training"})
+def collect():
+    random = np.random.default_rng(0)
+    flats = pd.DataFrame(random.uniform(0.2, 1.2, (1000, 2)), columns=FEATURES)
+    flats["rent"] = 1 + 2 * flats.area - flats.distance + random.normal(0, 0.05, len(flats))
+    flats.to_parquet("training/flats.parquet")
+
+
+@task(reads={"rent_training": "training"})
+def train():
+    flats = pd.read_parquet("training/flats.parquet")
+    seen, held = flats[:800], flats[800:]
+    model = SGDRegressor(tol=None, max_iter=100, random_state=0).fit(seen[FEATURES], seen.rent)
+    with TemporaryDirectory() as folder:
+        file, holdout = f"{folder}/rent.joblib", f"{folder}/holdout.npz"
+        joblib.dump(model, file)
+        np.savez(holdout, x=held[FEATURES], y=held.rent)
+        return models.add("rent", file, holdout=holdout, alias="prod")
+
+
+def read_traffic() -> pd.DataFrame:
+    records = pd.read_parquet("traffic/records.parquet").query("status == 200")
+    if records.empty:
+        raise RuntimeError("there are no records yet: run customers.py")
+    records = records.rename(columns={f"input_{name}": name for name in FEATURES})
+    return records.drop_duplicates(["id", "row"])  # A caller may have retried.
+
+
+@task(reads={"rent.records": "traffic", "rent_training": "training"})
+def check_drift() -> list[str]:
+    """Returns the features whose distribution has changed since training."""
+    before, now = pd.read_parquet("training/flats.parquet"), read_traffic()
+    return [name for name in FEATURES if ks_2samp(before[name], now[name]).pvalue < 0.001]
+
+
+@task(reads={"rent.records": "traffic", "rent_labels": "labels"}, writes={"rent_learned": "state"})
+def learn() -> str:
+    """Updates the model with the requests that have got their label since the last time."""
+    learned = Path("state/ids.txt")
+    known = learned.read_text().splitlines() if learned.exists() else []
+    labeled = read_traffic().merge(pd.read_parquet("labels"), on="id")
+    new = labeled[~labeled.id.isin(known)]
+    if new.empty:
+        return "no new labels"
+    print("mean error:", (new.output - new.rent).abs().groupby(new.version).mean().to_dict())
+    update = models.update("rent@prod", new[FEATURES], new.rent)
+    learned.write_text("\n".join(labeled.id))
+    return str(update)
+
+
+@workflow
+def rent_train():
+    train.options(after=collect())()
+
+
+@workflow
+def rent_learn():
+    return {"drifted": check_drift(), "model": learn()}
