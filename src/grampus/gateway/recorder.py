@@ -106,18 +106,19 @@ class Recorder:
         """Runs until it is cancelled."""
         while True:
             await asyncio.sleep(INTERVAL_S)
-            await self.flush()
+            if self._batches or self._dropped or self._unreported:
+                await self.flush()
 
     async def flush(self) -> None:
-        if self._batches or self._dropped or self._unreported:
-            written = self._thread.submit(self._write_all, self._batches, self._dropped)
-            self._batches, self._open, self._dropped, self._bytes = [], {}, Counter(), 0
-            await asyncio.shield(asyncio.wrap_future(written))
+        """It also waits for an earlier write."""
+        written = self._thread.submit(self._write_all, self._batches, self._dropped)
+        self._batches, self._open, self._dropped, self._bytes = [], {}, Counter(), 0
+        await asyncio.shield(asyncio.wrap_future(written))
 
     def _write_all(self, batches: list[_Batch], dropped: Counter[str]) -> None:
         self._unreported.update(dropped)
-        room = self._find_room()
         batches += [_Batch(service, 0, 0) for service in self._unreported]
+        room = self._find_room() if batches else 0
         for batch in batches:
             data, times = msgpack.encode(batch.records), batch.times or [self._now()]
             name = Spooled(

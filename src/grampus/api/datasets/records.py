@@ -16,8 +16,8 @@ from grampus.domain.datasets.records import records_of
 from grampus.ledger.datasets.records import read_root
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 
-#: The most bytes of records that one call returns, roughly.
-MAX_BYTES = 16 << 20
+#: The most bytes in a sample, roughly.
+MAX_BYTES = 4 << 20
 
 
 async def read_whole(blobs: BlobStore, hash: str) -> bytes:

@@ -51,8 +51,10 @@ def write_table(blobs: Path, root: str, target: Path, now: int) -> None:
         for row in found.rows:
             for name, value in row.items():
                 kinds[name][_kind_of(value)] += 1
-    names = set(sorted(kinds, key=lambda name: -kinds[name].total())[:MAX_COLUMNS])
-    types = {name: _choose_type(pa, set(kinds[name])) for name in kinds if name in names}
+    # DuckDB ignores case, and gives a name to the first column that has it.
+    frequent = sorted(kinds, key=lambda name: -kinds[name].total())[:MAX_COLUMNS]
+    names = set(frequent)
+    types = {name: _choose_type(pa, set(kinds[name])) for name in frequent}
     text, number = pa.string(), pa.int64()
     schema = pa.schema({
         "id": text, "row": number, "time": pa.timestamp("ms", "UTC"), "version": text,
@@ -121,11 +123,15 @@ def _choose_type(pa: Any, kinds: set[str]) -> tuple[Any, Callable[[Any], Any]]:
     if kinds <= _NUMBERS:
         return pa.float64(), float
     if kinds <= {*_NUMBERS, "vector"}:
-        return pa.list_(pa.float64()), lambda value: value if type(value) is list else [value]
-    return pa.string(), as_text
+        return pa.list_(pa.float64()), _as_vector
+    return pa.string(), _as_text
 
 
-def as_text(value: Any) -> str | None:
+def _as_vector(value: Any) -> list[Any]:
+    return value if type(value) is list else [value]
+
+
+def _as_text(value: Any) -> str | None:
     if value != value:  # pandas sends NaN for a missing text.
         return None
     return value if type(value) is str else msgspec.json.encode(value).decode()

@@ -149,7 +149,8 @@ def _name_inputs(row: Any, inputs: Sequence[Input]) -> Any:
             row = [row[str(at)] for at in range(len(row))]
         elif len(row) == 1 and "messages" not in row:
             (row,) = row.values()
-    if type(row) is list and len(row) == len(inputs):
+    has_each = type(row) is list and len(row) == len(inputs)
+    if has_each and (len(row) > 1 or type(row[0]) not in (list, dict)):
         row = {each.name: value for each, value in zip(inputs, row, strict=True)}
     elif type(row) is not dict and len(inputs) == 1:
         row = {inputs[0].name: row}

@@ -144,6 +144,8 @@ class Replay:
         }
         path = service_path(self._preflight.service) + path
         reply = await self._ask(ServiceCall(path, headers, body, timeout_s))
+        if reply.status == 401 and revision.has_own_program:
+            return reply  # It may want a header of its own, which no record has.
         if reply.status in (401, 429, 502, 503, 504):
             # The gateway may not know the replica yet, or its worker has gone.
             raise ServerUnreachable(f"a request to {revision.model} got status {reply.status}")
