@@ -121,7 +121,8 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 $(VENV)/huggingface.stamp: | $(VENV)/dev.stamp
 	@echo "Installing PyTorch and transformers, for the tests of Hugging Face models (minutes, once) ..."
 	@$(BIN)/python -m venv --without-pip $(VENV)/huggingface
-	@$(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm peft soundfile soxr gguf
+	@$(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm peft soundfile soxr gguf \
+		langchain-openai langchain-text-splitters llama-index-llms-openai-like llama-index-embeddings-openai-like
 	@touch $@
 
 # Airflow pins many libraries too. Tasks run in this environment, so it needs Grampus too.
