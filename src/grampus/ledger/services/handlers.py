@@ -92,6 +92,10 @@ def reconcile_changed(tx: RunTransaction, command: Any, answer: object) -> None:
     tx.long_starts.clear()
 
 
+def control_update(tx: RunTransaction, command: ControlUpdate) -> object:
+    return preflight.control_update(rollback.control_update, tx, command)
+
+
 #: Commands that can change the replicas of a service or their workers.
 _RECONCILED = (
     ReportAttempt, LoseAttempts, DeclareLost, EndWorkerSession, ExpireRun, CancelRun, EndCleanup,
@@ -177,10 +181,8 @@ REQUESTS = Subject(
 PREFLIGHTS = Subject(
     PREFLIGHT_VERSION,
     commands={MarkEmbeddings: preflight.mark_embeddings},
-    wraps=[
-        around(preflight.control_update, ControlUpdate),
-        after(reconcile_changed, ControlUpdate, MarkEmbeddings),
-    ],
+    replaces={ControlUpdate: control_update},
+    wraps=[after(reconcile_changed, MarkEmbeddings)],
 )
 SCOPES = Subject(
     ACCESS_VERSION,

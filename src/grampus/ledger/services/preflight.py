@@ -126,9 +126,5 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
         return 0
     answer = handler(tx, command)
     if not isinstance(answer, Refusal):
-        # The handler may have completed the update, and begun the next one.
-        tx.db.execute(
-            "UPDATE service SET preflight = ? WHERE name = ? AND version = ?",
-            (WAIVED, name, version),
-        )
+        set_preflight(tx, name, WAIVED)
     return answer
