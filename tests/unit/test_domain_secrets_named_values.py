@@ -49,6 +49,7 @@ def test_a_value_with_such_a_name_seems_to_be_a_secret(name: str, value: str) ->
         ("GOOGLE_APPLICATION_CREDENTIALS", "/etc/gcp.json"),
         ("TOKEN_URL", "https://login.example.org/token"),
         ("TOKENIZERS_PARALLELISM", "false"),
+        ("AIRFLOW__SECRETS__BACKEND", "vault.VaultBackend"),
         ("MAX_TOKENS", "512"),
         ("MAX_TOKENS", "100000"),
         ("TOKENS_PER_MINUTE", "1000000"),

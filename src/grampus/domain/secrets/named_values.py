@@ -30,6 +30,7 @@ _NO_SECRET = re.compile(
     r"_(file|path|dir|ur[il]|host|port|id|name|user|type|ttl|timeout|domain|prefix|length|size)$"
     r"|(^|_)(idempotency|partition|primary|foreign|sort|group|join|cache|public)_keys?$"
     r"|(^|_)(bos|cls|eos|mask|pad|sep|stop|unk)_tokens?$"
+    r"|^airflow_(workers_)?secrets_backend$"
 )
 _SETTING = re.compile(r"(true|false|yes|no|on|off|none|null)?\Z", re.IGNORECASE)
 #: Matches numbers, which are usually settings: MAX_TOKENS=100000. Settings have no leading zero,
