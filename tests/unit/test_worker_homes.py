@@ -217,6 +217,15 @@ def test_a_run_keeps_its_modules_and_templates_unless_a_task_wrote_them(home, mo
     assert [jinja.get_template(name).render() for name in ("a.sql", "b.sql")] == ["1", "1"]
 
 
+def test_dag_files_that_tasks_write_are_found_until_they_are_deployed(home):
+    home.deploy({"dags/a.py": "DAG()"})
+    others = dict.fromkeys(("b.py", "dags/b.txt", "dags/site-packages/b.py"), "DAG()")
+    write(home.path, {"dags/new/b.py": "@dag", "dags/tables.py": "", **others})
+    own = OwnVersion(home.path, home.source, home.record)
+    assert own.generated_dag_files("dags") == ["dags/new/b.py"]
+    assert (home.deploy({"dags/new/b.py": "@dag"}), own.generated_dag_files("dags")) == ("", [])
+
+
 def test_the_images_path_is_shown_or_the_reason_is_given(tmp_path, monkeypatch):
     path, folder = tmp_path / "opt/airflow", str(tmp_path / "home")
     monkeypatch.setattr(shown_home, "USUAL_PATH", str(path))

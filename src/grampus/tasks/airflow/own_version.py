@@ -7,13 +7,20 @@ from __future__ import annotations
 
 import filecmp
 import os
+import re
+from contextlib import suppress
 from importlib.machinery import SourceFileLoader
+from itertools import islice
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 from grampus.domain.airflow.homes import CODE_VARIABLE, RECORD_VARIABLE
 from grampus.tasks.airflow.home_record import ABSENT, content_of, read_record
+
+_CREATES_DAG = re.compile(rb"\bDAG\(|^@dag\b", re.MULTILINE)
+#: Tasks may keep any amount of data in the DAG folder.
+_MAX_FOLDERS = 500
 
 
 def deploy_again() -> str:
@@ -48,6 +55,18 @@ class OwnVersion:
             return path
         deployed = read_record(self._record).get(name, [ABSENT])
         return str(own) if content_of(self.home / name, deployed) in deployed else path
+
+    def generated_dag_files(self, dags: str) -> list[str]:
+        """Returns the DAG files that tasks have added, which Airflow's scheduler would pick up."""
+        record, found = read_record(self._record), []
+        for parent, folders, files in islice(os.walk(self.home / dags), _MAX_FOLDERS):
+            folders[:] = [each for each in folders if each != "site-packages"]
+            for path in (Path(parent, each) for each in files if each.endswith(".py")):
+                name = os.path.relpath(path, self.home)
+                with suppress(OSError):
+                    if name not in record and _CREATES_DAG.search(path.read_bytes()):
+                        found.append(name)
+        return sorted(found)
 
     def pin_modules(self) -> None:
         """Airflow uses this loader directly for DAG files and plugins, so a finder wouldn't do."""
