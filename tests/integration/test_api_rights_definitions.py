@@ -41,6 +41,26 @@ def naming(prefix: str) -> list[tuple[str, dict[str, Any]]]:
     ]
 
 
+def test_records_need_the_author_role_on_their_service(tmp_path: Path) -> None:
+    reading = one_task("etl_x", {"type": "shell", "command": "true"}, reads={"pay.records": "in"})
+    paths = (
+        "/services/pay/records", "/services/pay/records/outputs",
+        "/datasets/pay.records/versions/latest", f"/datasets/pay.records/parts/{'0' * 64}",
+    )  # fmt: skip
+
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        for role in ("viewer", "operator", "author"):
+            user = await add_user(node, f"a{role}", role, "pay")
+            for path in paths:
+                assert ((await user.send("GET", path)).status_code == 403) == (role != "author")
+        anna = await add_user(node, "anna", "author", "etl_*")
+        refusal = await anna.send("POST", "/runs:trial", {"definition": reading})
+        assert "needs the role author for pay" in refusal.text
+
+    play(tmp_path, scenario)
+
+
 def test_a_trial_cannot_bring_code_for_a_workflow_of_another_team(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         await upgrade(node)

@@ -106,6 +106,17 @@ def test_a_bad_file_is_named_or_marked(folder: Path, sizes: Sizes) -> None:
     assert rows(folder, "in.csv")[1:] == [["a.jpg", "4", ""], ["b.jpg", "", "not an image"]]
 
 
+def test_rows_can_name_their_version(folder: Path, sizes: Sizes) -> None:
+    text(folder, "a.jpg", b"good")
+    for name in ("m@1", "m@2"):  # They have the same files.
+        score(folder, "in", name, version=name, on_error="mark", version_column="by")
+        assert [row[2:] for row in rows(folder, "in.csv")] == [
+            ["error", "by"],
+            ["", name],
+        ]
+    assert "has a column 'path' already" in failure(folder, version_column="path")
+
+
 def test_a_table_among_the_files_gets_advice(folder: Path, sizes: Sizes) -> None:
     text(folder, "a.jpg", b"good")
     text(folder, "labels.csv", "name,label\na.jpg,cat\n")

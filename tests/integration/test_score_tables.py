@@ -36,9 +36,10 @@ def folder(tmp_path: Path) -> Path:
 def score(folder: Path, pattern: str = "in/*", run: str = "run-1", task: str = "part", **fields):
     from grampus.tasks.scoring.table_scoring import score_tables
 
+    version = fields.pop("version", "")
     action = Score("m", (pattern,), "out", **fields)
     source, target = [str(folder / pattern)], str(folder / "out")
-    return score_tables(action, str(folder / "model"), source, target, run, task)
+    return score_tables(action, str(folder / "model"), source, target, run, task, version)
 
 
 def text(folder: Path, name: str, content: str | bytes) -> None:

@@ -1,0 +1,94 @@
+"""A gateway records what its callers really got, and counts what it can't."""
+
+import pytest
+
+from grampus.clock import SystemClock
+from grampus.datasets.records.segments import Spooled, read_record, split_segment
+from grampus.domain.datasets.records import MAX_BODY_BYTES
+from grampus.domain.workflow import Recording
+from grampus.gateway import recorder
+from tests.integration.gateway_ground import Service, gateway, raw
+from tests.integration.test_gateway_answers import FORMS, GOOD, INFER, NAN, TOKEN, says
+from tests.looped import gateway_looped as looped
+
+SETTINGS = {"workflow": "delay", "repeat": True, "record": Recording()}
+
+
+@pytest.fixture(autouse=True)
+def _any_disk(monkeypatch):
+    monkeypatch.setattr(recorder, "MIN_FREE_BYTES", 0)
+
+
+async def serve(ground, folder, *services, **changes):
+    ground.proxy.recorder = recorder.Recorder(folder, SystemClock())
+    await ground.add(*services, **SETTINGS | {"model_text": "m@1"} | changes)
+
+
+async def recorded(ground, folder):
+    await ground.proxy.recorder.flush()
+    files = sorted(folder.iterdir())
+    return [read_record(each) for file in files for each in split_segment(file.read_bytes())]
+
+
+@FORMS
+@looped
+async def test_only_the_answers_to_callers_are_recorded(tmp_path, form):
+    async with gateway() as ground:
+        live, following = says("live", *GOOD, form), says("next", *NAN, form)
+        await serve(ground, tmp_path, live, following)
+        canary = following.view(**SETTINGS, model=2, version=2, share=99, compares_answers=True)
+        ground.router.replace([live.view(**SETTINGS, model=1, model_text="m@1"), canary])
+        asked = INFER.replace("infer", "infer?key=secret") + "\nX-Key: secret\nX-Request-Id: a"
+        await ground.ask(asked, b"abc")
+        assert following.requests
+        await ground.ask(f"{INFER}\nGrampus-Revision: 1", b"preflight")
+        await ground.ask(f"GET /v2/models/delay\n{TOKEN}")
+        (x,) = await recorded(ground, tmp_path)
+        assert (x.id, x.version, x.request, x.response) == (b"a", "m@1", b"abc", b"live")
+        assert (x.has_succeeded, x.has_query) == (True, True)
+        assert "secret" not in repr(x)
+
+
+STREAM = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n1\r\nb\r\n"
+HALF = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf"
+
+
+@pytest.mark.parametrize(
+    ("sent", "facts"),
+    [
+        (STREAM + b"0\r\n\r\n", (200, "m@1", True)),
+        (STREAM, (200, "m@1", False)),
+        (HALF, (502, "", True)),
+    ],
+)
+@looped
+async def test_streams_and_lost_answers(tmp_path, sent, facts):
+    async def send(got, _, writer):
+        writer.write(sent)
+        writer.close()
+
+    async with gateway() as ground:
+        await serve(ground, tmp_path, Service("live", send))
+        reader, writer = await ground.connect()
+        size = MAX_BODY_BYTES + 1
+        writer.write(raw(INFER, f"Content-Length: {size}", "Connection: close") + b"x" * size)
+        body = (await reader.read()).partition(b"\r\n\r\n")[2]
+        (x,) = await recorded(ground, tmp_path)
+        assert (x.status, x.version, x.is_complete) == facts
+        assert (x.request, x.response) == (None, body if sent is HALF else b"ab")
+
+
+@pytest.mark.parametrize("limit", ["MAX_MEMORY_BYTES", "MAX_SPOOL_BYTES", "MAX_FILES", "sample"])
+@looped
+async def test_dropped_samples_are_counted(tmp_path, monkeypatch, limit):
+    async with gateway() as ground:
+        record = Recording(sample=1e-15 if limit == "sample" else 1)
+        await serve(ground, tmp_path, says("live", *GOOD), record=record)
+        with monkeypatch.context() as patch:
+            patch.setattr(recorder, limit, -1, raising=False)
+            for _ in range(3):
+                assert (await ground.ask(INFER, b"abc")).status == 200
+            await ground.proxy.recorder.flush()
+        assert await recorded(ground, tmp_path) == []
+        dropped = sum(Spooled.parse(each.name).dropped for each in tmp_path.iterdir())
+        assert dropped == (0 if limit == "sample" else 3)
