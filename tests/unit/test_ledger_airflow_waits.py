@@ -12,7 +12,7 @@ from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.apply.hand_overs import KEPT_ATTEMPTS, MAX_CRASHES
-from grampus.ledger.runs.flow_commands import CancelTask
+from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.unit.test_ledger_airflow import HOUR, Dag, task
@@ -143,6 +143,15 @@ def test_a_cancel_that_the_trigger_has_missed_gives_a_warning(name, count, trigg
     if has_process:
         dag.stop(name, "CANCELLED", -15)
     assert dag.db.value("SELECT count(*) FROM run_warning") == (trigger in ("pauses", "starts"))
+
+
+def test_a_deferred_teardown_sees_only_a_cancel_that_ends_it():
+    dag = Waits(waiting("a", role="teardown"))
+    dag.hand_over("a")
+    dag.propose(c.CancelRun(dag.now, "r", "ada"))
+    assert dag.states() == "deferred"
+    dag.propose(EndCleanup(dag.now, "r", "ada"))
+    assert dag.states() != "deferred"
 
 
 def test_a_timer_has_no_process_and_many_turns_leave_few_rows():

@@ -69,10 +69,10 @@ def waiting_reason(db: Database, graph: Graph, run: str, index: int) -> str:
 
 def is_being_stopped(db: Database, graph: Graph, run: str, index: int) -> bool:
     """Returns True if a user or the end of its run stops an Airflow task."""
-    state, mark = db.one(
-        "SELECT r.state, t.mark FROM run r JOIN task_run t ON t.run = r.id"
+    state, is_hard, mark = db.one(
+        "SELECT r.state, r.hard, t.mark FROM run r JOIN task_run t ON t.run = r.id"
         " WHERE r.id = ? AND t.idx = ?",
         (run, task_index(index)),
     )
-    cleans_up = task_index(index) in graph.rules.cleaners
+    cleans_up = task_index(index) in graph.rules.cleaners and not is_hard
     return bool(mark == "cancel" or (state == "CANCELLING" and not cleans_up))
