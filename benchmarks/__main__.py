@@ -45,6 +45,7 @@ NAMES = (
     "visitors",
     "working_copy",
     "scoring",
+    "recording",
     "gangs",
     "access",
     "deploy",
