@@ -106,7 +106,8 @@ def test_a_pin_of_airflow_2_is_kept_unless_the_files_are_for_3(tmp_path, version
         (2, "<2.9", "pin apache-airflow==2.9.3"),
         (2, "==1.10.15", "pin apache-airflow==2.9.3"),
         (2, "==3.1.0", "change that to `airflow: 3`"),
-        (3, "==3.0.6", "untested_version"),
+        (3, "==3.0.6", "pin apache-airflow==3.1.8"),
+        (3, "==3.9.0", "untested_version"),
     ],
 )
 def test_an_unsupported_airflow_is_refused_before_it_is_installed(tmp_path, airflow, version, fix):

@@ -13,11 +13,17 @@ NEWEST_PYTHON = {"2.9": (3, 12), "2.10": (3, 12), "2.11": (3, 12), "3.1": (3, 13
 LIMITS_OF_2 = ("cryptography<51",)
 #: The file in a bundle that has the pins, the constraints and the minor version of Airflow.
 GENERATED = ".airflow/pyproject.toml"
+#: For each older version that can be captured, the nearest one that works.
+_SUCCESSORS = {"2.7": "2.9.3", "2.8": "2.9.3", "3.0": "3.1.8"}
 _SUPPORTED = "2.9 to 2.11, and 3.1 to 3.3"
 
 
 def minor_of(version: str) -> str:
     return ".".join(version.split(".")[:2])
+
+
+def successor_of(version: str) -> str | None:
+    return _SUCCESSORS.get(minor_of(version))
 
 
 def is_emulated(written_for: int, library: str) -> bool:
@@ -30,6 +36,11 @@ def why_unsupported(library: str, written_for: int, accepts_untested: bool) -> s
     minor, found = minor_of(library), f"your requirements install Airflow {library}"
     if library.startswith("2.") and written_for == 3:
         return f"{found}, but airflow.yaml says `airflow: 3`: change that to `airflow: 2`"
+    if successor := successor_of(library):
+        return (
+            f"{found}, but Grampus supports {_SUPPORTED}: pin apache-airflow=={successor} and"
+            " packages that fit it, or let `grampus import airflow` choose them from a capture"
+        )
     if minor not in TESTED_VERSIONS and not library.startswith("3."):
         nearest = "2.9.3" if library.startswith(("1.", "2.")) else f"{DEFAULT_VERSION}.*"
         return f"{found}, but Grampus supports {_SUPPORTED}: pin apache-airflow=={nearest}"

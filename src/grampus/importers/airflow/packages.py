@@ -11,10 +11,12 @@ from pathlib import PurePosixPath
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from grampus.domain.airflow.versions import successor_of
 from grampus.errors import UsageError
 from grampus.importers.airflow.capture import Capture, Package
 from grampus.importers.airflow.plan import Plan
 from grampus.importers.airflow.repository import Repository
+from grampus.importers.airflow.upgrade import upgraded
 from grampus.sdk.checkout.file_rule import is_environment, listed
 
 #: The team's requirements.txt still builds their image, so it stays as it is.
@@ -53,6 +55,11 @@ def add_packages(plan: Plan, capture: Capture, repository: Repository, python: s
         *_indexes(plan, capture, repository),
         *(_requirement(plan, each, capture, repository) for each in packages),
     ]
+    if successor := successor_of(capture.airflow):
+        by_name = {each.name: each for each in packages}
+        parts = [name for name in by_name if name.startswith("apache-airflow")]
+        of_airflow = {name for part in parts for name in _needed_by(part, by_name)}
+        lines = upgraded(plan, lines, of_airflow, successor, python)
     for name, installed in capture.environments.items():
         if f"{name}/bin" in repository.code or name in repository.python_words - {"venv", "env"}:
             _add_environment(plan, name, installed, repository, python)

@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from grampus.domain.airflow.homes import IMAGE_PATHS
-from grampus.domain.airflow.versions import why_unsupported
+from grampus.domain.airflow.versions import successor_of, why_unsupported
 from grampus.errors import UsageError
 from grampus.importers.airflow.capture import Capture, with_line
 from grampus.importers.airflow.environment import task_environment
@@ -31,7 +31,7 @@ _OLDEST_PYTHON = (3, 11)
 
 
 def plan_project(capture: Capture, root: Path) -> Plan:
-    """`root` is the absolute path of the team's repository. Raises UsageError and InvalidInput."""
+    """`root` is the absolute path of the team's repository. Raises GrampusError."""
     plan, repository = Plan(), Repository(root)
     existing = read_airflow_file(root) if (root / AIRFLOW_FILE).exists() else None
     for name, entry in capture.pools.items():
@@ -129,7 +129,8 @@ def _dag_files(capture: Capture) -> tuple[str, list[str]]:
 
 def _differences(capture: Capture, repository: Repository, env: dict[str, str]) -> Iterator[str]:
     """Yields what the project can't take over from the installation."""
-    if text := why_unsupported(capture.airflow, int(capture.airflow[0]), False):
+    version = successor_of(capture.airflow) or capture.airflow
+    if text := why_unsupported(version, int(version[0]), False):
         yield text
     if capture.python < _OLDEST_PYTHON:
         yield "Airflow runs on Python {}.{}, but tasks will use 3.11".format(*capture.python)
