@@ -34,6 +34,9 @@ class Own(AirflowPlugin):
     "dags/removed.py": HEAD + "import airflow.providers.http.sensors.gone",
     "dags/executor.py": HEAD + "from airflow.operators.empty import EmptyOperator\n"
     "with DAG('executor'): EmptyOperator(task_id='a', executor='KubernetesExecutor')",
+    "dags/lends.py": HEAD + "from airflow.operators.empty import EmptyOperator\n"
+    "with DAG('lent'): EmptyOperator(task_id='a')",
+    "dags/borrows.py": HEAD + "import lends",
     "dags/sql/day.sql": "SELECT '{{ ds }} {{ var.value.region }}'",
     "dags/.airflowignore": "ign.red",
     "dags/ignored.py": HEAD + "1 / 0",
@@ -99,6 +102,10 @@ def test_files_that_cannot_be_deployed_are_named(deployed):
         "unset": [(3, "the variable unset isn't set")],
         "sla": [(4, "sla_miss_callback has no eff"), (5, "sla has no effect")],
     }
+
+
+def test_an_imported_dag_belongs_to_the_file_that_creates_it(deployed):
+    assert {Path(x.file).stem for x in deployed.dags} & {"lends", "borrows"} == {"lends"}
 
 
 def test_old_names_and_dates_and_sensors_on_them(client, deployed):

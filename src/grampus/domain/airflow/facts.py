@@ -157,6 +157,8 @@ class DagFacts(Struct, frozen=True, omit_defaults=True):
     options: str = ""
     #: How many DAGs its file creates.
     dag_count: int = 0
+    #: The file whose top-level code created it, which its own file may only have imported.
+    origin: str = ""
 
 
 class FileFacts(Struct, frozen=True, omit_defaults=True):

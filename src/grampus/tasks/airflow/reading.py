@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import first_other_tick, to_datetime, to_ms
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Timetable
+from grampus.domain.airflow.imported_dags import without_imported_dags
 from grampus.domain.airflow.tables import likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
 from grampus.tasks.airflow.describing import Lines, describe, options_digest, with_variables
@@ -69,7 +70,7 @@ def read_folder(root: Path, supervisor: Supervising) -> list[FileFacts]:
                 os.kill(pid, signal.SIGKILL)
     hooks = uncalled_hooks()
     found = [replace(x, dags=tuple(with_hooks(dag, hooks) for dag in x.dags)) for x in found]
-    return sorted(found, key=lambda file: file.path)
+    return sorted(without_imported_dags(found), key=lambda file: file.path)
 
 
 def _start(fork: _Fork, root: Path, supervisor: Supervising) -> int:
@@ -106,7 +107,7 @@ def _collect(fork: _Fork, code: int, limit: float) -> FileFacts:
 
 def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     path, missing = root / name, supervisor.missing_variables
-    lines = _record_lines(str(path))
+    lines, origins = _record_lines(str(path)), _record_origins(root)
     try:
         dags = parse(root / supervisor.settings.dags, path)
     except BrokenFile as error:
@@ -124,10 +125,11 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
         if path.suffix == ".py"
         else []
     )
-    facts = [_describe(dags[id], lines, supervisor) for id in sorted(dags)]
+    facts = [_describe(dags[each], lines, supervisor) for each in sorted(dags)]
     facts = [
         replace(dag, findings=(*dag.findings, *warnings), dag_count=len(dags)) for dag in facts
     ]
+    facts = [replace(dag, origin=origins.get(id(dags[dag.id]), "")) for dag in facts]
     mask = supervisor.cluster.masked
     facts = [replace(dag, params=describe_params(dags[dag.id], mask)) for dag in facts]
     homes = uses_of_missing_homes(root, path) if facts else {}
@@ -170,6 +172,21 @@ def _record_lines(file: str) -> Lines:
 
     TaskGroup.create_root, DAG.add_task = staticmethod(create_and_record), add_and_record
     return lines
+
+
+def _record_origins(root: Path) -> dict[int, str]:
+    """Returns a table that gets the `origin` of each new DAG, by the identity of its object."""
+    origins: dict[int, str] = {}
+    create_root = TaskGroup.create_root
+
+    def create_and_record(dag: Any) -> Any:
+        codes = (frame.f_code for frame, _ in traceback.walk_stack(sys._getframe()))
+        file = next((code.co_filename for code in codes if code.co_name == "<module>"), root)
+        origins[id(dag)] = os.path.relpath(file, root)
+        return create_root(dag)
+
+    TaskGroup.create_root = staticmethod(create_and_record)
+    return origins
 
 
 def _with_ticks_compared(dag: DagFacts) -> DagFacts:

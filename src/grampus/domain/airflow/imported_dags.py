@@ -1,0 +1,27 @@
+"""Decides which file a DAG belongs to when one DAG file imports another.
+
+Airflow then lists the DAG under both. It even happens without an `import`: when Cosmos calls dbt,
+dbt imports every module whose name begins with `dbt_` as a plugin.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from grampus.domain.airflow.facts import DagFacts, FileFacts
+
+
+def without_imported_dags(files: Sequence[FileFacts]) -> list[FileFacts]:
+    """Leaves each DAG to the file that creates it. If the importing file changes its graph or its
+    options, both stay, and `deploy` reports the conflict."""
+    listed = {(file.path, x.id, x.graph, x.options) for file in files for x in file.dags}
+
+    def is_copy(dag: DagFacts, path: str) -> bool:
+        return dag.origin != path and (dag.origin, dag.id, dag.graph, dag.options) in listed
+
+    return [
+        replace(file, dags=tuple(dag for dag in file.dags if not is_copy(dag, file.path)))
+        for file in files
+    ]
