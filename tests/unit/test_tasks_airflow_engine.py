@@ -172,6 +172,12 @@ def test_an_import_error_names_the_files_in_which_it_happened(
     assert found == (3, f"ZeroDivisionError: division by zero{places}")
 
 
+def test_a_long_import_error_keeps_its_cause_at_the_end(tmp_path):
+    cause = read_traceback(f"Unable to run {'--option ' * 999}: timeout", tmp_path, tmp_path).cause
+    assert (cause[:6], cause[-7:]) == ("Unable", "timeout")
+    assert len(cause) < 800
+
+
 def test_paths_of_airflows_image_are_found_in_code_that_a_dag_imports(tmp_path, monkeypatch):
     gone, there = f"{tmp_path}/gone", f"{tmp_path}/dags"
     monkeypatch.setattr(image_paths, "IMAGE_PATHS", (gone, there))

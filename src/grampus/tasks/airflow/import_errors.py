@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 _FRAME = re.compile(r'^  File "(.*)", line (\d+)(?:, in (.*))?\n(?:    .*\n)*', re.MULTILINE)
 _PACKAGES = "/site-packages/"
+#: What stays of a long message. One that quotes a command, as Cosmos's do, ends with the cause.
+_HEAD, _TAIL = 250, 500
 
 
 class ImportFailure(NamedTuple):
@@ -21,7 +23,9 @@ def read_traceback(traceback: str, path: Path, root: Path) -> ImportFailure:
     """`path` is the DAG file, and `root` the folder of its project."""
     frames = list(_FRAME.finditer(traceback))
     own = [index for index, frame in enumerate(frames) if frame[1] == str(path)]
-    exception = " ".join(traceback[frames[-1].end() if frames else 0 :].split())[:500]
+    exception = " ".join(traceback[frames[-1].end() if frames else 0 :].split())
+    if len(exception) > _HEAD + _TAIL:
+        exception = f"{exception[:_HEAD]} … {exception[-_TAIL:]}"
     if not own:
         return ImportFailure(None, exception)
     helper = library = ""
