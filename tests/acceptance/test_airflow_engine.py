@@ -130,7 +130,9 @@ def test_imported_secrets_reach_no_log_no_result_and_no_disk(ground):
     files = [ground.write(f"{name}.json", json.dumps(each)) for name, each in exports.items()]
     imported = ground.cli("import", "airflow", *files)
     assert "the connection b has a secret of fewer than 8 bytes" in imported.stderr
-    assert "nothing was stored" in ground.cli("import", "airflow", *files).stderr
+    again = ground.cli("import", "airflow", *files).stderr
+    assert "nothing was stored" in again
+    assert "with --for" in again
     assert "only tasks can read it" in ground.cli("variable", "get", "api_token").stderr
     with ground.client() as client:
         assert [(pool.name, pool.places) for pool in client.pools.list()] == [("my_pool", 3)]

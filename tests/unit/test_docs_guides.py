@@ -67,6 +67,15 @@ def test_the_commands_and_their_options_exist(page):
         assert {word for word in words if word.startswith("-")} - {"-"} <= options, line
 
 
+def test_the_commands_in_messages_exist():
+    root, unknown = typer.main.get_command(app), set()
+    for path in (DOCS.parent / "src").rglob("*.py"):
+        for noun, verb in re.findall(r"`grampus (\w[\w-]*) ([a-z][\w-]*)", path.read_text()):
+            if verb not in getattr(root.commands.get(noun), "commands", [verb]):
+                unknown.add(f"{path.name}: {noun} {verb}")
+    assert unknown == set()
+
+
 def test_the_tests_in_the_testing_guide_pass(tmp_path):
     for page, name, block in FILES:
         if page == "workflows/testing.md":

@@ -63,9 +63,10 @@ def _store(
     if both := _existing(client, found, workflows):
         conflicts = [*conflicts, f"{len(both)} of them already exist, such as the {both[0]}"]
     if conflicts and not force:
-        raise UsageError(
-            f"nothing was stored: {'; '.join(conflicts)}. To replace them, add --force"
-        )
+        advice = "To replace them, add --force"
+        if both:
+            advice += ". If another project uses them, limit yours to its DAGs with --for"
+        raise UsageError(f"nothing was stored: {'; '.join(conflicts)}. {advice}")
     try:
         # Pools come first, because only admins can create them.
         for name, places in found.pools.items():

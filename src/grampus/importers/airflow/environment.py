@@ -55,7 +55,7 @@ def task_environment(plan: Plan, capture: Capture, words: Collection[str]) -> di
     if unsure:
         plan.notes.append(
             f"airflow.yaml has these values as plain text: {', '.join(unsure)}. If one is a"
-            " password, move it to `grampus secret set` before you commit the file"
+            " password, move it to `grampus secret put` before you commit the file"
         )
     plan.warnings += _left_out(capture)
     return env | sections_variable(own)
