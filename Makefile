@@ -118,10 +118,11 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 	@touch $@
 
 # PyTorch has gigabytes. The node of these tests runs in this environment, so it needs Grampus too.
+# LlamaIndex's NLTK refuses files with hard links.
 $(VENV)/huggingface.stamp: | $(VENV)/dev.stamp
 	@echo "Installing PyTorch and transformers, for the tests of Hugging Face models (minutes, once) ..."
 	@$(BIN)/python -m venv --without-pip $(VENV)/huggingface
-	@$(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm peft soundfile soxr gguf \
+	@UV_LINK_MODE=copy $(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm peft soundfile soxr gguf \
 		langchain-openai langchain-text-splitters llama-index-llms-openai-like llama-index-embeddings-openai-like
 	@touch $@
 

@@ -2,10 +2,12 @@
 
     python -m benchmarks.huggingface embeddings [--peers-python PYTHON] [--rounds 3] [--seconds 5]
     python -m benchmarks.huggingface chat [--requests 100]
+    python -m benchmarks.huggingface chats [--rounds 3]
 
 `embeddings` sends single sentences to MiniLM from 16 clients, and compares that with the library's
 own rate for batches of 16. PYTHON has mlflow, bentoml and sentence-transformers. `chat` compares
 the time to the first token through the gateway with that from `transformers serve` directly.
+`chats` starts four answers of 64 tokens at once, and prints the time to the slowest first token.
 
 Run it with the Python that `make test-peers` installs into `.venv/huggingface`.
 """
@@ -239,9 +241,25 @@ def compare_streams(model: str, options: argparse.Namespace) -> None:
         )
 
 
+def time_four_chats(target: Target) -> float:
+    def ask(topic: str) -> float:
+        messages = [{"role": "user", "content": f"Write a long story about {topic}."}]
+        body = {"messages": messages, "stream": True, "max_tokens": 64, "temperature": 0}
+        return time_stream(target, body)[1]
+
+    with ThreadPoolExecutor(4) as clients:
+        return max(clients.map(ask, ["whales", "trains", "a storm", "the moon"]))
+
+
+def chats(options: argparse.Namespace) -> None:
+    with served(download(SMOL), "v1/chat/completions") as target:
+        for _ in range(options.rounds):
+            print(f"the slowest first token of four chats: {time_four_chats(target):.0f} ms")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("work", choices=["embeddings", "chat"])
+    parser.add_argument("work", choices=["embeddings", "chat", "chats"])
     parser.add_argument("--peers-python")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=5)
@@ -250,7 +268,7 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=18_741, help="the first of two, for peers")
     options = parser.parse_args()
     os.environ |= {"OMP_NUM_THREADS": "1", "MKL_NUM_THREADS": "1", "DO_NOT_TRACK": "1"}
-    {"embeddings": embeddings, "chat": chat}[options.work](options)
+    {"embeddings": embeddings, "chat": chat, "chats": chats}[options.work](options)
 
 
 if __name__ == "__main__":

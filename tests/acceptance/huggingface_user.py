@@ -47,7 +47,8 @@ class Served:
         url, token = self.service.url.rstrip("/"), self.service.token()
         headers = {"Authorization": f"Bearer {token}"}
         self.http = httpx.Client(base_url=url, headers=headers, timeout=300)
-        self.openai = openai.OpenAI(base_url=f"{url}/v1", api_key=token, max_retries=0)
+        self.base_url = url.removesuffix(f"/services/{name}") + "/v1"
+        self.openai = openai.OpenAI(base_url=self.base_url, api_key=token, max_retries=0)
 
     def post(self, cells, **params):
         return self.http.post("/invocations", json={"inputs": cells, "params": params})
@@ -246,11 +247,17 @@ def chat():
     (engine,) = _engines()
     assert not [c for p in (engine, *engine.children()) for c in p.net_connections("inet")]
 
-    # The replica answers one chat at a time, so the next one shows that this one has stopped.
     endless = {"logit_bias": {str(own.tokenizer.eos_token_id): -100}, "max_tokens": 8000}
+    seeded = ask(temperature=2, seed=1).choices[0].message.content
     with ask(stream=True, **endless) as stream:
         next(stream), next(stream)
-    assert ask(timeout=120).choices[0].message.content == wanted
+        answers = at_once(lambda seed: ask(temperature=2, seed=seed, timeout=120), [1, None, None])
+        assert [each.choices[0].message.content == seeded for each in answers] == [1, 0, 0]
+
+    # Chats with a seed run one at a time, so the next one shows that this one has stopped.
+    with ask(stream=True, seed=1, **endless) as stream:
+        next(stream), next(stream)
+    assert ask(timeout=120, seed=1).choices[0].message.content == wanted
 
     # The stream stays open while version 2 starts and takes over.
     Path("m.yaml").write_text("service: m\nmodel: m@prod\nupdate: {steps: [100]}\nbatch: 8\n")
@@ -445,6 +452,182 @@ def fine_tuned():
     answers = [served.openai.chat.completions.create(**chat, seed=n) for n in (7, None) * 3]
     texts = [each.choices[0].message.content for each in answers]
     assert (len(set(texts[::2])), len(set(texts[1::2]))) == (1, 3)
+
+
+QUESTION = "How many people live in Berlin?"
+FACTS = ["Bananas are yellow.", "Berlin has 3,520,031 inhabitants.", "Berlin has many museums."]
+
+
+def reranker():
+    from sentence_transformers import CrossEncoder
+
+    repo = "cross-encoder/ms-marco-MiniLM-L6-v2"
+    served, own = Served(f"hf://{repo}"), CrossEncoder(repo)
+
+    def rank(documents, **fields):
+        body = {"model": "m", "query": QUESTION, "documents": documents, **fields}
+        return served.http.post(f"{served.base_url}/rerank", json=body).json()
+
+    found = [(each["index"], each["relevance_score"]) for each in rank(FACTS)["results"]]
+    assert_same(found, [(each["corpus_id"], each["score"]) for each in own.rank(QUESTION, FACTS)])
+    assert "at most 512" in rank([LONG])["error"]["message"]
+    (cut,) = rank([LONG], truncate=True)["results"]
+    assert_same([cut["relevance_score"]], own.predict([(QUESTION, LONG)]))
+    wanted = own.predict([(QUESTION, each) for each in FACTS])
+    assert_same(served.invoke({"text": QUESTION, "text_pair": FACTS}), wanted)
+
+
+def questions():
+    repo = "distilbert/distilbert-base-cased-distilled-squad"
+    served, context = Served(f"hf://{repo}"), " ".join(FACTS)
+    tokens = transformers.AutoTokenizer.from_pretrained(repo)(
+        QUESTION, context, return_tensors="pt"
+    )
+    own = transformers.AutoModelForQuestionAnswering.from_pretrained(repo)(**tokens)
+    start, end = (each[0].softmax(0).max(0) for each in (own.start_logits, own.end_logits))
+    short, long = served.invoke({"question": QUESTION, "context": [context, LONG + context]})
+    assert short["start"] == tokens.token_to_chars(int(start.indices)).start
+    assert short["end"] == tokens.token_to_chars(int(end.indices)).end
+    assert abs(short["score"] - start.values * end.values) < 1e-3
+    assert short["answer"] == long["answer"] == "3,520,031"
+
+
+def translation():
+    repo = "google-t5/t5-small"
+    served, tokenizer = Served(f"hf://{repo}"), transformers.AutoTokenizer.from_pretrained(repo)
+    text = f"translate English to German: {' '.join(FACTS)} {QUESTION}"
+    own = transformers.AutoModelForSeq2SeqLM.from_pretrained(repo)
+    (tokens,) = own.generate(**tokenizer(text, return_tensors="pt"), max_new_tokens=99)
+    assert len(tokens) > 21  # The library's default would cut it.
+    wanted = tokenizer.decode(tokens, skip_special_tokens=True)
+    assert served.invoke([text]) == [{"generated_text": wanted, "finish_reason": "stop"}]
+    assert served.invoke([text], max_new_tokens=2)[0]["finish_reason"] == "length"
+    served.refuses([LONG], "at most 512")
+
+
+def image_embeddings():
+    repo, image = "facebook/dinov2-small", Image.radial_gradient("L")
+    served, own = Served(f"hf://{repo}"), pipeline("image-feature-extraction", repo)
+    file, wanted = as_file(image, "PNG"), own(image, pool=True)
+    assert_same(served.invoke([as_base64(file)]), wanted)
+    assert_same(client.models.predict("m", {"image": [file]})["embedding"], wanted)
+
+
+def rag():
+    """Runs the guide's own code."""
+    search = Served("hf://sentence-transformers/all-MiniLM-L6-v2", name="search")
+    talk = Served("hf://HuggingFaceTB/SmolLM2-135M-Instruct", name="chat")
+    os.environ["OPENAI_API_KEY"] = f"{search.service.token()},{talk.service.token()}"
+    os.environ["OPENAI_API_BASE"] = talk.base_url
+    guide = (Path(__file__).parents[2] / "docs/serving/language-model.md").read_text()
+    blocks = [each.partition("```")[0] for each in guide.split("```python\n")[1:]]
+    langchain, llama_index = blocks[1:]
+    for code in (langchain, llama_index):
+        names = {"text": "Bananas are a yellow fruit. " * 60 + "\n\n" + FACTS[1]}
+        names["question"] = QUESTION
+        exec(code, names)
+        assert "3,520,031" in str(names["answer"]), names["answer"]
+
+
+def more_tasks():
+    """Tiny models with random weights, whose task Grampus finds by itself."""
+    torch.manual_seed(0)
+    words = "[PAD] [UNK] [SEP] [CLS] [MASK] a fine film dull word".split()
+    tokenizer = transformers.BertTokenizer(vocab={word: n for n, word in enumerate(words)})
+    tokenizer.model_input_names = ["input_ids", "attention_mask"]
+    small = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    small |= {"intermediate_size": 16}
+    text, vision = small | {"vocab_size": 16}, small | {"image_size": 32, "patch_size": 16}
+    square = {"size": {"height": 32, "width": 32}}
+    image = Image.radial_gradient("L").resize((64, 64)).convert("RGB")
+    row = {"image": [as_file(image, "PNG")]}
+
+    def load(name, *parts, **options):
+        for each in parts:
+            each.save_pretrained(name)
+        client.models.add(name, name, **options)
+        return client.models.load(name).predict
+
+    cropper = transformers.CLIPImageProcessor(size=32, crop_size=32)
+    clip = transformers.CLIPModel(transformers.CLIPConfig(text_config=text, vision_config=vision))
+    predict, labels = load("clip", clip, cropper, tokenizer), {"candidate_labels": ["film", "a"]}
+    wanted = pipeline("zero-shot-image-classification", "clip")(image, **labels)
+    assert_same(predict(row, params=labels)["predict"], [wanted])
+    wanted = clip.get_image_features(**cropper(image, return_tensors="pt")).pooler_output
+    assert_same(load("clip", task="image-feature-extraction")(row)["embedding"], wanted.tolist())
+
+    config = transformers.OwlViTConfig(text_config=text, vision_config=vision, projection_dim=16)
+    parts = (
+        transformers.OwlViTForObjectDetection(config),
+        transformers.OwlViTImageProcessor(**square),
+    )
+    task, params = "zero-shot-object-detection", labels | {"threshold": 0.0}
+    found = load("owl", *parts, tokenizer)(row, params=params)
+    assert_same(found["predict"], [pipeline(task, "owl")(image, **params)])
+
+    layers = {"depths": [1] * 4, "hidden_sizes": [8] * 4, "num_attention_heads": [1] * 4}
+    model = transformers.SegformerForSemanticSegmentation(transformers.SegformerConfig(**layers))
+    (found,) = load("parts", model, transformers.SegformerImageProcessor(**square))(row)["predict"]
+    masks = [
+        as_file(each["mask"], "PNG") for each in pipeline("image-segmentation", "parts")(image)
+    ]
+    assert [each["mask"] for each in found] == [*map(as_base64, masks)]
+    config = transformers.GLPNConfig(**layers, decoder_hidden_size=4, initializer_range=0.3)
+    predict = load(
+        "depth", transformers.GLPNForDepthEstimation(config), transformers.GLPNImageProcessor()
+    )
+    wanted = pipeline("depth-estimation", "depth")(image)["predicted_depth"].tolist()
+    assert_same(predict(row)["predicted_depth"], [wanted])
+
+    quiet = {"noise_scale": 0.0, "noise_scale_duration": 0.0}
+    config = transformers.VitsConfig(**text, **quiet, flow_size=8, upsample_initial_channel=16)
+    found = load("voice", transformers.VitsModel(config), tokenizer)({"text": ["a film"]})
+    assert_same(found["audio"], [pipeline("text-to-audio", "voice")("a film")["audio"]])
+
+    few = {"max_new_tokens": 4}
+    text |= {"bos_token_id": 3, "sep_token_id": 2, "initializer_range": 1.0}
+    config = transformers.BlipConfig(text_config=text, vision_config=vision)
+    model = transformers.BlipForConditionalGeneration(config).eval()
+    processor = transformers.BlipProcessor(transformers.BlipImageProcessor(**square), tokenizer)
+    found = load("caption", model, processor, task="image-to-text")(row, params=few)
+    tokens = model.generate(**processor(image, return_tensors="pt"), **few)
+    assert_same(found["generated_text"], tokenizer.decode(tokens, skip_special_tokens=True))
+
+    model = transformers.BertForSequenceClassification(transformers.BertConfig(**text))
+    tokenizer.save_pretrained("base")
+    tuned = save_with_adapter(model, "base", task_type="SEQ_CLS")
+    Path("lora").mkdir()
+    for path in Path("base").glob("adapter_*"):
+        path.rename(f"lora/{path.name}")
+    own = pipeline("text-classification", tuned.merge_and_unload(), tokenizer=tokenizer)
+    found = load("lora", base_model="base")({"text": TEXTS})
+    assert_same(found["score"], [each["score"] for each in own(TEXTS)])
+
+    tokenizer.add_special_tokens({"extra_special_tokens": ["<image>"]})
+    config = transformers.LlavaConfig(
+        text_config=transformers.LlamaConfig(**text),
+        vision_config=transformers.CLIPVisionConfig(**vision),
+        image_token_index=len(words),
+    )
+    processor = transformers.LlavaProcessor(
+        cropper, tokenizer, patch_size=16, chat_template="<image> {{ messages[0].content[1].text }}"
+    )
+    model = transformers.LlavaForConditionalGeneration(config).eval()
+    found = load("llava", model, processor)(row | {"text": ["a film"]}, params=few)
+    inputs = processor(image, "<image> a film", return_tensors="pt")
+    tokens = model.generate(**inputs, **few)[:, inputs.input_ids.shape[1] :]
+    assert_same(found["generated_text"], tokenizer.decode(tokens, skip_special_tokens=True))
+
+    tokenizer = transformers.NllbTokenizer(src_lang="deu_Latn")
+    config = transformers.M2M100Config(
+        vocab_size=len(tokenizer), d_model=16, encoder_layers=1, decoder_layers=1
+    )
+    predict = load("nllb", transformers.M2M100ForConditionalGeneration(config), tokenizer)
+    with raises(ValueError, "needs the params"):
+        predict({"text": ["a"]})
+    with raises(ValueError, "knows no language"):
+        predict({"text": ["a"]}, params={"src_lang": "eng_Latn", "tgt_lang": "fr"})
+    assert predict({"text": ["a"]}, params=few | {"src_lang": "eng_Latn", "tgt_lang": "fra_Latn"})
 
 
 if __name__ == "__main__":

@@ -18,9 +18,17 @@ pytestmark = [
 ]
 
 
+def test_a_chat_in_a_batch_gets_the_tokens_that_it_would_get_alone():
+    subprocess.run([PYTHON, "-P", USER.with_name("chat_batch_user.py")], check=True)
+
+
 @pytest.mark.parametrize(
-    "check", ["embeddings", "sentiment", "images", "speech", "chat", "other_tasks", "fine_tuned"]
-)
+    "check",
+    [
+        "embeddings", "sentiment", "images", "speech", "chat", "reranker", "questions",
+        "translation", "image_embeddings", "other_tasks", "more_tasks", "fine_tuned", "rag",
+    ],
+)  # fmt: skip
 def test_a_model_answers_as_its_library_does(tmp_path, check):
     ground = Ground(tmp_path, python=PYTHON)
     ground.env |= {"OMP_NUM_THREADS": "1", "XDG_CACHE_HOME": str(tmp_path / "cache")}

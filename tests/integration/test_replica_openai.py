@@ -15,14 +15,22 @@ import httpx
 import numpy as np
 import pytest
 
+from grampus.domain.answer_quality import OUTPUT_LINES, PINNED_LINE, Quality
 from grampus.domain.huggingface import HuggingFaceModel
 from grampus.domain.model import Manifest, ModelFormat
+from grampus.serving.openai.batch_rules import (
+    MAX_CHAT_TOKENS,
+    MAX_SEED,
+    count_batched_tokens,
+    find_obstacle,
+)
 from grampus.serving.openai.chat_answer import StopFilter
 from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_prompt import ChatPrompt
 from grampus.serving.openai.engine import Engine
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
+from grampus.tasks.models.loaders.huggingface.reranker import Reranker
 from grampus.tasks.models.model import ModelFolder
 from tests.integration.replica_ground import replica
 from tests.looped import looped
@@ -38,12 +46,13 @@ threading.Thread(target=lambda: (os.read(0, 1), os._exit(0))).start()
 notes, listener = sys.argv[1], socket.socket(fileno=int(sys.argv[2]))
 open(f"{notes}/pid", "w").write(str(os.getpid()))
 
-def event(value):
+def send_event(connection, value):
     data = f"data: {json.dumps(value)}\\n\\n".encode()
     for half in (data[:9], data[9:]):
         connection.sendall(b"%x\\r\\n%b\\r\\n" % (len(half), half))
 
-def answer(asked):
+def answer(connection, asked):
+    event = lambda value: send_event(connection, value)
     words = asked["messages"][-1]["content"].split()
     if words == ["WAIT"]:
         open(f"{notes}/waits", "w").close()
@@ -70,14 +79,16 @@ def answer(asked):
     event({"model": "/folder", "choices": [{"delta": {}, "finish_reason": "length"}]})
     connection.sendall(b"0\\r\\n\\r\\n")
 
-while True:
-    connection, _ = listener.accept()
+def handle(connection):
     with connection, connection.makefile("rb") as file:
         lines = list(iter(file.readline, b"\\r\\n"))
         try:
-            answer(json.loads(file.read(int(lines[-1].split()[1]))))
+            answer(connection, json.loads(file.read(int(lines[-1].split()[1]))))
         except OSError:
             pass
+
+while True:
+    threading.Thread(target=handle, args=listener.accept()[:1]).start()
 """
 
 
@@ -131,13 +142,21 @@ def test_missing_weights_are_refused_if_they_change_the_vectors(monkeypatch, req
         assert request.getfixturevalue("embedder").dimensions == 2
 
 
+@pytest.mark.parametrize("is_loaded", [True, False])
+def test_an_adapter_whose_weights_were_skipped_is_refused(monkeypatch, request, is_loaded):
+    layer = SimpleNamespace(weight=SimpleNamespace(is_meta=False, any=lambda: is_loaded))
+    monkeypatch.setattr(Lengths, "named_modules", {"query.lora_B.default": layer}.items)
+    with nullcontext() if is_loaded else pytest.raises(TaskFailure, match="changes nothing"):
+        request.getfixturevalue("embedder")
+
+
 @asynccontextmanager
-async def chatting(notes, on_exit=print):
+async def chatting(notes, on_exit=print, batch=64):
     engine = Engine([sys.executable, "-S", "-c", SERVER, str(notes)], on_exit)
     config = SimpleNamespace(get_text_config=lambda: SimpleNamespace(max_position_embeddings=20))
     try:
         model = ChatModel(engine, ChatPrompt(Words(), config))
-        async with replica(model, kind=ModelFormat.HUGGINGFACE) as client:
+        async with replica(model, batch, kind=ModelFormat.HUGGINGFACE) as client:
             yield client
     finally:
         engine.stop()
@@ -309,3 +328,64 @@ async def test_a_chat_without_a_seed_does_not_continue_from_another_callers(tmp_
         answers = [await client.post(CHAT, json=saying("hi", seed=n)) for n in (7, None) * 2]
     seeds = [each.json()["asked"]["seed"] for each in answers]
     assert (seeds[::2], len(set(seeds))) == ([7, 7], 3)
+    assert [count_batched_tokens(seed, 1, 9) for seed in (*seeds, MAX_SEED)] == [0, 9, 0, 9, 0]
+    assert [count_batched_tokens(seeds[1], MAX_CHAT_TOKENS + n, 9) for n in (-2, 2)] == [2, 0]
+
+
+@pytest.mark.parametrize("attention", ["sdpa", "eager"])
+@pytest.mark.parametrize("positions", ["default", "dynamic", "longrope"])
+def test_a_model_that_a_batch_would_change_gets_none(attention, positions):
+    text = SimpleNamespace(rope_parameters={"rope_type": positions})
+    config = SimpleNamespace(_attn_implementation=attention, get_text_config=lambda: text)
+    assert (not find_obstacle(config)) == ((attention, positions) == ("sdpa", "default"))
+
+
+@looped
+async def test_chats_run_at_once_up_to_the_size_of_the_batch(tmp_path):
+    endless = saying("a WAIT", stream=True)
+    async with chatting(tmp_path, batch=2) as client, client.stream("POST", CHAT, json=endless):
+        response = await client.post(CHAT, json=saying("hi"))
+        assert (response.status_code, response.headers["Grampus-Concurrency"]) == (200, "2")
+        async with client.stream("POST", CHAT, json=endless):
+            third = asyncio.create_task(client.post(CHAT, json=saying("hi")))
+            assert not (await asyncio.wait([third], timeout=0.1))[0]
+        assert (await third).status_code == 200
+
+
+class Numbers(Lengths):
+    """Stands in for CrossEncoder. A document begins with its score, and a template adds a token."""
+
+    def tokenizer(self, texts, text_pair=None, **_):
+        return Words()([f"{text} {(text_pair or [''])[0]}" for text in texts])
+
+    def preprocess(self, pairs, **_):
+        return {"input_ids": [[*pairs[0], "template"]]}
+
+    def predict(self, pairs, **_):
+        return np.array([float(text.split()[0].replace("document", "0")) for _, text in pairs])
+
+
+@looped
+async def test_a_reranker_sorts_documents_and_cuts_none_unasked(monkeypatch):
+    monkeypatch.setitem(sys.modules, "sentence_transformers", SimpleNamespace(CrossEncoder=Numbers))
+    version = ModelFolder(Path(), Manifest(ModelFormat.HUGGINGFACE, (), ""))
+    model = Reranker(version, HuggingFaceModel("text-ranking"))
+    async with replica(model, kind=ModelFormat.HUGGINGFACE) as client:
+
+        async def rank(documents, **fields):
+            body = {"query": "q", "documents": documents, **fields}
+            return await client.post(f"{ROOT}/v1/rerank", json=body)
+
+        assert (await rank(["1", {"text": "3 b c"}, "2"], top_n=2)).json()["results"] == [
+            {"index": 1, "relevance_score": 3, "document": {"text": "3 b c"}},
+            {"index": 2, "relevance_score": 2, "document": {"text": "2"}},
+        ]
+        assert (await rank([])).json()["results"] == []
+        assert "at most 4" in (await rank(["1 b c d"])).json()["error"]["message"]
+        cut = await rank(["1 b c d"], truncate=True, return_documents=False)
+        assert cut.json()["results"] == [{"index": 0, "relevance_score": 1}]
+        assert error_of(await rank([{"text": "1", "title": "t"}])) == (400, "documents")
+        lines = {
+            b"%b: %b\r\n" % pair for pair in (await rank(["nan"], model="delay@3")).headers.raw
+        }
+        assert lines >= {PINNED_LINE, OUTPUT_LINES[Quality.NON_FINITE]}

@@ -61,6 +61,9 @@ TASKS = {
     "fill-mask": ModelTask("text", ("ForMaskedLM",)),
     GENERATION: ModelTask("text", ("ForCausalLM", "LMHeadModel")),
     "image-classification": ModelTask("image", ("ForImageClassification",)),
+    "zero-shot-object-detection": ModelTask(
+        "image", tuple(f"{name}ForObjectDetection" for name in ("OwlViT", "Owlv2", "GroundingDino"))
+    ),
     "object-detection": ModelTask("image", ("ForObjectDetection",)),
     "automatic-speech-recognition": ModelTask(
         "audio", ("ForCTC", "WhisperForConditionalGeneration")
@@ -73,7 +76,6 @@ TASKS = {
     "image-to-text": ModelTask("image", (), (), "AutoModelForImageTextToText"),
     "image-text-to-text": ModelTask("image", (), ("image", "text"), "AutoModelForImageTextToText"),
     "zero-shot-image-classification": ModelTask("image", ("CLIPModel", "SiglipModel")),
-    "zero-shot-object-detection": ModelTask("image", ()),
     "image-segmentation": ModelTask("image", ("Segmentation",)),
     "depth-estimation": ModelTask("image", ("ForDepthEstimation",)),
     "text-to-audio": ModelTask("text", ("VitsModel",)),

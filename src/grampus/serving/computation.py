@@ -50,7 +50,7 @@ _AHEAD_S, _MAX_BATCHES = 0.01, 8
 Predict = Callable[[dict[str, Array]], Mapping[str, Array]]
 
 
-class _Computed(NamedTuple):
+class Computed(NamedTuple):
     result: Result | bytes | Exception
     seconds: float
 
@@ -208,14 +208,14 @@ class Computation:
             work = self._loop.run_in_executor(self._executor, self._compute, batch, rows)
             work.add_done_callback(partial(self._on_computed, batch, rows))
 
-    def _on_computed(self, batch: list[Query], rows: int, work: asyncio.Future[_Computed]) -> None:
+    def _on_computed(self, batch: list[Query], rows: int, work: asyncio.Future[Computed]) -> None:
         self._computing = []
         computed = work.result()
         if computed.seconds < MAX_INLINE_S:
             self._quick_rows = max(self._quick_rows, rows)
         self._finish(batch, computed)
 
-    def _compute(self, batch: list[Query], rows: int) -> _Computed:
+    def _compute(self, batch: list[Query], rows: int) -> Computed:
         start = time.perf_counter()
         result: Result | bytes | Exception
         try:
@@ -247,7 +247,7 @@ class Computation:
             # Without a result, all later requests would wait forever.
             result = RuntimeError(one_line(error))
             result.__cause__ = error
-        return _Computed(result, time.perf_counter() - start)
+        return Computed(result, time.perf_counter() - start)
 
     def _call(self, inputs: dict[str, Array]) -> Result:
         outputs = self._predict(inputs)
@@ -277,7 +277,7 @@ class Computation:
         found = self._call({name: each.copy() for name, each in self._example.items()})
         return {name: value[:0] for name, value in found.items()}
 
-    def _finish(self, batch: list[Query], computed: _Computed) -> None:
+    def _finish(self, batch: list[Query], computed: Computed) -> None:
         counts, result = self.counts, computed.result
         counts.batches += 1
         counts.seconds += computed.seconds

@@ -14,6 +14,7 @@ from contextlib import ExitStack
 
 from grampus.domain.model import Manifest, ModelFormat
 from grampus.serving.computation import Computation
+from grampus.serving.concurrent_computation import ConcurrentComputation
 from grampus.serving.http_connection import MAX_SILENCE_S, Head, HttpConnection, Request
 from grampus.serving.input_check import InputCheck
 from grampus.serving.opening import find_predict, open_for_replica
@@ -109,6 +110,23 @@ def _may_merge(model: Model, example: dict[str, Array], settings: Settings) -> b
     return not (sample and mixes_rows(model, sample))
 
 
+def _create_computation(
+    settings: Settings, manifest: Manifest, model: Model, example: dict[str, Array]
+) -> Computation:
+    predict = find_predict(manifest, model)
+    if (at_once := min(model.calls_at_once, settings.batch)) > 1:
+        return ConcurrentComputation(predict, example, at_once)
+    return Computation(
+        predict,
+        example,
+        settings.batch,
+        ThreadPoolExecutor(1, "model"),
+        may_block=manifest.format in _QUICK,
+        is_library=bool(model.is_row_wise),
+        checks_batches=model.is_row_wise is None or model.signature is None,
+    )
+
+
 class Replica:
     """Answers requests with one version of a model."""
 
@@ -133,16 +151,7 @@ class Replica:
             example = read_example(settings.folder, manifest, check)
         else:
             example = {} if model.tests_itself else make_zeros(model.signature)
-        thread = ThreadPoolExecutor(1, "model")
-        self._computation = Computation(
-            find_predict(manifest, model),
-            example,
-            settings.batch,
-            thread,
-            may_block=manifest.format in _QUICK,
-            is_library=bool(model.is_row_wise),
-            checks_batches=model.is_row_wise is None or model.signature is None,
-        )
+        self._computation = _create_computation(settings, manifest, model, example)
         try:
             self._computation.warm_up()
         except Exception as error:

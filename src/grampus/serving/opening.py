@@ -23,7 +23,7 @@ def open_for_replica(
 
         version = ModelFolder(settings.folder, manifest)
         if is_chat_model(version):
-            model = open_chat_model(version, end)
+            model = open_chat_model(version, end, batches=settings.batch > 1)
             model.strict = manifest.strict
             stack.callback(model.engine.stop)
             return model

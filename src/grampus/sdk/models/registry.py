@@ -130,6 +130,7 @@ class Models:
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
         """
+        from grampus.sdk.models.formats.adapter_folder import note_other_base
         from grampus.sdk.models.prepare import LibraryOptions, prepare
 
         _check_names(name, alias)
@@ -155,8 +156,10 @@ class Models:
                 library=library,
                 base_model=None if base_model is None else Path(base_model),
             )
-            if base is not None:
-                notes = (f"the base model is {base.address}", *prepared.notes)
+            if base_model is not None:
+                adapter = Path(str(source)) if found is None else found.path
+                named = str(base_model) if base is None else base.address.repository
+                notes = (*prepared.notes, *note_other_base(adapter, named))
                 prepared = msgspec.structs.replace(prepared, notes=notes)
             if found is not None:
                 prepared = prepared.with_source(str(found.address))

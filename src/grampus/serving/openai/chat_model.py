@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import secrets
 import sys
 from collections.abc import Callable
 from contextlib import closing
@@ -13,6 +14,7 @@ from typing import Any
 from packaging.version import Version
 
 from grampus.domain.huggingface import CHAT_LIBRARY, CHAT_SINCE, GENERATION
+from grampus.serving.openai.batch_rules import MAX_CHATS
 from grampus.serving.openai.chat_answer import StreamRewriter, rewrite_completion
 from grampus.serving.openai.chat_prompt import ChatPrompt
 from grampus.serving.openai.chat_request import ChatRequest, read_chat, write_for_engine
@@ -32,7 +34,8 @@ _ENGINE_MODULES = ("transformers", "torch", "accelerate", "fastapi", "uvicorn", 
 
 
 class ChatModel(LibraryModel):
-    is_row_wise = False  # The engine answers one request at a time.
+    is_row_wise = False  # The engine makes its own batches.
+    calls_at_once = MAX_CHATS
 
     def __init__(self, engine: Engine, prompt: ChatPrompt) -> None:
         """Waits until the engine has generated a token."""
@@ -76,6 +79,7 @@ class ChatModel(LibraryModel):
                 {
                     "messages": messages,
                     "max_tokens": tokens,
+                    "seed": secrets.randbits(63),  # That keeps it out of the batch.
                     "temperature": params.get("temperature"),
                 }
             )
@@ -94,14 +98,16 @@ def is_chat_model(version: ModelFolder) -> bool:
     )
 
 
-def open_chat_model(version: ModelFolder, on_exit: Callable[[str], None]) -> ChatModel:
+def open_chat_model(
+    version: ModelFolder, on_exit: Callable[[str], None], *, batches: bool
+) -> ChatModel:
     """Starts the engine. `on_exit` is that of `Engine`. Raises TaskFailure."""
     _check_packages()
     folder, is_trusted = str(version.files), read_description(version).trust_remote_code
     program = str(Path(__file__).with_name("engine_main.py"))
     # -P keeps the modules of this folder from hiding those of libraries.
     command = [sys.executable, "-P", program, folder, "trusted" if is_trusted else "untrusted"]
-    engine = Engine(command, on_exit)
+    engine = Engine([*command, "batched" if batches else "single"], on_exit)
     try:
         with offline():
             from transformers import AutoConfig, AutoTokenizer

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from functools import cached_property
 from typing import Any
 
@@ -19,6 +20,7 @@ class ChatPrompt:
     def __init__(self, tokenizer: Any, config: Any) -> None:
         self._tokenizer = tokenizer
         self._config = config
+        self._lock = threading.Lock()  # A tokenizer changes its settings when it is called.
         self._vocabulary = len(tokenizer)
         self._context = read_context(config)
         self._limit = TokenLimit(self._tokenize, self._context - 1, "shorten the messages")
@@ -47,7 +49,8 @@ class ChatPrompt:
         return asked.most_tokens
 
     def _tokenize(self, texts: list[str], **options: Any) -> Any:
-        return self._tokenizer(texts, add_special_tokens=False, **options)  # The template has them.
+        with self._lock:  # The template has the special tokens.
+            return self._tokenizer(texts, add_special_tokens=False, **options)
 
     def _render(self, asked: ChatRequest, tools: list[dict[str, Any]]) -> str:
         from jinja2 import TemplateError

@@ -7,11 +7,11 @@ here, and never a model's name, a path or a URL.
 from __future__ import annotations
 
 import json
-import secrets
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
+from grampus.serving.openai.batch_rules import MAX_SEED, make_up_seed
 from grampus.serving.openai.errors import BadParam, convert, unsupported
 
 #: Fields that the engine doesn't implement, and the values that ask for nothing.
@@ -74,7 +74,7 @@ class ChatRequest(Struct):
     max_completion_tokens: _Tokens | None = None
     temperature: Annotated[float, Meta(ge=0, le=2)] | None = None
     top_p: Annotated[float, Meta(ge=0, le=1)] | None = None
-    seed: Annotated[int, Meta(ge=-(1 << 63), le=(1 << 63) - 1)] | None = None
+    seed: Annotated[int, Meta(ge=-(1 << 63), le=MAX_SEED)] | None = None
     stop: _Stop | Annotated[list[_Stop], Meta(max_length=16)] = []
     logit_bias: dict[_TokenId, Annotated[float, Meta(ge=-100, le=100)]] = {}
     tools: list[dict[str, Any]] = []
@@ -190,4 +190,4 @@ def write_for_engine(asked: ChatRequest, max_tokens: int) -> dict[str, Any]:
     }
     body |= {name: value for name, value in options.items() if value}
     # The engine would otherwise continue with the random numbers of the previous caller's seed.
-    return {**body, "seed": secrets.randbits(63) if asked.seed is None else asked.seed}
+    return {**body, "seed": make_up_seed() if asked.seed is None else asked.seed}

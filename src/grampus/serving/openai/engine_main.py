@@ -1,6 +1,6 @@
 """Runs `transformers serve` on a socket of its parent, until its input ends.
 
-Usage: python engine_main.py FOLDER trusted|untrusted DESCRIPTOR
+Usage: python engine_main.py FOLDER trusted|untrusted batched|single DESCRIPTOR
 """
 
 from __future__ import annotations
@@ -12,9 +12,10 @@ import socket
 import sys
 import threading
 import traceback
+from typing import Any
 
 
-def _serve(folder: str, trust: str, descriptor: str) -> None:
+def _serve(folder: str, trust: str, _mode: str, descriptor: str) -> None:
     try:
         from transformers.cli.serve import Serve
 
@@ -31,6 +32,28 @@ def _serve(folder: str, trust: str, descriptor: str) -> None:
         os._exit(1)
 
 
+def _replace_runner(*, batches: bool) -> None:
+    """The server's own runner remains the fallback, also for a later transformers."""
+    from transformers.cli.serving import model_manager
+
+    from grampus.tasks.models.loaders.huggingface.random_weights import refuse_idle_adapter
+
+    single = model_manager.GenerateRunner
+
+    def create_runner(model: Any, *arguments: Any, **options: Any) -> Any:
+        refuse_idle_adapter(model)
+        try:
+            if batches:
+                from grampus.serving.openai.engine_batch import BatchRunner
+
+                return BatchRunner(model, *arguments, **options)
+        except Exception as error:
+            logging.getLogger("grampus.serving").warning("chats run one at a time: %s", error)
+        return single(model, *arguments, **options)
+
+    model_manager.GenerateRunner = create_runner
+
+
 def main() -> None:
     # The replica finishes its streams after these signals, so the server and its child outlive
     # them. uvicorn handles signals only on the main thread.
@@ -44,3 +67,8 @@ def main() -> None:
 
 if __name__ == "__main__":
     main()
+elif __name__ == "__mp_main__":  # The process with the weights.
+    try:
+        _replace_runner(batches=sys.argv[3] == "batched")
+    except (ImportError, AttributeError) as error:
+        logging.getLogger("grampus.serving").warning("chats run one at a time: %s", error)

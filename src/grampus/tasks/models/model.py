@@ -18,8 +18,10 @@ _Column = TypeVar("_Column")
 
 
 class Model(ABC):
-    """An open version of a model. One thread at a time uses it."""
+    """An open version of a model."""
 
+    #: How many threads may use it at the same time.
+    calls_at_once: int = 1
     #: The signature in the manifest, else the one that the model itself declares, else None.
     signature: Signature | None
     #: Whether the inputs may be single values, and may differ in their first dimension. Then

@@ -34,6 +34,14 @@ def with_base(folder: Path, files: Sequence[SourceFile], base: Path) -> list[Sou
     return [*files, *(each for path, each in others.items() if path not in own)]
 
 
+def note_other_base(folder: Path, base: str) -> tuple[str, ...]:
+    """Returns a note if the adapter names another base. One of the same size would load."""
+    name = str(read_json(folder / ADAPTER_CONFIG, dict).get("base_model_name_or_path") or "")
+    if not name or Path(name).name == Path(base).name:
+        return ()
+    return (f"the adapter was trained on {name}. If {base} differs, its answers will be wrong",)
+
+
 def suggest_base(folder: Path) -> str:
     """Returns the note for an adapter that was added alone."""
     config = read_json(folder / ADAPTER_CONFIG, dict)

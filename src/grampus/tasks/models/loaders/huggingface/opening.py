@@ -81,8 +81,8 @@ def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Model:
 
     def load() -> Any:
         folder, trust = str(version.files), description.trust_remote_code
-        if auto_class := TASKS[description.task].auto_class:
-            return BareModel(auto_class, folder, trust_remote_code=trust)
+        if (task := TASKS[description.task]).auto_class:
+            return BareModel(task, folder, trust_remote_code=trust)
         return transformers.pipeline(description.task, folder, trust_remote_code=trust)
 
     pipeline = load()

@@ -19,6 +19,7 @@ _TOLERANCE = 1e-3
 @contextmanager
 def refuse_random_weights(model: Any, load_again: Callable[[], Any]) -> Iterator[None]:
     """Raises TaskFailure if the block runs a layer whose weights differ with each load."""
+    refuse_idle_adapter(model)
     suspects, used = _find_unloaded(model), set[str]()
 
     def note(name: str, *_: object) -> None:
@@ -40,6 +41,7 @@ def refuse_random_outputs(
 ) -> None:
     """Raises TaskFailure if a second load gives other outputs. It doesn't matter which layers run:
     BERT's pooler often lacks its weights, but its result is not used."""
+    refuse_idle_adapter(model)
     suspects = [
         name
         for _, part in model.named_modules()
@@ -50,6 +52,16 @@ def refuse_random_outputs(
         first, second = compute(model), compute(load_again())
         if not abs(first - second).max() <= _TOLERANCE * abs(first).max():
             raise _refusal(suspects[0])
+
+
+def refuse_idle_adapter(model: Any) -> None:
+    """Raises TaskFailure if a LoRA adapter still has the zeros that it starts with."""
+    layers = [layer for name, layer in model.named_modules() if ".lora_B." in name]
+    if layers and not any(each.weight.is_meta or each.weight.any() for each in layers):
+        raise TaskFailure(
+            "the adapter changes nothing: it is untrained, or its weights belong to another base"
+            " model. Add it with the model that it was trained on"
+        )
 
 
 def _refusal(name: str) -> TaskFailure:
