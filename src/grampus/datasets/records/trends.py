@@ -15,11 +15,17 @@ INTERVALS, MAX_OUTPUTS, MAX_LABELS = 30, 6, 3
 _MAX_WIDTH, _MAX_LABEL = 4, 60
 
 
+class Point(NamedTuple):
+    #: An interval in wall ms, and the mean of its values.
+    start: int
+    end: int
+    value: float
+
+
 class Trend(NamedTuple):
     output: str
     version: str
-    #: The start and end of each interval that has values, in wall ms, and their mean.
-    points: list[tuple[int, int, float]]
+    points: list[Point]
 
 
 def find_trends(records: Sequence[Record]) -> list[Trend]:
@@ -44,7 +50,7 @@ def find_trends(records: Sequence[Record]) -> list[Trend]:
                 intervals = found.setdefault(title, {}).setdefault(version, {})
                 intervals.setdefault(start, []).append(number)
     return [
-        Trend(title, version, [(at, at + step, fmean(each)) for at, each in intervals.items()])
+        Trend(title, version, [Point(at, at + step, fmean(each)) for at, each in intervals.items()])
         for title in list(found)[:MAX_OUTPUTS]
         for version, intervals in found[title].items()
     ]

@@ -101,8 +101,5 @@ async def get_outputs(backend: TheBackend, name: Name) -> OutputSeriesList:
     stored = await StoredRecords.open(backend.reads, backend.blobs, name, backend.clock.now())
     segments = stored.segments[:: len(stored.segments) // _CHART_SEGMENTS + 1]
     trends = await asyncio.to_thread(find_trends, await stored.sample(segments, _CHART_RECORDS))
-    items = [
-        OutputSeries.of(x, points=[OutputPoint(start=a, end=b, value=y) for a, b, y in x.points])
-        for x in trends
-    ]
+    items = [OutputSeries.of(x, points=list(map(OutputPoint.of, x.points))) for x in trends]
     return OutputSeriesList(items=items)
