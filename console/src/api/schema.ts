@@ -2226,7 +2226,7 @@ export interface components {
             keep: number;
             /** @default 1 */
             sample: number;
-            /** @default 268435456 */
+            /** @default 256000000 */
             size: number;
         };
         RecordList: {

@@ -7,6 +7,7 @@ import { ago, moment, took, until } from "../parts/time"
 import { backfillRunsPath, href, runPath, workflowPath } from "../routes/hash"
 import { State } from "../states/mark"
 import { shownState } from "../states/states"
+import { startingEvent } from "./starting_event"
 import { whyStopped } from "./stopped_replica"
 import { dataDate, shownParams, tickText, utcText } from "./tick"
 import { Values } from "./values"
@@ -128,9 +129,6 @@ function Parent({ run: { parent, parent_task: task } }: { run: Run }) {
   )
 }
 
-/** As "event 61 of hook/orders", in the first line of the story of the run. */
-const EVENT = /^submitted by (event \d+ of [^:\s]+)/
-
 /** As "anna". Schedules, backfills and parent runs take several words, and are shown elsewhere. */
 const PERSON = /^submitted by (\S+)(?: as a trial)?: /
 
@@ -140,10 +138,14 @@ function StartedBy({ run: { id, workflow } }: { run: Run }) {
   const text = story.data?.items[0]?.text ?? ""
   const person = PERSON.exec(text)?.[1]
   if (person) return <span>by {person}</span>
-  const event = EVENT.exec(text)?.[1]
+  const event = startingEvent(text)
   if (!event) return null
   return (
-    <a className="text" href={href(`${workflowPath(workflow)}?show=schedule`)}>
+    <a
+      className="text"
+      style={{ overflowWrap: "anywhere" }}
+      href={href(`${workflowPath(workflow)}?show=schedule`)}
+    >
       by {event}
     </a>
   )
