@@ -78,6 +78,8 @@ def test_all_formats_give_the_same_rows(asked):
 def test_a_matrix_has_the_names_of_its_columns():
     (row,), _ = read_rows(record({"inputs": [[1, 2]]}), [Input("X", "FP32", ("a", "b"))])
     assert row == {"input_a": 1, "input_b": 2, "output": 1.5}
+    too_wide = read_rows(record({"inputs": [[1, 2, 3]]}), [Input("X", "FP32", ("a", "b"))])
+    assert too_wide == (ONLY_OUTPUT, "the request has no columns")
 
 
 def test_a_single_channel_keeps_its_dimension():
