@@ -17,6 +17,9 @@ def publish(tmp_path_factory, monkeypatch):
     (index / "uv.toml").write_text(f'no-index = true\nfind-links = ["{index}"]\n')
     monkeypatch.setenv("UV_CONFIG_FILE", str(index / "uv.toml"))
     monkeypatch.setenv("UV_OFFLINE", "1")
+    monkeypatch.setenv("HOME", "/dev/null")  # As in a container, uv has no place for its cache.
+    for name in ("UV_CACHE_DIR", "XDG_CACHE_HOME"):
+        monkeypatch.delenv(name, raising=False)
 
     def publish(name, version, *requires):
         text = f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n"
