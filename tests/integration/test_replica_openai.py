@@ -5,6 +5,7 @@ import base64
 import json
 import os
 import queue
+import re
 import signal
 import sys
 from contextlib import asynccontextmanager, nullcontext
@@ -156,7 +157,7 @@ async def chatting(notes, on_exit=print, batch=64):
     config = SimpleNamespace(get_text_config=lambda: SimpleNamespace(max_position_embeddings=20))
     try:
         model = ChatModel(engine, ChatPrompt(Words(), config))
-        async with replica(model, batch, kind=ModelFormat.HUGGINGFACE) as client:
+        async with replica(model, batch, kind=ModelFormat.HUGGINGFACE, rows=1) as client:
             yield client
     finally:
         engine.stop()
@@ -348,7 +349,10 @@ async def test_chats_run_at_once_up_to_the_size_of_the_batch(tmp_path):
         assert (response.status_code, response.headers["Grampus-Concurrency"]) == (200, "2")
         async with client.stream("POST", CHAT, json=endless):
             third = asyncio.create_task(client.post(CHAT, json=saying("hi")))
-            assert not (await asyncio.wait([third], timeout=0.1))[0]
+            while not re.search(r"waiting.*} 1\b", (await client.get(f"{ROOT}/metrics")).text):
+                assert not (await asyncio.wait([third], timeout=0.01))[0]
+            rows = await client.post(f"{ROOT}/invocations", json={"inputs": ["a", "b"]})
+            assert rows.status_code == 413
         assert (await third).status_code == 200
 
 
@@ -363,6 +367,14 @@ class Numbers(Lengths):
 
     def predict(self, pairs, **_):
         return np.array([float(text.split()[0].replace("document", "0")) for _, text in pairs])
+
+
+def test_a_reranker_without_a_template_has_room_for_all_its_tokens(monkeypatch):
+    monkeypatch.setitem(sys.modules, "sentence_transformers", SimpleNamespace(CrossEncoder=Numbers))
+    monkeypatch.setattr(Numbers, "preprocess", lambda _, pairs, **__: {"input_ids": pairs})
+    version = ModelFolder(Path(), Manifest(ModelFormat.HUGGINGFACE, (), ""))
+    pair = {"text": np.array(["q"], object), "text_pair": np.array(["1 b c d"], object)}
+    assert Reranker(version, HuggingFaceModel("text-ranking")).predict(pair)["score"] == [1]
 
 
 @looped
