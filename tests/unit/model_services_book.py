@@ -6,6 +6,7 @@ from typing import Any
 
 from grampus.domain.workflow import (
     Endpoint,
+    Recording,
     Scaling,
     Serve,
     Service,
@@ -32,6 +33,7 @@ class ModelServices(ServiceBook):
     repeat = False
     gate: str | None = None
     checks_answers = True
+    record: Recording | None = None
 
     def __init__(self, steps: StepwiseUpdate | None = None, version: int = 0) -> None:
         super().__init__(version=version)
@@ -56,6 +58,7 @@ class ModelServices(ServiceBook):
             scaling=self.scaling,
             gate=self.gate,
             checks_answers=self.checks_answers,
+            record=self.record,
         )
         flow = Workflow(name, (task,), service=service, description=description)
         packed = pack_definition(flow.content())

@@ -2,10 +2,11 @@
 
 import pytest
 
-from grampus.domain.workflow import Scaling, StepwiseUpdate
+from grampus.domain.workflow import Recording, Scaling, StepwiseUpdate
 from grampus.ledger.models.commands import RollBackModelAlias
 from grampus.ledger.services.commands import (
     ControlUpdate,
+    EndProbation,
     FollowLoad,
     MarkEmbeddings,
     RetireReplica,
@@ -149,3 +150,38 @@ def test_two_embedding_models_never_serve_at_once(steps, is_known):
         )
     )
     assert book.phases() == [{2}, {1}]
+
+
+def test_a_rollback_returns_to_a_version_that_was_rejected_and_then_confirmed():
+    book = Book()
+    book.do(MarkEmbeddings(book.at, "web", 1, True))
+    for version in (2, 3):
+        book.set(version)
+        book.by_hand("finish")
+        book.settle()
+    book.do(RollBackService(book.at, "web", "ann"))
+    assert book.phases() == [{3}, {2}]
+
+
+@pytest.mark.parametrize("way", ["service", "alias", "probation"])
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [(None, Recording()), (Recording(), None), (Recording(keep=60_000), Recording())],
+)
+def test_a_rollback_leaves_the_recording_as_it_is(way, old, new):
+    book = Book(StepwiseUpdate(steps=(100,)), record=old)
+    book.set(2)
+    if way != "alias":
+        book.do(book.verdict("admit"))
+    book.settle()
+    book.record = new
+    book.serve(alias="prod")
+    commands = {
+        "service": RollBackService(book.at, "web", "ann"),
+        "alias": RollBackModelAlias(book.at, "m", "prod", 1, None, "ann"),
+        "probation": EndProbation(book.at, "web", 3, False, "why"),
+    }
+    book.do(commands[way])
+    book.settle()
+    assert {(each.model, each.record) for each in list_endpoints(book.queries)} == {(1, new)}
+    refused(book.do(commands["service"]), "conflict")

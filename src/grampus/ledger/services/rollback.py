@@ -31,6 +31,7 @@ from grampus.ledger.services.withdrawn.targets import (
     Rollback,
     find_alias_target,
     find_moved_alias,
+    keep_recording,
     list_followers,
     plan_rollback,
 )
@@ -70,8 +71,9 @@ def _roll_back(tx: RunTransaction, at: int, rollback: Rollback, by: str) -> int:
         alias_past.forget(tx.db, old.model, old.alias, old.version or 0)
         if ledger.named_by(old.model, old.alias) == old.version:
             refused = old.version
-    replicas = tx.db.value("SELECT replicas FROM service WHERE name = ?", (name,))
-    packed = pack_definition(rollback.after.content())
+    newest, replicas = tx.db.one("SELECT version, replicas FROM service WHERE name = ?", (name,))
+    after = keep_recording(rollback.after, tx.graph(name, newest).workflow)
+    packed = pack_definition(after.content())
     answer = start_update(tx, at, name, packed, replicas, by, rollback=rollback.change)
     assert not isinstance(answer, Refusal), answer
     file = fingerprint(rollback.before)
@@ -80,7 +82,7 @@ def _roll_back(tx: RunTransaction, at: int, rollback: Rollback, by: str) -> int:
         " file, refused) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
         (
             name, rollback.source, at, by, answer[0], rollback.change,
-            None if file == fingerprint(rollback.after) else file, refused,
+            None if file == fingerprint(after) else file, refused,
         ),
     )  # fmt: skip
     return answer[0]

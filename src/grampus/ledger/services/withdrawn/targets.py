@@ -5,6 +5,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from grampus.domain.workflow import Serve, Workflow
 from grampus.ledger.models.alias_past import find_previous
 from grampus.ledger.models.rejections import Definitions, model_text, serve_of
@@ -99,11 +101,20 @@ def _find_target(
     for number in earlier:
         if (workflow := ledger.workflow(name, number)) is None:
             continue
+        workflow = keep_recording(workflow, newest)
         if withdrawn.get(number):
             excluded.add(workflow.content())
         elif number not in withdrawn and workflow.content() not in excluded:
             return number, workflow
     return None
+
+
+def keep_recording(earlier: Workflow, newest: Workflow) -> Workflow:
+    """Returns the definition that a rollback restores. An earlier `record` could collect personal
+    data again, or delete records through its limits."""
+    if not (earlier.service and newest.service) or earlier.service.record == newest.service.record:
+        return earlier
+    return replace(earlier, service=replace(earlier.service, record=newest.service.record))
 
 
 def list_followers(ledger: Definitions, model: str, alias: str) -> list[Follower]:
