@@ -594,13 +594,13 @@ def more_tasks():
     assert_same(found["generated_text"], tokenizer.decode(tokens, skip_special_tokens=True))
 
     model = transformers.BertForSequenceClassification(transformers.BertConfig(**text))
-    tokenizer.save_pretrained("base")
-    tuned = save_with_adapter(model, "base", task_type="SEQ_CLS")
+    tokenizer.save_pretrained("it-was-trained")
+    tuned = save_with_adapter(model, "it-was-trained", task_type="SEQ_CLS")
     Path("lora").mkdir()
-    for path in Path("base").glob("adapter_*"):
+    for path in Path("it-was-trained").glob("adapter_*"):
         path.rename(f"lora/{path.name}")
     own = pipeline("text-classification", tuned.merge_and_unload(), tokenizer=tokenizer)
-    found = load("lora", base_model="base")({"text": TEXTS})
+    found = load("lora", base_model="it-was-trained")({"text": TEXTS})
     assert_same(found["score"], [each["score"] for each in own(TEXTS)])
 
     tokenizer.add_special_tokens({"extra_special_tokens": ["<image>"]})

@@ -161,8 +161,12 @@ def test_an_adapter_is_joined_with_its_base_and_keeps_its_own_tokenizer(hub, tmp
         {"task": "token-classification"},
     )
     assert [each.size for each in model.files if each.path == "vocab.txt"] == [1]
-    other = Models(None).add("m", lora, base_model=save(tmp_path / "other", BERT))
-    assert ["trained on o/r" in each.notes[-1] for each in (model, other)] == [False, True]
+    with pytest.raises(InvalidInput, match=r"trained on o/r.*to \"other\""):
+        Models(None).add("m", lora, base_model=save(tmp_path / "other", BERT))
+    for copy in ("R", "models--o--r/snapshots/0a1b"):
+        Models(None).add("m", lora, base_model=save(tmp_path / copy, BERT))
+    monkeypatch.chdir(tmp_path / "R")
+    Models(None).add("m", lora, base_model=".")
     whole = save(tmp_path / "whole", BERT | ADAPTER)
     for source, cause in [(whole, "only for an adapter"), (lora, "without an adapter of its own")]:
         with pytest.raises(InvalidInput, match=cause):

@@ -130,7 +130,7 @@ class Models:
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
         """
-        from grampus.sdk.models.formats.adapter_folder import note_other_base
+        from grampus.sdk.models.formats.adapter_folder import check_base
         from grampus.sdk.models.prepare import LibraryOptions, prepare
 
         _check_names(name, alias)
@@ -158,9 +158,8 @@ class Models:
             )
             if base_model is not None:
                 adapter = Path(str(source)) if found is None else found.path
-                named = str(base_model) if base is None else base.address.repository
-                notes = (*prepared.notes, *note_other_base(adapter, named))
-                prepared = msgspec.structs.replace(prepared, notes=notes)
+                named = Path(base_model).absolute() if base is None else base.address.repository
+                check_base(adapter, str(named))
             if found is not None:
                 prepared = prepared.with_source(str(found.address))
             return self.add_prepared(
