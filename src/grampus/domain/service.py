@@ -27,6 +27,11 @@ OPENED_PORT = "_port-"
 PENDING, WAIVED = "pending", "waived"
 
 
+def finish_command(name: str) -> str:
+    """Returns the command that overrides a rejection, if that rejection's reason names it."""
+    return f"`grampus service rollout {name} finish`"
+
+
 def is_replayed(live: Workflow, following: Workflow) -> bool:
     """Returns True if the next version of a service is tried on requests before it gets traffic."""
     for each in (live, following):

@@ -6,7 +6,7 @@ admits or rejects it (`server/preflight/`). Rollbacks have no preflight.
 
 from __future__ import annotations
 
-from grampus.domain.service import PENDING, WAIVED, is_replayed
+from grampus.domain.service import PENDING, WAIVED, finish_command, is_replayed
 from grampus.ledger.apply_versions import PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -24,7 +24,7 @@ WHERE s.name = ? AND s.live NOT IN (0, s.version) AND s.rejected IS NULL
 
 
 def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool) -> None:
-    """Call it when an update has begun. A stopped service has no version to keep serving."""
+    """Call it when an update has begun. Only a gate holds back that of a stopped service."""
     if tx.version < PREFLIGHT_VERSION:
         return
     version, live = tx.db.one("SELECT version, live FROM service WHERE name = ?", (name,))
@@ -34,14 +34,14 @@ def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool
     assert after.service is not None
     if switches_at_once(tx, name, live, version):
         _ask_for_confirmation(tx, at, name)
-    elif not was_stopped and (after.service.gate or is_replayed(before, after)):
+    elif after.service.gate or (not was_stopped and is_replayed(before, after)):
         set_preflight(tx, name, PENDING)
 
 
 def _ask_for_confirmation(tx: RunTransaction, at: int, name: str) -> None:
     reason = (
         "the vectors of two embedding models can't be compared, so you have to recompute those"
-        f" that you have stored. To switch, run `grampus service rollout {name} finish`"
+        f" that you have stored. To switch, run {finish_command(name)}"
     )
     reject(tx, at, name, reason)
 
@@ -93,7 +93,7 @@ def mark_embeddings(tx: RunTransaction, command: MarkEmbeddings) -> str:
 
 
 def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate) -> object:
-    """Adds the action `admit`, and lets `finish` override a preflight or a rejection."""
+    """Adds the action `admit`, and lets `finish` override a preflight or its rejection."""
     name, at = command.name, command.at
     row = tx.db.one(
         "SELECT version, step, step_since, preflight, rejected FROM service WHERE name = ?", (name,)
@@ -115,7 +115,7 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
         return Refusal("conflict", f"the rollout of {name} has no steps: finish or reject it")
     if command.action != "finish":
         return handler(tx, command)
-    if is_pending or rejected is not None:
+    if is_pending or finish_command(name) in (rejected or ""):
         follows = tx.db.value("SELECT follows FROM service WHERE name = ?", (name,))
         begin_steps(tx, at, name, in_steps=False)
         tx.db.execute(

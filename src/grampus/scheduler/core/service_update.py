@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 from grampus.domain.cluster.latency import bucket_limit, quantile
 from grampus.domain.cluster.significance import is_above
-from grampus.domain.service import MAX_STEP_TIMES
+from grampus.domain.service import MAX_STEP_TIMES, finish_command
 from grampus.domain.workflow import StepwiseUpdate
 from grampus.ledger.services.commands import ControlUpdate, EndProbation
 from grampus.ledger.services.queries.views import Probation, UpdateInStep
@@ -63,9 +63,10 @@ def decide(
             now, update.service, update.version, update.step, update.since, action, reason, ""
         )
 
+    advice = f"To serve it anyway, run {finish_command(update.service)}"
     live, following = without_pinned(live), without_pinned(following)
     if update.compares_answers and (why := find_misses(live, following, EARLY_CHANCE)):
-        return command("reject", why)
+        return command("reject", f"{why}. {advice}")
     if _fails_more(update, live, following, EARLY_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.began is None or update.step == len(update.rules.steps):
@@ -79,7 +80,7 @@ def decide(
         return None
     if update.compares_answers:
         if why := find_misses(live, following, FINAL_CHANCE):
-            return command("reject", why)
+            return command("reject", f"{why}. {advice}")
         if following.missed == count_valid(following) == 1:
             return None  # With the next miss it is rejected.
         may_wait = counted < DOUBT_TIMES * update.rules.least and not is_overdue

@@ -10,6 +10,7 @@ import msgspec
 from grampus.api.service_calls import ServiceReply
 from grampus.domain.answer_quality import Quality, rate_answer
 from grampus.domain.model import Manifest
+from grampus.domain.service import finish_command
 from grampus.ledger.services.queries.preflights import Preflight
 
 #: How long a worker gets to begin starting the live version of a service that was asleep.
@@ -85,7 +86,7 @@ def find_recorded_fault(replies: Sequence[ServiceReply]) -> str:
 
 
 def refuse(service: str, reason: str) -> Verdict:
-    advice = f"To serve it anyway, run `grampus service rollout {service} finish`"
+    advice = f"To serve it anyway, run {finish_command(service)}"
     return Verdict(False, f"{reason}. {advice}")
 
 
