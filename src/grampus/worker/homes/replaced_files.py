@@ -11,11 +11,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from grampus.clock import SystemClock
 from grampus.system.file_calls import EXCHANGE, NOREPLACE, renameat2
 from grampus.tasks.airflow.home_record import ABSENT, Record, content_of, read_record
 
-#: Unchanged files are deleted after this many updates.
-_KEPT_UPDATES = 3
+#: Unchanged files are deleted after this many updates, but not before this many seconds.
+_KEPT_UPDATES, _KEPT_S = 3, 7 * 86_400
 _FILES, _RECORD = "files", "deployed.json"
 
 
@@ -34,9 +35,10 @@ class ReplacedFiles:
 
     def sweep(self) -> list[Path]:
         """Returns the files that tasks have written, and deletes old updates that have none."""
-        written = []
+        written, limit = [], SystemClock().now() / 1000 - _KEPT_S
         for age, number in enumerate(sorted(self._numbers(), reverse=True)):
-            update, is_old = self._folder / str(number), age >= _KEPT_UPDATES
+            update = self._folder / str(number)
+            is_old = age >= _KEPT_UPDATES and update.stat().st_mtime < limit
             written += (found := _written_in(update, reads_all=is_old))
             if is_old and not found:
                 shutil.rmtree(update / _FILES, ignore_errors=True)  # Never leave them unrecorded.
@@ -65,9 +67,13 @@ def put_file(draft: Path, path: Path, aside: Path, deployed: list[str]) -> bool:
         return _add(draft, path)
     aside.parent.mkdir(parents=True, exist_ok=True)
     draft.replace(aside)
-    _swap(aside, path, draft)
+    try:
+        _swap(aside, path)
+    except OSError:
+        aside.replace(draft)
+        return _put_in_steps(draft, path, aside, deployed)
     if not (is_done := _is_deployed(aside, deployed)):
-        _swap(aside, path, draft)
+        _swap(aside, path)
     return is_done
 
 
@@ -101,14 +107,19 @@ def _add(source: Path, path: Path) -> bool:
     return is_free
 
 
-def _swap(aside: Path, path: Path, spare: Path) -> None:
-    with suppress(OSError):
-        renameat2(0, str(aside.absolute()), 0, str(path.absolute()), EXCHANGE)
-        return
-    aside.replace(spare)
-    try:
-        os.link(path, aside, follow_symlinks=False)  # Readers never miss the file.
-    except OSError:
-        with suppress(FileNotFoundError):
-            path.rename(aside)
-    spare.replace(path)
+def _swap(aside: Path, path: Path) -> None:
+    renameat2(0, str(aside.absolute()), 0, str(path.absolute()), EXCHANGE)
+
+
+def _put_in_steps(draft: Path, path: Path, aside: Path, deployed: list[str]) -> bool:
+    """Overwrites nothing, at the price that `path` is missing between two calls."""
+    if not _is_deployed(path, deployed):
+        return False
+    with suppress(FileNotFoundError):
+        path.rename(aside)
+    is_done = _add(draft, path)
+    if not _is_deployed(aside, deployed):
+        os.utime(
+            aside, follow_symlinks=False
+        )  # `sweep` reports it, however old it is.
+    return is_done
