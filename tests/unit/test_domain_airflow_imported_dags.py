@@ -3,7 +3,13 @@
 import pytest
 
 from grampus.domain.airflow.facts import DagFacts, FileFacts
-from grampus.domain.airflow.imported_dags import without_imported_dags
+from grampus.domain.airflow.imported_dags import count_siblings, without_imported_dags
+
+
+def test_imported_dags_do_not_count():
+    dags = {name: object() for name in "abc"}
+    origins = dict(zip(map(id, dags.values()), ("a.py", "a.py", "dbt_c.py"), strict=True))
+    assert [count_siblings(name, dags, origins) for name in "abcd"] == [2, 2, 1, 0]
 
 
 @pytest.mark.parametrize(

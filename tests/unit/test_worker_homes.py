@@ -10,6 +10,7 @@ from functools import partial
 from importlib import import_module
 from importlib.machinery import SourceFileLoader
 from itertools import count, product
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
@@ -18,7 +19,7 @@ from jinja2 import Environment, FileSystemLoader
 from grampus.domain.airflow.homes import GivenHome
 from grampus.domain.workflow import AirflowHome
 from grampus.system import file_calls
-from grampus.tasks.airflow import image_paths
+from grampus.tasks.airflow import image_paths, own_version
 from grampus.tasks.airflow.image_paths import complete_home
 from grampus.tasks.airflow.own_version import OwnVersion
 from grampus.tasks.airflow.secrets_backends import watch_backends
@@ -143,12 +144,15 @@ def test_a_write_from_another_machine_is_kept_and_reported(home, disk, monkeypat
     monkeypatch.setattr(deployed_files, "_is_being_written", lambda path: False)
     home.deploy({"f": "a"})
     with open(home.path / "f", "a") as file:
-        assert home.deploy({"f": new}) == ""
+        assert [home.deploy({"f": new}) for _ in range(5)] == [""] * 5
         file.write("task")
     (kept,) = home.path.parent.glob("replaced/*/files/f")
     for _ in range(5):
         assert (str(kept) in home.again(), kept.read_text()) == (True, "atask")
         home.deploy({"f": new})
+    for update in home.path.parent.glob("replaced/*"):
+        os.utime(update, (0, 0))
+    assert str(kept) in home.again()
     kept.unlink()
     assert (home.again(), len(os.listdir(home.path.parent / "replaced"))) == ("", 3)
 
@@ -217,13 +221,35 @@ def test_a_run_keeps_its_modules_and_templates_unless_a_task_wrote_them(home, mo
     assert [jinja.get_template(name).render() for name in ("a.sql", "b.sql")] == ["1", "1"]
 
 
-def test_dag_files_that_tasks_write_are_found_until_they_are_deployed(home):
+def test_dag_files_that_tasks_write_are_found_until_they_are_deployed(home, monkeypatch, capsys):
     home.deploy({"dags/a.py": "DAG()"})
     others = dict.fromkeys(("b.py", "dags/b.txt", "dags/site-packages/b.py"), "DAG()")
     write(home.path, {"dags/new/b.py": "@dag", "dags/tables.py": "", **others})
     own = OwnVersion(home.path, home.source, home.record)
-    assert own.generated_dag_files("dags") == ["dags/new/b.py"]
-    assert (home.deploy({"dags/new/b.py": "@dag"}), own.generated_dag_files("dags")) == ("", [])
+    find = partial(own.generated_dag_files, "dags", os.path.getsize)
+    assert find() == ["dags/new/b.py"]
+    assert home.deploy({"dags/new/b.py": "@dag"}) == ""
+    for limit in (2, 1):
+        monkeypatch.setattr(own_version, "_MAX_FOLDERS", limit)
+        assert (find(), "unnoticed" in capsys.readouterr().err) == ([], limit == 1)
+
+
+@pytest.mark.parametrize("step", [0, 1])
+def test_a_rename_between_the_steps_on_nfs_is_kept_and_reported(home, monkeypatch, step):
+    def racing(call, source, target, **options):
+        if home.path / "f" in (Path(source), Path(target)) and next(steps) == step:
+            os.utime(home.path / "own", (0, 0))
+            call_rename(home.path / "own", home.path / "f")
+        call(source, target, **options)
+
+    home.deploy({"f": "a"})
+    write(home.path, {"own": "task"})
+    steps, call_rename = count(), os.rename
+    monkeypatch.setattr(file_calls, "_libc", object)
+    for name in ("rename", "replace", "link"):
+        monkeypatch.setattr(os, name, partial(racing, getattr(os, name)))
+    assert "a task" in home.deploy({"f": "b"})
+    assert "task" in [each.read_text() for each in home.path.parent.rglob("f")]
 
 
 def test_the_images_path_is_shown_or_the_reason_is_given(tmp_path, monkeypatch):

@@ -6,11 +6,17 @@ dbt imports every module whose name begins with `dbt_` as a plugin.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
 from grampus.domain.airflow.facts import DagFacts, FileFacts
+
+
+def count_siblings(name: str, dags: Mapping[str, object], origins: Mapping[int, str]) -> int:
+    """Counts the DAGs that the same file creates. `origins` has the files by object identity."""
+    files = [origins.get(id(dag), "") for dag in dags.values()]
+    return files.count(origins.get(id(dags[name]), "")) if name in dags else 0
 
 
 def without_imported_dags(files: Sequence[FileFacts]) -> list[FileFacts]:

@@ -86,8 +86,8 @@ def run(attempt: Attempt) -> Outcome:
     dag = parsing.deployed_dag(root, attempt.step, settings)
     if settings.options:
         _compare_options(dag, settings)
-        if own and (added := own.generated_dag_files(settings.dags)):
-            warn(f"a task has written {added[0]}, whose DAGs aren't deployed: {deploy_again()}")
+        if own and (added := own.generated_dag_files(settings.dags, parsing.may_have_dags)):
+            warn(f"a task has written {added[0]}, which may have undeployed DAGs: {deploy_again()}")
     if attempt.step.role == "callbacks":
         return runtime.run_callbacks(dag, supervisor)
     task = dag.task_dict[attempt.step.task]

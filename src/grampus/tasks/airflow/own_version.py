@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import filecmp
 import os
-import re
+from collections.abc import Callable
 from contextlib import suppress
 from importlib.machinery import SourceFileLoader
 from itertools import islice
@@ -17,10 +17,10 @@ from typing import Any
 
 from grampus.domain.airflow.homes import CODE_VARIABLE, RECORD_VARIABLE
 from grampus.tasks.airflow.home_record import ABSENT, content_of, read_record
+from grampus.tasks.run_warnings import warn
 
-_CREATES_DAG = re.compile(rb"\bDAG\(|^@dag\b", re.MULTILINE)
 #: Tasks may keep any amount of data in the DAG folder.
-_MAX_FOLDERS = 500
+_MAX_FOLDERS = 5000
 
 
 def deploy_again() -> str:
@@ -56,16 +56,22 @@ class OwnVersion:
         deployed = read_record(self._record).get(name, [ABSENT])
         return str(own) if content_of(self.home / name, deployed) in deployed else path
 
-    def generated_dag_files(self, dags: str) -> list[str]:
+    def generated_dag_files(self, dags: str, may_have_dags: Callable[[str], bool]) -> list[str]:
         """Returns the DAG files that tasks have added, which Airflow's scheduler would pick up."""
         record, found = read_record(self._record), []
-        for parent, folders, files in islice(os.walk(self.home / dags), _MAX_FOLDERS):
+        walk = os.walk(self.home / dags)
+        for parent, folders, files in islice(walk, _MAX_FOLDERS):
             folders[:] = [each for each in folders if each != "site-packages"]
             for path in (Path(parent, each) for each in files if each.endswith(".py")):
                 name = os.path.relpath(path, self.home)
                 with suppress(OSError):
-                    if name not in record and _CREATES_DAG.search(path.read_bytes()):
+                    if name not in record and may_have_dags(str(path)):
                         found.append(name)
+        if next(walk, None):
+            warn(
+                f"the DAG folder has over {_MAX_FOLDERS} folders, so DAG files that tasks write"
+                " there may go unnoticed: keep data outside it"
+            )
         return sorted(found)
 
     def pin_modules(self) -> None:

@@ -6,6 +6,7 @@ import os
 import sys
 from datetime import datetime
 from pathlib import Path
+from traceback import walk_stack
 from typing import Any
 
 from airflow import settings as airflow_settings
@@ -13,9 +14,17 @@ from airflow.utils import file as airflow_files
 
 from grampus.domain.airflow.facts import Settings
 from grampus.domain.airflow.homes import USUAL_PATH
+from grampus.domain.airflow.imported_dags import count_siblings
 from grampus.domain.workflow import Airflow
 from grampus.tasks.airflow.import_errors import read_traceback
-from grampus.tasks.airflow.names import DAG, forget_plugins, new_dag_bag, parsing_context
+from grampus.tasks.airflow.names import (
+    DAG,
+    TaskGroup,
+    conf,
+    forget_plugins,
+    new_dag_bag,
+    parsing_context,
+)
 from grampus.tasks.airflow.own_version import OwnVersion, deploy_again
 from grampus.tasks.airflow.shapes import graph_digest, task_digests
 from grampus.tasks.failure import TaskFailure
@@ -67,15 +76,36 @@ def parse(root: Path, path: Path) -> dict[str, Any]:
     return {id: dag for id, dag in bag.dags.items() if getattr(dag, "parent_dag", None) is None}
 
 
+def may_have_dags(path: str) -> bool:
+    safe_mode = conf.getboolean("core", "dag_discovery_safe_mode", fallback=True)
+    return bool(airflow_files.might_contain_dag(path, safe_mode))
+
+
+def record_origins(root: Path) -> dict[int, str]:
+    """Returns a table that gets the `origin` of each new DAG, by the identity of its object."""
+    origins: dict[int, str] = {}
+    create_root = TaskGroup.create_root
+
+    def create_and_record(dag: Any) -> Any:
+        codes = (frame.f_code for frame, _ in walk_stack(sys._getframe()))
+        file = next((code.co_filename for code in codes if code.co_name == "<module>"), root)
+        origins[id(dag)] = os.path.relpath(file, root)
+        return create_root(dag)
+
+    TaskGroup.create_root = staticmethod(create_and_record)
+    return origins
+
+
 def deployed_dag(root: Path, step: Airflow, settings: Settings) -> Any:
     """Returns the DAG of a task. Raises TaskFailure if it isn't the one that was deployed."""
     path = root / step.file
     if not path.is_file() and (own := OwnVersion.of_attempt(root)):
         path = own.code / step.file
         _name_modules_without(own.code)
+    origins = record_origins(root) if settings.dag_count else {}
     with parsing_context(dag_id=step.dag, task_id=step.task):
         dags = parse(root / settings.dags, path)
-    if 0 < settings.dag_count < len(dags):
+    if 0 < settings.dag_count < count_siblings(step.dag, dags, origins):
         warn(f"{step.file} now creates DAGs that aren't deployed: {deploy_again()}")
     if (dag := dags.get(step.dag)) is None:
         raise TaskFailure(f"{step.file} no longer creates {step.dag}: {deploy_again()}")

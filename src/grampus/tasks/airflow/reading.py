@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import first_other_tick, to_datetime, to_ms
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Timetable
-from grampus.domain.airflow.imported_dags import without_imported_dags
+from grampus.domain.airflow.imported_dags import count_siblings, without_imported_dags
 from grampus.domain.airflow.tables import likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
 from grampus.tasks.airflow.describing import Lines, describe, options_digest, with_variables
@@ -33,7 +33,7 @@ from grampus.tasks.airflow.hooks import uncalled_hooks, with_hooks
 from grampus.tasks.airflow.image_paths import complete_home, uses_of_missing_homes
 from grampus.tasks.airflow.library import version
 from grampus.tasks.airflow.names import DAG, TaskGroup, conf
-from grampus.tasks.airflow.parsing import BrokenFile, parse, replace_schedule
+from grampus.tasks.airflow.parsing import BrokenFile, parse, record_origins, replace_schedule
 from grampus.tasks.failure import one_line
 
 _MAX_FORKS = 4
@@ -107,7 +107,7 @@ def _collect(fork: _Fork, code: int, limit: float) -> FileFacts:
 
 def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     path, missing = root / name, supervisor.missing_variables
-    lines, origins = _record_lines(str(path)), _record_origins(root)
+    lines, origins = _record_lines(str(path)), record_origins(root)
     try:
         dags = parse(root / supervisor.settings.dags, path)
     except BrokenFile as error:
@@ -126,10 +126,9 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
         else []
     )
     facts = [_describe(dags[each], lines, supervisor) for each in sorted(dags)]
-    facts = [
-        replace(dag, findings=(*dag.findings, *warnings), dag_count=len(dags)) for dag in facts
-    ]
+    facts = [replace(dag, findings=(*dag.findings, *warnings)) for dag in facts]
     facts = [replace(dag, origin=origins.get(id(dags[dag.id]), "")) for dag in facts]
+    facts = [replace(dag, dag_count=count_siblings(dag.id, dags, origins)) for dag in facts]
     mask = supervisor.cluster.masked
     facts = [replace(dag, params=describe_params(dags[dag.id], mask)) for dag in facts]
     homes = uses_of_missing_homes(root, path) if facts else {}
@@ -172,21 +171,6 @@ def _record_lines(file: str) -> Lines:
 
     TaskGroup.create_root, DAG.add_task = staticmethod(create_and_record), add_and_record
     return lines
-
-
-def _record_origins(root: Path) -> dict[int, str]:
-    """Returns a table that gets the `origin` of each new DAG, by the identity of its object."""
-    origins: dict[int, str] = {}
-    create_root = TaskGroup.create_root
-
-    def create_and_record(dag: Any) -> Any:
-        codes = (frame.f_code for frame, _ in traceback.walk_stack(sys._getframe()))
-        file = next((code.co_filename for code in codes if code.co_name == "<module>"), root)
-        origins[id(dag)] = os.path.relpath(file, root)
-        return create_root(dag)
-
-    TaskGroup.create_root = staticmethod(create_and_record)
-    return origins
 
 
 def _with_ticks_compared(dag: DagFacts) -> DagFacts:
