@@ -75,6 +75,7 @@ class Site:
             assert self.do(change) == "placed"
             assert isinstance(self.do(change), Refusal)
             commands += scheduler.step(5, loader.homes.changes(scheduler, 5000)).commands
+        self.starts = [each for each in commands if type(each) is StartAttempts]
         return {scheduler.workers[x.session].name for x in commands if type(x) is StartAttempts}
 
     def given(self, name, version):
@@ -101,6 +102,19 @@ def test_tasks_wait_for_the_homes_worker_until_it_is_removed():
     assert (given.disk, given.folder, given.was_used) == ("nfs", "airflow/shop.2", False)
     site.do(RevokeWorker(3, "w3"))
     assert site.lead("w1") == set()
+
+
+@pytest.mark.parametrize("running", [1, 2])
+def test_an_assignment_says_whether_other_tasks_use_the_home(running):
+    site = Site()
+    site.do(SubmitRun(2, "r", "a", 1, b"{}", "x", 0, 2))
+    site.join("w", "w", 2)
+    site.lead("w")
+    epoch = site.ledger.database.value("SELECT value FROM meta WHERE key = 'epoch'") or 0
+    tasks = [task for each in site.starts for task in each.tasks][:running]
+    answer = site.do(msgspec.structs.replace(site.starts[0], epoch=epoch, tasks=tasks))
+    assert not isinstance(answer, Refusal), answer
+    assert site.given("a", 1)[0].is_busy == (running == 2)
 
 
 def test_a_trial_has_a_home_of_its_own():

@@ -41,11 +41,11 @@ class Home(HomeFolder):
         super().__init__(folder)
         self.numbers = count(1)
 
-    def deploy(self, files, links=None, revision=None, was_used=False):
+    def deploy(self, files, links=None, revision=None, **facts):
         number = next(self.numbers)
         self.source = self.path.with_name(str(number))
         write(self.source, {"airflow.yaml": str(number), **files})
-        self.given = GivenHome("", "", str(number), links or {}, revision or number, was_used)
+        self.given = GivenHome("", "", str(number), links or {}, revision or number, **facts)
         return self.again()
 
     def again(self):
@@ -137,6 +137,12 @@ def test_a_write_after_the_last_check_stays(home, disk, monkeypatch, old, new, i
     warning = home.deploy({"d/f": new})
     assert ("d/f, which a task" in warning, "wrote" in warning) == (True, False)
     assert home.files() == {"d/f": "task"}
+
+
+def test_running_tasks_get_a_warning_only_if_the_disk_has_no_atomic_swap(home, disk, request):
+    assert home.deploy({"f": "a"}, is_busy=True) == ""
+    has_warned = "f while tasks were running" in home.deploy({"f": "b"}, is_busy=True)
+    assert has_warned == (request.node.callspec.params["disk"] != "local")
 
 
 @pytest.mark.parametrize("new", ["b", None])

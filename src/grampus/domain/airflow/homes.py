@@ -38,6 +38,8 @@ class GivenHome(Struct, frozen=True, array_like=True):
     revision: int
     #: A task has run there, so the folder should exist.
     was_used: bool = False
+    #: Another task of the project is running.
+    is_busy: bool = False
 
 
 def project_of(tasks: Sequence[Task]) -> str:

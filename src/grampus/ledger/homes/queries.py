@@ -25,6 +25,11 @@ _BELONGS = """
 SELECT 1 FROM source_member WHERE workflow = ?1 AND source = ?3
 UNION SELECT 1 FROM version_origin WHERE workflow = ?1 AND version = ?2 AND source = ?3
 """
+_SECOND_ATTEMPT = """
+SELECT 1 FROM attempt a INDEXED BY attempt_live CROSS JOIN run r ON r.id = a.run
+CROSS JOIN source_member m ON m.workflow = r.workflow
+WHERE a.ended IS NULL AND m.source = ? LIMIT 1 OFFSET 1
+"""
 _HAS_RUN = """
 SELECT NOT EXISTS (SELECT 1 FROM run WHERE id = ?1) OR EXISTS (
     SELECT 1 FROM attempt a JOIN session s ON s.id = a.session
@@ -65,6 +70,11 @@ def deployed_versions(db: Database, project: str) -> list[tuple[str, int]]:
 
 def was_used(db: Database, home: HomeRow) -> bool:
     return bool(db.value(_HAS_RUN, (home.first_run, home.disk, home.is_local)))
+
+
+def is_busy(db: Database, project: str) -> bool:
+    """Returns True if the project has a live attempt besides the one that is being assigned."""
+    return db.one(_SECOND_ATTEMPT, (project,)) is not None
 
 
 def is_lost(db: Database, home: HomeRow) -> bool:

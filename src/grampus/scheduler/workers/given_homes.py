@@ -46,7 +46,8 @@ class GivenHomes:
             return None, f"its home was deleted with the project {project}: start a new run"
         step, bundle = graph.tasks[0].airflow, graph.workflow.bundle or ""
         links = step.home.links if step and step.home else {}
-        return GivenHome(row.disk, folder, bundle, links, revision, queries.was_used(db, row)), ""
+        was_used, is_busy = queries.was_used(db, row), queries.is_busy(db, project)
+        return GivenHome(row.disk, folder, bundle, links, revision, was_used, is_busy), ""
 
     def _newest_of(self, project: str) -> tuple[Graph | None, int]:
         if project in self._newest:

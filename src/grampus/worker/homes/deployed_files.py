@@ -21,7 +21,7 @@ from msgspec import Struct
 from grampus.domain.airflow.homes import GivenHome
 from grampus.tasks.airflow.home_record import ABSENT, LINK, content_of, read_record
 from grampus.tasks.tracking.file_archive import name_files
-from grampus.worker.homes.replaced_files import ReplacedFiles, put_file, remove_file
+from grampus.worker.homes.replaced_files import ReplacedFiles, can_swap, put_file, remove_file
 
 _CACHE = "__pycache__"
 #: SQLite and DuckDB keep committed rows in such files, before they change the database itself.
@@ -61,7 +61,7 @@ class HomeFolder:
                 wanted |= {name: LINK + target for name, target in given.links.items()}
             if wanted:
                 self._write(self._status, _Status())
-                kept = self._apply(wanted, source, warnings)
+                kept = self._apply(wanted, source, warnings, given.is_busy)
                 status = _Status(given.bundle, given.links, given.revision, kept)
                 self._write(self._status, status)
             written = self._replaced.sweep()
@@ -111,7 +111,7 @@ class HomeFolder:
         return any(self._is_free(name, [*record.get(name, ()), kept[name]]) for name in kept)
 
     def _apply(
-        self, wanted: Mapping[str, str], source: Path, warnings: list[str]
+        self, wanted: Mapping[str, str], source: Path, warnings: list[str], is_busy: bool
     ) -> dict[str, str]:
         """Returns those of `wanted` that a task's file is in the way of."""
         record = read_record(self.record)
@@ -144,6 +144,12 @@ class HomeFolder:
         if left:
             warnings.append(
                 f"the deployment didn't remove {_names(left)}, which a task has changed"
+            )
+        replaced = sorted(existing.keys() - {*kept, *left})
+        if replaced and is_busy and not can_swap(self._folder):
+            warnings.append(
+                f"the deployment changed {_names(replaced)} while tasks were running, on a disk"
+                " that can't do that atomically. If one of them uses these files, run it again"
             )
         if restored:
             warnings.append(f"the deployment brought back {_names(restored)}, with new content")

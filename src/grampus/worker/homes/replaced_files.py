@@ -107,6 +107,18 @@ def _add(source: Path, path: Path) -> bool:
     return is_free
 
 
+def can_swap(folder: Path) -> bool:
+    """Returns True if this disk can exchange two files atomically, which network disks can't."""
+    probes = folder / "probe-1", folder / "probe-2"
+    for each in probes:
+        each.touch()
+    try:
+        _swap(*probes)
+    except OSError:
+        return False
+    return True
+
+
 def _swap(aside: Path, path: Path) -> None:
     renameat2(0, str(aside.absolute()), 0, str(path.absolute()), EXCHANGE)
 
@@ -119,7 +131,6 @@ def _put_in_steps(draft: Path, path: Path, aside: Path, deployed: list[str]) -> 
         path.rename(aside)
     is_done = _add(draft, path)
     if not _is_deployed(aside, deployed):
-        os.utime(
-            aside, follow_symlinks=False
-        )  # `sweep` reports it, however old it is.
+        # Now `sweep` reports it, however old it is.
+        os.utime(aside, follow_symlinks=False)
     return is_done
