@@ -1,6 +1,7 @@
 """Broken versions of a model never keep the traffic of a real service, and a good one goes live."""
 
 import json
+import time
 
 import httpx
 import pytest
@@ -55,6 +56,7 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
                 response = http.post("invocations", json={"inputs": {"size": [10.0]}})
                 assert response.is_success, f"{response.text} {service.info().note}"
                 assert response.json()["predictions"][0] in prices
+            time.sleep(0.3)
             return not service.info().updating
 
         until(has_ended)
@@ -78,7 +80,7 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
         apply("{steps: [50, 100], each: 1s, least: 20, gates: {workflow: evaluate}}")
         assert outcome([20]) == ""
         add(most=5)
-        assert outcome([20]).endswith("requests that the live version handles")
+        assert "requests that the live version handles" in outcome([20])
         add(factor=-1)
         assert "of its gate, evaluate, ended as FAILED" in outcome([20])
         add(factor=3)

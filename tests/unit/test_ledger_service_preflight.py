@@ -2,6 +2,7 @@
 
 import pytest
 
+from grampus.domain.service import finish_command
 from grampus.domain.workflow import Recording, Scaling, StepwiseUpdate
 from grampus.ledger.models.commands import RollBackModelAlias
 from grampus.ledger.services.commands import (
@@ -9,8 +10,10 @@ from grampus.ledger.services.commands import (
     EndProbation,
     FollowLoad,
     MarkEmbeddings,
+    RestartService,
     RetireReplica,
     RollBackService,
+    StopService,
 )
 from grampus.ledger.services.queries.preflights import list_live_models, list_preflights
 from grampus.ledger.services.queries.requests import list_retiring
@@ -45,7 +48,9 @@ class Book(ModelServices):
     def verdict(self, action):
         (each,) = list_preflights(self.queries)
         version = each.following.number
-        return ControlUpdate(self.at, "web", version, each.step, each.since, action, "why", "")
+        return ControlUpdate(
+            self.at, "web", version, each.step, each.since, action, finish_command("web"), ""
+        )
 
     def by_hand(self, action):
         return self.do(ControlUpdate(self.at, "web", 0, 0, 0, action, "", "ann"))
@@ -80,6 +85,23 @@ def test_finishing_overrides_the_preflight(steps, is_rejected):
     assert book.phases()[-1] == {2}
     book.do(RollBackService(book.at, "web", "ann"))
     assert book.phases()[-1] == {1}
+
+
+def test_finishing_does_not_override_other_rejections():
+    book = Book()
+    book.set(2)
+    book.by_hand("reject")
+    refused(book.by_hand("finish"), "conflict")
+
+
+@pytest.mark.parametrize(("gate", "served"), [(None, {2}), ("evaluate", {1})])
+def test_a_stopped_service_keeps_its_gate(gate, served):
+    book = Book(gate=gate)
+    book.do(StopService(book.at, "web", "ann"))
+    book.settle()
+    book.set(2)
+    book.do(RestartService(book.at, "web", "ann"))
+    assert book.phases() == [set(), served]
 
 
 def test_finishing_the_steps_ends_the_comparison_of_answers():

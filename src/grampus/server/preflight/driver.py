@@ -114,6 +114,7 @@ class PreflightDriver:
             preflight, began = self._preflights[key], self._clock.ticks()
             try:
                 verdict = await self._look(preflight, recorded)
+                trouble_since = None
             except GrampusError as error:
                 trouble_since = began if trouble_since is None else trouble_since
                 if self._clock.ticks() - trouble_since >= MAX_TROUBLE_MS:

@@ -286,7 +286,7 @@ async def roll_back_service(
     operation_id="updateService",
     summary="Pause, continue, finish or reject an update",
     description="`pause` and `resume` are for updates in steps. A rejected version ends. `retry`"
-    " tries it again, and `finish` serves it without any checks.",
+    " tries it again, and `finish` serves one that was rejected for its answers.",
     responses=_CHANGES,
 )
 async def update_service(
