@@ -65,6 +65,7 @@ LAUNCH = Launch(
                 "",
                 None,
                 [],
+                False,
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
