@@ -1,6 +1,7 @@
 """Sensors and deferred tasks take no slot, on the real libraries of Airflow 2 and 3."""
 
 import shutil
+from contextlib import ExitStack
 
 import pytest
 
@@ -34,11 +35,15 @@ class Project:
         return (self.marks / name).read_text().split() if (self.marks / name).exists() else []
 
 
-@pytest.mark.parametrize("version", [2, 3])
-def test_waiting_takes_no_slot_and_a_deferred_task_survives_its_worker(tmp_path, version):
+@pytest.mark.parametrize(
+    ("version", "restarts"), [(2, 0), (3, 1), pytest.param(2, 1, marks=pytest.mark.peers)]
+)
+def test_waiting_takes_no_slot_and_a_deferred_task_survives_its_worker(tmp_path, version, restarts):
     project = Project(tmp_path, version)
     ground, words = project.ground, project.words
-    with ground.up(slots=1), ground.client(120) as client:
+    with ExitStack() as node:
+        node.enter_context(ground.up(slots=1))
+        client = node.enter_context(ground.client(120))
         project.deploy(client)
         survives, cancelled, sensors = map(client.start, ("survives", "cancelled", "sensors"))
         until(lambda: len(words("survives") + words("cancelled")) == 4 and words("counting"), 120)
@@ -52,12 +57,15 @@ def test_waiting_takes_no_slot_and_a_deferred_task_survives_its_worker(tmp_path,
         has_no_hook = version == 3 and any(f"-3.{x}." in AIRFLOW_PYTHON for x in (1, 2))
         assert words("cancelled") == ["submitted", "watched", "killed"] or has_no_hook
         assert not client.run(cancelled).warnings
-    with ground.up(slots=1), ground.client(120) as client:
-        until(lambda: len(words("survives")) > 2, 120)
+        if restarts:
+            node.close()
+            node.enter_context(ground.up(slots=1))
+            client = node.enter_context(ground.client(120))
+            until(lambda: len(words("survives")) > 2, 120)
         (project.marks / "survives.done").touch()
         finish(client, survives)
         assert value(client, survives, "survives") == [17, 1, 2, len(TOKEN)]
-        assert words("survives") == ["submitted", "watched", "watched"]
+        assert words("survives") == ["submitted", "watched"] + ["watched"] * restarts
     stored = b"".join(
         each.read_bytes() for each in (tmp_path / "node").rglob("*") if each.is_file()
     )

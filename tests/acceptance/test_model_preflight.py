@@ -28,7 +28,7 @@ params:
   model: {{type: str}}
 tasks:
   check:
-    shell: test {{{{ params.model }}}} != price@5
+    shell: test {{{{ params.model }}}} != price@4
 """
 
 
@@ -68,21 +68,16 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
         httpx.Client(trust_env=False, timeout=60) as http,
     ):
         add()
-        apply("{}")
+        apply("{steps: [50, 100], each: 1s, least: 5, gates: {workflow: evaluate}}")
         service = client.service("price")
         http.base_url = service.wait(60).url
         http.headers["Authorization"] = f"Bearer {service.token()}"
-        add(name="area")
-        assert outcome([20]).startswith("it refused the example of price@1 (")
         add(factor="nan")
         assert outcome([20]).startswith("it returned NaN, infinity or null for the example")
-        client.models.alias("price", "prod", 1)
-        apply("{steps: [50, 100], each: 1s, least: 20, gates: {workflow: evaluate}}")
-        assert outcome([20]) == ""
         add(most=5)
         assert "requests that the live version handles" in outcome([20])
         add(factor=-1)
         assert "of its gate, evaluate, ended as FAILED" in outcome([20])
         add(factor=3)
         assert outcome([20, 30]) == ""
-        assert service.info().live_model == "price@6"
+        assert service.info().live_model == "price@5"

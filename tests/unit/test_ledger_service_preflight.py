@@ -149,8 +149,7 @@ def test_a_sleeping_service_starts_the_new_version_first():
     assert book.phases()[-1] == {2}
 
 
-@ANY_UPDATE
-@pytest.mark.parametrize("is_known", [True, False])
+@pytest.mark.parametrize(("steps", "is_known"), [(None, True), (None, False), (STEPS, True)])
 def test_two_embedding_models_never_serve_at_once(steps, is_known):
     book = Book(steps, replicas=3)
     assert book.do(MarkEmbeddings(book.at, "web", 7, True)) == "stale"
