@@ -44,6 +44,7 @@ def test_the_recorded_runs_are_those_of_the_real_scheduler(tmp_path, request, ai
     assert theirs == json.loads(recorded.read_text())
 
 
+@pytest.mark.rotates("airflow")
 @pytest.mark.parametrize("airflow", PYTHONS)
 def test_consumers_see_what_they_see_in_airflow(tmp_path, airflow):
     root, ground = tmp_path / "project", Ground(tmp_path / "node")
