@@ -6,10 +6,12 @@ from contextlib import suppress
 import pytest
 
 from grampus.api.service_calls import ServiceReply
+from grampus.domain.answer_quality import Quality
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
 from grampus.server.preflight.recorded import MAX_REQUESTS, choose_requests
 from grampus.server.preflight.replay import Replay
+from grampus.server.preflight.rules import judge_example
 from tests.unit.test_records_table import BINARY, CSV, record
 
 
@@ -19,6 +21,8 @@ def verdict_for(count, live, following):
     async def ask(call):
         statuses = live if call.credentials["Grampus-Revision"] == "1" else following
         status = dict(enumerate(statuses)).get(int(call.json), 200)
+        if status is Quality.EMPTY:
+            return ServiceReply(200, b"", output=status)
         return ServiceReply(status, b'{"error": "private"}')
 
     revisions = (Revision(n, f"m@{n}", "", answers_since=0, has_own_program=True) for n in (1, 2))
@@ -39,6 +43,9 @@ def verdict_for(count, live, following):
         (5, [], [400, 500], "it refused or failed on 2 of 5"),
         (5, [400, 400], [400, 400], "it handled 3 of 3"),
         (5, [401] * 4, [401] * 4, "it handled 1 of 1"),
+        (5, [], [Quality.EMPTY] * 4, "it handled 5 of 5"),
+        (5, [Quality.EMPTY] * 5, [Quality.EMPTY] * 5, "it handled 5 of 5"),
+        (5, [Quality.EMPTY], [Quality.EMPTY] * 5, "all its answers had empty values"),
         (100, [], [400] * 5, "it handled 95"),
         (100, [], [400] * 6, "it refused 6"),
     ],
@@ -68,9 +75,6 @@ def test_requests_are_sent_in_their_own_format():
 
 
 def test_a_refused_example_is_reported_with_the_models_error():
-    from grampus.api.service_calls import ServiceReply
-    from grampus.server.preflight.rules import judge_example
-
     refusal = ServiceReply(400, b'{"error": "area is missing"}')
     has_passed, reason = judge_example("price", "the example", [refusal])
     assert not has_passed

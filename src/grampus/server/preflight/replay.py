@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from grampus.api.service_calls import ServiceCall, ServiceReply
 from grampus.auth.endpoints import service_token
-from grampus.domain.answer_quality import STRICT_CALLERS
+from grampus.domain.answer_quality import STRICT_CALLERS, Quality
 from grampus.domain.model import read_manifest
 from grampus.domain.service import service_path
 from grampus.errors import ServerUnreachable
@@ -19,6 +20,7 @@ from grampus.server.preflight.recorded import Recorded
 from grampus.server.preflight.rules import (
     Verdict,
     find_recorded_fault,
+    has_content,
     is_handled,
     judge_example,
     make_up_requests,
@@ -46,9 +48,28 @@ class Replay:
         self._token = service_token(key, preflight.service, preflight.token_number)
         self._ask = ask
         self._read_blob = read_blob
+        #: Whether the next version has given any answer without empty values, and whether the live
+        #: one has, where the next one's was empty.
+        self._has_content = self._lacks_content = False
 
     async def run(self, recorded: Sequence[Recorded] = ()) -> Verdict:
         """Pass the same `recorded` for each try."""
+        verdict = await self._judge(recorded)
+        if verdict.has_passed and self._lacks_content and not self._has_content:
+            reason = "all its answers had empty values, unlike the live version's"
+            return refuse(self._preflight.service, reason)
+        return verdict
+
+    async def _compare_content(
+        self, reply: ServiceReply, ask_live: Callable[[], Awaitable[ServiceReply]]
+    ) -> None:
+        self._has_content |= has_content(reply)
+        is_decided = self._has_content or self._lacks_content
+        can_ask = self._preflight.live.answers_since is not None
+        if reply.output is Quality.EMPTY and can_ask and not is_decided:
+            self._lacks_content = has_content(await ask_live())
+
+    async def _judge(self, recorded: Sequence[Recorded]) -> Verdict:
         replies = await self._replay(recorded)
         handled, fault = sum(map(is_handled, replies)), find_recorded_fault(replies)
         if fault or handled < ENOUGH_RECORDED:
@@ -70,6 +91,7 @@ class Replay:
             if each is odd or now() > until:
                 continue
             reply = await self._send(following, each)
+            await self._compare_content(reply, partial(self._send, live, each))
             if is_handled(reply):
                 replies.append(reply)
             elif live.answers_since is None:
@@ -99,6 +121,8 @@ class Replay:
         replies = []
         for body in bodies:
             reply = await self._infer(following, body, is_strict)
+            if example:  # A good model may find nothing in a made-up row.
+                await self._compare_content(reply, partial(self._infer, live, body, False))
             if is_handled(reply) or await self._does_live_handle(body):
                 replies.append(reply)
         if not replies:

@@ -63,8 +63,12 @@ def _raise_zero(value: Any) -> Any:
 
 
 def is_handled(reply: ServiceReply) -> bool:
-    """One empty output proves nothing: a better detector may find nothing in an example."""
+    """Some empty outputs are fine: a better detector may find nothing in a request."""
     return rate_answer(reply.status, reply.output) in (Quality.GOOD, Quality.EMPTY)
+
+
+def has_content(reply: ServiceReply) -> bool:
+    return rate_answer(reply.status, reply.output) is Quality.GOOD
 
 
 def judge_example(service: str, what: str, replies: Sequence[ServiceReply]) -> Verdict:
