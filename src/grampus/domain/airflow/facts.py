@@ -42,7 +42,7 @@ class Settings(Struct, frozen=True, omit_defaults=True):
     #: One task of a run checks that variables and the home haven't changed these `DagFacts`.
     options: str = ""
     dag_count: int = 0
-    #: Whether a deferred or rescheduled try goes on in further attempts. The ledger reads this too.
+    #: Whether a deferred or rescheduled try continues in later attempts. The ledger reads this too.
     frees_slots: bool = False
     #: The pools in which deferred tasks keep their places.
     include_deferred: tuple[str, ...] = ()

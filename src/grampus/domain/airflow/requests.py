@@ -74,7 +74,7 @@ class Declare(Struct, frozen=True, tag=True):
 
 
 class HandOver(Struct, frozen=True, tag=True):
-    """Says how the try goes on once this attempt has ended, in whichever way."""
+    """Says how the try continues once this attempt has ended, in whichever way."""
 
     phase: Phase
     reason: Annotated[str, Meta(max_length=1000)] = ""

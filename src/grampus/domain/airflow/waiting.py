@@ -1,4 +1,4 @@
-"""How a try of an Airflow task goes on in further attempts, and how many may wait on a worker."""
+"""How a try of an Airflow task continues in further attempts, and how many may wait on a worker."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Phase = Literal["", "start", "trigger", "resume"]
 #: What a deferred task still counts for: its pool, and `max_active_tis_per_dag` or `_dagrun`.
 Held = Literal["pool", "limits"]
 #: The error of an attempt ends with this if the attempt doesn't count as a try.
-GOES_ON = "; the try goes on"
+GOES_ON = "; the try continues"
 #: The most characters that an attempt can leave for the next one.
 MAX_STATE = 200_000
 #: This is above all other priorities, so nothing takes the places that a try holds.

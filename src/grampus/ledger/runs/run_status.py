@@ -110,7 +110,7 @@ class TaskStatus(Struct, frozen=True, kw_only=True):
     #: The end of a wait without an attempt, such as "until 06:00"; "" for other tasks. `due` is
     #: then the time at which the leader checks it, or None before its first check.
     waits_for: str = ""
-    #: For an Airflow task: why its try goes on in another attempt, and whether that has no slot.
+    #: For an Airflow task: why its try continues in another attempt, and whether that has no slot.
     handed_over: str = ""
     is_waiter: bool = False
     #: The action of an approval; None for other tasks.

@@ -30,7 +30,7 @@ KEPT_ATTEMPTS = 20
 def judge_report(
     tx: RunTransaction, report: ReportAttempt, row: RunRow, graph: Graph, index: int, wait: WaitRow
 ) -> tuple[ReportAttempt, bool]:
-    """Returns the report as it is recorded, and whether the try goes on."""
+    """Returns the report as it is recorded, and whether the try continues."""
     if not wait.hand_over.phase or report.state in (AttemptState.SUCCEEDED, AttemptState.TIMED_OUT):
         return report, False
     is_planned = report.exit == NOT_YET_EXIT

@@ -23,7 +23,7 @@ _MAX_EARLY_MS = 5_000
 
 
 class HandedOver(Exception):
-    """Ends an attempt whose try goes on in the next one."""
+    """Ends an attempt whose try continues in the next one."""
 
 
 class Deferral(Struct, frozen=True, kw_only=True):
