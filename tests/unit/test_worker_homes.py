@@ -235,9 +235,19 @@ def test_dag_files_that_tasks_write_are_found_until_they_are_deployed(home, monk
     find = partial(own.generated_dag_files, "dags", os.path.getsize)
     assert find() == ["dags/new/b.py"]
     assert home.deploy({"dags/new/b.py": "@dag"}) == ""
-    for limit in (2, 1):
+    for limit in (3, 1):
         monkeypatch.setattr(own_version, "_MAX_FOLDERS", limit)
         assert (find(), "unnoticed" in capsys.readouterr().err) == ([], limit == 1)
+
+
+def test_generated_dags_are_found_in_zips_and_behind_links(home):
+    home.deploy({"dags/a.py": "DAG()"})
+    write(home.path, {"made/b.py": "DAG()", "rows/b.csv": "1"})
+    for name in ("made", "rows"):
+        shutil.make_archive(home.path / "dags" / name, "zip", home.path / name)
+    (home.path / "dags/top").symlink_to(home.path)
+    own = OwnVersion(home.path, home.source, home.record)
+    assert own.generated_dag_files("dags", os.path.getsize) == ["dags/made.zip", "made/b.py"]
 
 
 @pytest.mark.parametrize("step", [0, 1])

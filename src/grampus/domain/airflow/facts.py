@@ -172,6 +172,10 @@ class FileFacts(Struct, frozen=True, omit_defaults=True):
     library: str = ""
     #: Folders such as /opt/airflow that its code names and the worker lacks, by file and line.
     missing_homes: dict[str, str] = {}
+    #: The DAGs that it only imports from other DAG files.
+    imported: tuple[str, ...] = ()
+    #: Whether its top level has a loop, a condition or a call, by which it may create more DAGs.
+    has_logic: bool = False
 
 
 def prefixes_of(id: str) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ dbt imports every module whose name begins with `dbt_` as a plugin.
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
@@ -19,6 +20,17 @@ def count_siblings(name: str, dags: Mapping[str, object], origins: Mapping[int, 
     return files.count(origins.get(id(dags[name]), "")) if name in dags else 0
 
 
+def has_logic(module: ast.Module) -> bool:
+    """Returns False for a module that only imports, defines and assigns."""
+    for statement in module.body:
+        match statement:
+            case ast.For() | ast.While() | ast.With() | ast.Try() | ast.Expr(value=ast.Call()):
+                return True
+            case ast.If(test) if not ast.unparse(test).startswith(("__name__", "TYPE_CHECKING")):
+                return True
+    return False
+
+
 def without_imported_dags(files: Sequence[FileFacts]) -> list[FileFacts]:
     """Leaves each DAG to the file that creates it. If the importing file changes its graph or its
     options, both stay, and `deploy` reports the conflict."""
@@ -28,6 +40,10 @@ def without_imported_dags(files: Sequence[FileFacts]) -> list[FileFacts]:
         return dag.origin != path and (dag.origin, dag.id, dag.graph, dag.options) in listed
 
     return [
-        replace(file, dags=tuple(dag for dag in file.dags if not is_copy(dag, file.path)))
+        replace(
+            file,
+            dags=tuple(dag for dag in file.dags if not is_copy(dag, file.path)),
+            imported=tuple(dag.id for dag in file.dags if is_copy(dag, file.path)),
+        )
         for file in files
     ]

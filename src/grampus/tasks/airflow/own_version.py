@@ -14,6 +14,7 @@ from itertools import islice
 from pathlib import Path
 from types import ModuleType
 from typing import Any
+from zipfile import BadZipFile, ZipFile
 
 from grampus.domain.airflow.homes import CODE_VARIABLE, RECORD_VARIABLE
 from grampus.tasks.airflow.home_record import ABSENT, content_of, read_record
@@ -32,6 +33,15 @@ def deploy_again() -> str:
             f" copy them into your project from {Path(record).with_name('home')} on the worker"
         )
     return text
+
+
+def _has_dags(path: str, may_have_dags: Callable[[str], bool]) -> bool:
+    with suppress(OSError, BadZipFile):
+        if path.endswith(".zip"):
+            with ZipFile(path) as archive:
+                return any(x.endswith(".py") and "/" not in x for x in archive.namelist())
+        return path.endswith(".py") and may_have_dags(path)
+    return False
 
 
 class OwnVersion:
@@ -59,14 +69,17 @@ class OwnVersion:
     def generated_dag_files(self, dags: str, may_have_dags: Callable[[str], bool]) -> list[str]:
         """Returns the DAG files that tasks have added, which Airflow's scheduler would pick up."""
         record, found = read_record(self._record), []
-        walk = os.walk(self.home / dags)
+        walk, seen = os.walk(self.home / dags, followlinks=True), set()
         for parent, folders, files in islice(walk, _MAX_FOLDERS):
-            folders[:] = [each for each in folders if each != "site-packages"]
-            for path in (Path(parent, each) for each in files if each.endswith(".py")):
-                name = os.path.relpath(path, self.home)
-                with suppress(OSError):
-                    if name not in record and may_have_dags(str(path)):
-                        found.append(name)
+            folder = os.path.relpath(os.path.realpath(parent), os.path.realpath(self.home))
+            if folder in seen or os.path.basename(parent) == "site-packages":
+                folders.clear()
+                continue
+            seen.add(folder)
+            for file in files:
+                name = os.path.normpath(f"{folder}/{file}")
+                if name not in record and _has_dags(f"{parent}/{file}", may_have_dags):
+                    found.append(name)
         if next(walk, None):
             warn(
                 f"the DAG folder has over {_MAX_FOLDERS} folders, so DAG files that tasks write"

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import first_other_tick, to_datetime, to_ms
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Timetable
-from grampus.domain.airflow.imported_dags import count_siblings, without_imported_dags
+from grampus.domain.airflow.imported_dags import count_siblings, has_logic, without_imported_dags
 from grampus.domain.airflow.tables import likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
 from grampus.tasks.airflow.describing import Lines, describe, options_digest, with_variables
@@ -120,11 +120,8 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
         return FileFacts(name, error=Finding(text, error.line))
     if supervisor.refusal:
         return FileFacts(name, error=Finding(supervisor.refusal))
-    warnings = (
-        likely_failures(ast.parse(path.read_bytes()), version(), supervisor.settings.assets)
-        if path.suffix == ".py"
-        else []
-    )
+    module = ast.parse(path.read_bytes() if path.suffix == ".py" else "")
+    warnings = likely_failures(module, version(), supervisor.settings.assets)
     facts = [_describe(dags[each], lines, supervisor) for each in sorted(dags)]
     facts = [replace(dag, findings=(*dag.findings, *warnings)) for dag in facts]
     facts = [replace(dag, origin=origins.get(id(dags[dag.id]), "")) for dag in facts]
@@ -132,7 +129,13 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     mask = supervisor.cluster.masked
     facts = [replace(dag, params=describe_params(dags[dag.id], mask)) for dag in facts]
     homes = uses_of_missing_homes(root, path) if facts else {}
-    return FileFacts(name, tuple(facts), missing=_without_caches(missing), missing_homes=homes)
+    return FileFacts(
+        name,
+        tuple(facts),
+        missing=_without_caches(missing),
+        missing_homes=homes,
+        has_logic=has_logic(module),
+    )
 
 
 def _without_caches(variables: list[str]) -> tuple[str, ...]:

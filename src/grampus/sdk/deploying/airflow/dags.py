@@ -301,6 +301,7 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
     project.notes += map(Problem, notes.missing_variables(files, project.root))
     project.notes += map(Problem, notes.read_variables(verdicts))
     project.notes += map(Problem, notes.lost_emails(verdicts, folder))
+    project.notes += map(Problem, notes.dags_left_out(files, has_home=folder.home is not None))
     if folder.home is None:
         project.notes += map(Problem, notes.missing_homes(files))
     has_new = any(each.workflow.name not in folder.workflows for each in dags.loaded)

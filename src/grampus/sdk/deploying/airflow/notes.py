@@ -38,6 +38,25 @@ def read_variables(verdicts: list[Verdict]) -> Iterator[str]:
         )
 
 
+def dags_left_out(files: list[FileFacts], *, has_home: bool) -> Iterator[str]:
+    """Names the files whose effects no run can check."""
+    if importers := [file.path for file in files if file.imported]:
+        yield (
+            f"{listed(importers)}: imported DAGs are deployed as their own files create them,"
+            " so make any changes there"
+        )
+    idle = [
+        file.path
+        for file in files
+        if file.has_logic and not file.error and all(x.origin != file.path for x in file.dags)
+    ]
+    if idle and has_home:
+        yield (
+            f"{listed(idle)}: no DAG is created here now. If data or files that tasks write add"
+            " DAGs later, deploy again"
+        )
+
+
 def lost_emails(verdicts: list[Verdict], folder: Folder) -> Iterator[str]:
     """Names the DAGs that can only be deployed because `no_effect` covers their emails too."""
     dags = defaultdict(set)
