@@ -41,9 +41,10 @@ def _load() -> None:
 def warm_up() -> None:
     """Loads everything that attempts share, without running any of the user's code."""
     _load()
-    from grampus.tasks.airflow import reading, runtime  # noqa: F401
+    from grampus.tasks.airflow import parsing, reading, runtime  # noqa: F401
 
     library.import_providers()
+    parsing.unnamed_roots()
     runtime.rehearse()
 
 

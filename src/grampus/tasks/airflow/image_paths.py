@@ -31,8 +31,9 @@ def complete_home(root: Path, home: AirflowHome | None, *, with_links: bool) -> 
 
 def warn_of_other_home(root: Path, home: AirflowHome, what: str, value: str) -> None:
     """Checks a value that `deploy` couldn't see. The worker has checked `home.paths`."""
+    text = unquote(value) if "%2f" in value.lower() else value  # Its first use is slow.
     for path in IMAGE_PATHS:
-        is_named = path not in home.paths and _names(unquote(value), path)
+        is_named = path not in home.paths and _names(text, path)
         if is_named and not (os.path.exists(path) and root.samefile(path)):
             warn(
                 f"the {what} names {path}, which isn't Airflow's home on this worker. If it should"

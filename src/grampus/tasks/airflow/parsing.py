@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from datetime import datetime
+from functools import cache
 from pathlib import Path
 from traceback import walk_stack
 from typing import Any
@@ -44,26 +45,32 @@ def enter(root: Path, settings: Settings) -> None:
     os.environ["AIRFLOW_HOME"] = airflow_settings.AIRFLOW_HOME = str(root)
     os.environ["AIRFLOW__CORE__DAGS_FOLDER"] = airflow_settings.DAGS_FOLDER = dags
     os.environ["AIRFLOW__CORE__PLUGINS_FOLDER"] = airflow_settings.PLUGINS_FOLDER = plugins
-    _name_modules_without(root)
+    unnamed_roots().append(root)
     if "airflow_local_settings" not in sys.modules:
         airflow_settings.import_local_settings()
     if os.path.isdir(plugins):
         forget_plugins()  # The fork server has loaded plugins without those of the project.
 
 
-def _name_modules_without(root: Path) -> None:
-    """Airflow names a file's module by a hash of its path, and XComs name their classes by module.
+@cache
+def unnamed_roots() -> list[Path]:
+    """Returns the list of the folders that the names of modules leave out. The first call is slow.
+
+    Airflow names a file's module by a hash of its path, and XComs name their classes by module.
     Each attempt may have another copy of the files, so the path of the copy must not count."""
+    roots: list[Path] = []
     original = airflow_files.get_unique_dag_module_name
 
     def module_name(file_path: str) -> Any:
-        if file_path.startswith(f"{root}/"):
-            file_path = USUAL_PATH + file_path.removeprefix(str(root))
+        for root in roots:
+            if file_path.startswith(f"{root}/"):
+                file_path = USUAL_PATH + file_path.removeprefix(str(root))
         return original(file_path)
 
     for module in [each for name, each in sys.modules.items() if name.startswith("airflow.")]:
         if getattr(module, "__dict__", {}).get("get_unique_dag_module_name") is original:
             vars(module)["get_unique_dag_module_name"] = module_name
+    return roots
 
 
 def parse(root: Path, path: Path) -> dict[str, Any]:
@@ -101,7 +108,7 @@ def deployed_dag(root: Path, step: Airflow, settings: Settings) -> Any:
     path = root / step.file
     if not path.is_file() and (own := OwnVersion.of_attempt(root)):
         path = own.code / step.file
-        _name_modules_without(own.code)
+        unnamed_roots().insert(0, own.code)
     origins = record_origins(root) if settings.dag_count else {}
     with parsing_context(dag_id=step.dag, task_id=step.task):
         dags = parse(root / settings.dags, path)
