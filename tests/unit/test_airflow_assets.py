@@ -112,9 +112,10 @@ def test_a_new_task_changes_the_shape_of_everything_downstream(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("module", "queue", "count"), [("cosmos.x", "", 0), ("cosmos.x", "big", 1), ("own", "", 2)]
+    ("module", "queue", "count"),
+    [("cosmos.x", "", 0), ("cosmos.x", "big", 1), ("dagfactory.x", "", 1), ("own", "", 2)],
 )
-def test_the_hooks_of_cosmos_count_only_if_they_do_something(module, queue, count):
+def test_the_hooks_of_libraries_count_only_if_they_do_something(module, queue, count):
     airflow, names, function = MagicMock(), MagicMock(), Mock(__module__=module)
     hooks = import_with(
         "grampus.tasks.airflow.hooks", {"airflow": airflow, "grampus.tasks.airflow.names": names}

@@ -32,11 +32,13 @@ def uncalled_hooks() -> list[str]:
 
 
 def _has_effect(name: str, function: Any) -> bool:
-    """Cosmos's listener only sends telemetry to its makers, and its policy needs a setting."""
-    if not str(getattr(function, "__module__", "")).startswith("cosmos."):
-        return True
-    is_policy = name == "task_instance_mutation_hook"
-    return is_policy and bool(conf.get("cosmos", "watcher_dbt_execution_queue", fallback=""))
+    module = str(getattr(function, "__module__", ""))
+    if name != "task_instance_mutation_hook":
+        # The listeners of these libraries only send telemetry to their makers.
+        return not module.startswith(("cosmos.", "dagfactory."))
+    if module.startswith("cosmos."):
+        return bool(conf.get("cosmos", "watcher_dbt_execution_queue", fallback=""))
+    return True
 
 
 def with_hooks(dag: DagFacts, hooks: list[str]) -> DagFacts:
