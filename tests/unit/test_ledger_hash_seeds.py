@@ -29,6 +29,8 @@ UNRELEASED = [
     "unit/test_ledger_run_warnings.py",
     "unit/test_ledger_service_addresses.py",
     "unit/test_ledger_service_preflight.py",
+    "unit/test_records_keeper.py::test_no_race_loses_or_doubles_a_record",
+    "unit/test_records_keeper.py::test_a_reader_keeps_its_version_only_until_records_expire",
 ]
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """
@@ -67,6 +69,7 @@ def checksums(logs, seed):
     return json.loads(done.stdout)
 
 
+@pytest.mark.timeout(900)  # It runs several hundred other tests.
 @pytest.mark.rotates("seed")
 @pytest.mark.parametrize("seed", SEEDS[1:])
 def test_logs_with_every_command_give_equal_ledgers_under_different_hash_seeds(tmp_path, seed):
