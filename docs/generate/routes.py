@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from grampus.api.app import create_app, describe
 from grampus.api.rights.table import RULES, On
-from grampus.api.routes.airflow import rest
+from grampus.api.routes.airflow import assets, rest
 
 _INTRODUCTION = """# HTTP routes
 
@@ -31,7 +31,7 @@ def lines() -> Iterator[str]:
     # So does Airflow.
     sections["airflow"] = [
         _row(f"{min(route.methods)} {path}", route.operation_id, route.summary)
-        for route in rest.router.routes
+        for route in (*rest.router.routes, *assets.router.routes)
         for path in [route.path.replace("v{major}", "{v1,v2}")]
     ]
 
