@@ -85,7 +85,7 @@ def airflow(
     workflows: Workflows = "*",
     force: Annotated[bool, typer.Option("--force", help="Replace those that exist.")] = False,
 ) -> None:
-    """Capture an Airflow installation, and turn it into a project.
+    """Turn an Airflow installation into a project.
 
     Importing a capture writes airflow.yaml and a list of packages, and stores credentials,
     connections, variables and pools in Grampus. Publish the DAGs with `grampus deploy`.
@@ -94,7 +94,7 @@ def airflow(
 
     \b
     Example:
-      grampus import airflow ~/capture.json --capture 'docker exec scheduler python'
+      grampus import airflow ~/capture.json --capture 'docker exec air python'
       grampus import airflow ~/capture.json
     """
     from grampus.cli.commands import airflow_import

@@ -23,7 +23,7 @@ def service_records(
     connect: Connect,
     name: Name,
     id: Annotated[
-        str | None, typer.Argument(metavar="[ID]", help="A request's X-Request-Id.")
+        str | None, typer.Argument(metavar="ID", help="A request's X-Request-Id.")
     ] = None,
     output: Output = Format.text,
 ) -> None:

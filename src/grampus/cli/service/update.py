@@ -170,7 +170,7 @@ def update(
     \b
     pause   keep the current share of requests; gates still reject a bad revision
     resume  continue with the steps
-    finish  give the new revision all requests now, whatever it answers; or end its probation
+    finish  serve the new revision now, unchecked, or end its probation
     reject  return to the live revision
     retry   apply what was rejected or rolled back
 
