@@ -18,6 +18,7 @@ def predict({name}):
         raise models.WrongInput("it is too large")
     return {name} * float("{factor}")
 """
+UPDATE = "{steps: [50, 100], each: 1s, least: 5, gates: {workflow: evaluate}}"
 FILES = """
 service: price
 model: price@prod
@@ -68,7 +69,7 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
         httpx.Client(trust_env=False, timeout=60) as http,
     ):
         add()
-        apply("{steps: [50, 100], each: 1s, least: 5, gates: {workflow: evaluate}}")
+        apply(UPDATE)
         service = client.service("price")
         http.base_url = service.wait(60).url
         http.headers["Authorization"] = f"Bearer {service.token()}"
@@ -81,3 +82,13 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
         add(factor=3)
         assert outcome([20, 30]) == ""
         assert service.info().live_model == "price@5"
+
+        apply(f"{UPDATE}\nrecord: true")
+
+        def is_recorded():
+            body = {"inputs": {"size": [12.5]}}
+            http.post("invocations", json=body, headers={"X-Request-Id": "order-17"})
+            time.sleep(2)
+            return "37.5" in ground.cli("service", "records", "price", "order-17").stdout
+
+        until(is_recorded)

@@ -1,5 +1,7 @@
 """A gateway records what its callers really got, and counts what it can't."""
 
+import asyncio
+
 import pytest
 
 from grampus.clock import SystemClock
@@ -7,7 +9,7 @@ from grampus.datasets.records.segments import Spooled, read_record, split_segmen
 from grampus.domain.datasets.records import MAX_BODY_BYTES
 from grampus.domain.workflow import Recording
 from grampus.gateway import recorder
-from tests.integration.gateway_ground import Service, gateway, raw
+from tests.integration.gateway_ground import Service, gateway, raw, until
 from tests.integration.test_gateway_answers import FORMS, GOOD, INFER, NAN, TOKEN, says
 from tests.looped import gateway_looped as looped
 
@@ -92,3 +94,16 @@ async def test_dropped_samples_are_counted(tmp_path, monkeypatch, limit):
         assert await recorded(ground, tmp_path) == []
         dropped = sum(Spooled.parse(each.name).dropped for each in tmp_path.iterdir())
         assert dropped == (0 if limit == "sample" else 3)
+
+
+@looped
+async def test_records_are_written_in_the_background(tmp_path, monkeypatch):
+    monkeypatch.setattr(recorder, "INTERVAL_S", 0.01)
+    async with gateway() as ground:
+        await serve(ground, tmp_path, says("live", *GOOD))
+        writing = asyncio.create_task(ground.proxy.recorder.run())
+        for count in (1, 2):
+            await ground.ask(INFER, b"abc")
+            await until(lambda count=count: len(list(tmp_path.iterdir())) == count)
+        writing.cancel()
+        assert len(await recorded(ground, tmp_path)) == 2

@@ -231,7 +231,7 @@ def test_a_worker_runs_a_limited_number_of_tasks_without_a_slot(options):
     waiting = task("wait", expand=Length("number", 40), slots=0, priority=1)
     dag = NewDag(waiting, task("work"), **options)
     assert (len(dag.live), "work" in dag.live) == (33, True)
-    assert "already runs 32 tasks that wait for another DAG" in dag.explain("wait.32")
+    assert "already runs 32 sensors and triggers" in dag.explain("wait.32")
     dag.end("wait.0")
     assert (len(dag.live), "wait.32" in dag.live) == (33, True)
 
