@@ -47,7 +47,7 @@ class Listing(Struct, frozen=True):
     dropped: int = 0
     #: By the model's version. They name the values of requests that only have positions.
     inputs: dict[str, tuple[Input, ...]] = {}
-    #: Since when those of these versions that have no replica haven't had one.
+    #: When each of these versions lost its last replica, if it has none.
     retired: dict[str, int] = {}
     #: The files that each server has added last, so that it never adds one twice.
     taken: dict[str, tuple[str, ...]] = {}

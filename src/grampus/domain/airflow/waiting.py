@@ -29,7 +29,7 @@ def frees_slots(task: Task) -> bool:
 
 
 def is_holding(priority: int) -> bool:
-    """`priority` includes that of the run."""
+    """`priority` includes the run's priority."""
     return priority > HOLDING_PRIORITY // 2
 
 

@@ -55,7 +55,7 @@ class Capture(Struct, frozen=True):
     home: str
     dags_folder: str
     plugins_folder: str
-    #: Whether `env` and `settings` are the scheduler's, rather than those of a shell.
+    #: Whether `env` and `settings` are the scheduler's, rather than a shell's.
     saw_scheduler: bool = False
     has_mail_server: bool = True
     python_path: tuple[str, ...] = ()

@@ -95,7 +95,7 @@ def deleted_folders(db: Database) -> list[str]:
 
 
 def find_deleted(queries: RunQueries, folders: list[str]) -> list[str]:
-    """Returns those of a worker's folders whose run or project has been deleted."""
+    """Returns the worker's folders whose run or project has been deleted."""
     homes = {each for each in folders if each.startswith(f"{HOMES}/")}
     kept = homes.difference(deleted_folders(queries.database)).union(queries.existing_runs(folders))
     return [each for each in folders if each not in kept]

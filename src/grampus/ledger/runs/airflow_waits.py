@@ -57,7 +57,7 @@ def current_task(db: Database, graph: Graph, run: str, index: int) -> Task:
 
 
 def pool_claims(db: Database, graph: Graph, run: str, index: int) -> tuple[PoolClaim, ...]:
-    """Returns the places in pools that an attempt holds. Those of a gang are with member 0."""
+    """Returns the places in pools that an attempt holds. In a gang, member 0 holds them."""
     return () if graph.is_member(index) else current_task(db, graph, run, index).claims
 
 

@@ -24,7 +24,7 @@ WHERE s.name = ? AND s.live NOT IN (0, s.version) AND s.rejected IS NULL
 
 
 def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool) -> None:
-    """Call it when an update has begun. Only a gate holds back that of a stopped service."""
+    """Call it when an update has begun. A stopped service waits only for its gate."""
     if tx.version < PREFLIGHT_VERSION:
         return
     version, live = tx.db.one("SELECT version, live FROM service WHERE name = ?", (name,))
