@@ -2,7 +2,9 @@
 
 import json
 
+from grampus.domain.workflow import Scaling
 from grampus.gateway.connections import kept_body
+from grampus.ledger.services.queries.views import ScaledService
 from tests.integration.gateway_ground import Service, bearer, gateway, raw, read_message
 from tests.integration.test_gateway_own_tokens import ANNA, PERSONAL, REVOKED
 from tests.integration.test_gateway_visitors import as_, site
@@ -60,3 +62,33 @@ async def test_the_key_and_the_size_are_checked_before_the_body_is_read(monkeypa
         chunk = kept_body.chunk(b"x" * (kept_body.SHORT_BODY_BYTES + 1))
         writer.write(raw(f"{CHAT}\n{good}", "Transfer-Encoding: chunked") + chunk)
         assert (await read_message(reader)).status == 503
+
+
+@looped
+async def test_the_version_that_an_answer_names_can_be_asked_for():
+    async with gateway() as ground:
+        await ground.add(old := Service("etl_a"), new := Service("etl_a"), b := Service("etl_b"))
+        views = [
+            old.view(model=1, model_text="m@1"),
+            new.view(run="new", version=2, model=2, model_text="m@2", share=50),
+            b.view(model=1, model_text="m@1"),
+            b.view(
+                run="held", workflow="etl_a", version=3, model=2, model_text="m@2", is_held=True
+            ),
+        ]
+        ground.router.replace(views)
+
+        async def status(name, key):
+            return (await ground.ask(f"{CHAT}\n{key}", body(name))).status
+
+        for name in ["m@1"] * 3 + ["m@2"] * 5:
+            assert await status(name, bearer("etl_a")) == 200
+        assert (await ground.ask(f"GET /v1/models/m%402\n{TWO_TOKENS}")).status == 200
+        assert await status("m@1", TWO_TOKENS) == 400
+        assert await status("m@2", bearer("etl_b")) == await status("m@3", TWO_TOKENS) == 404
+        assert await status("m@1", f"{bearer('etl_a')}\nGrampus-Revision: 2") == 404
+        assert [len(each.requests) for each in (old, new, b)] == [3, 5, 0]
+
+        asleep = ScaledService("etl_b", Scaling(min=0, max=1), 0, ready_within=1, model_text="m@1")
+        ground.router.replace([old.view()], {"etl_b": asleep})
+        assert [await status(name, TWO_TOKENS) for name in ("m@1", "m@2", "")] == [503, 404, 404]

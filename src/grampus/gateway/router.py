@@ -41,7 +41,7 @@ from grampus.gateway.core.inference import answer_inference, is_probe, unknown_m
 from grampus.gateway.core.load import LoadMeter, update_meters
 from grampus.gateway.core.login_link import read_link
 from grampus.gateway.core.mount import Mount
-from grampus.gateway.core.openai_paths import BAD_KEY, is_openai, read_tokens, route_openai
+from grampus.gateway.core.openai_paths import BAD_KEY, Serving, is_openai, read_tokens, route_openai
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import EndpointTable
 from grampus.gateway.core.request import Headers, Request
@@ -248,8 +248,18 @@ class GatewayRouter:
             return next(tokens, "") if self._has(service) else ""
 
         models = {name for name, _ in self.endpoints.models}
-        models |= {name for name, meter in self.meters.items() if meter.service.has_model}
-        return route_openai(request, find_token, sorted(models))
+        models |= {name for name, meter in self.meters.items() if meter.service.model_text}
+        return route_openai(request, find_token, sorted(models), self._find_version)
+
+    def _find_version(self, model: str) -> list[Serving]:
+        views = [each.view for each in self.endpoints if each.view.model_text == model]
+        views.sort(key=lambda view: (view.is_held, view.share is not None))
+        asleep = [
+            Serving(name)
+            for name, meter in self.meters.items()
+            if meter.service.model_text == model and self.endpoints.service(name) is None
+        ]
+        return [*(Serving(view.workflow, view.version) for view in views), *asleep]
 
     def _admit(
         self, service: str, request: Request, sender: Sender, hosts: tuple[str, ...], now: int

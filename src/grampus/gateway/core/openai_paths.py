@@ -6,8 +6,9 @@ module does no I/O.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
+from urllib.parse import unquote
 
 import msgspec
 
@@ -26,6 +27,14 @@ class ByBody(NamedTuple):
     route: Callable[[bytes], Request | Answer]
 
 
+class Serving(NamedTuple):
+    """Where the requests for a `model` can go."""
+
+    service: str
+    #: None if any may answer.
+    revision: int | None = None
+
+
 class _Named(msgspec.Struct):
     model: str
 
@@ -39,8 +48,8 @@ def _error(status: int, code: str, text: str, *headers: tuple[str, str]) -> Answ
 BAD_KEY = _error(
     401,
     "invalid_api_key",
-    "The API key isn't valid. Use your own token, or the one that `grampus service token NAME`"
-    " prints. For several services, join their tokens with commas.",
+    "The API key isn't valid. Use the token that `grampus service token NAME` prints, or a user's"
+    " token, but not the node's. For several services, join their tokens with commas.",
     ("WWW-Authenticate", "Bearer"),
 )
 TOO_LARGE = _error(413, "request_too_large", "A request may have 16 MiB. Split it into several.")
@@ -66,18 +75,29 @@ def read_tokens(authorization: str) -> list[str]:
 
 
 def route_openai(
-    request: Request, find_token: Callable[[str], str], models: Sequence[str]
+    request: Request,
+    find_token: Callable[[str], str],
+    models: Sequence[str],
+    find_version: Callable[[str], Iterable[Serving]],
 ) -> ByBody | Answer:
     """`find_token` returns the caller's token for a service, or "" if they have none or there is no
-    such service. `models` are the names of all services with a model."""
+    such service. `models` are the names of all services with a model. `find_version` returns what
+    serves a version such as `delay@3`, the best first."""
+
+    def find(name: str) -> Serving | Answer:
+        found = find_version(name) if "@" in name else [Serving(name)]
+        wanted = request.headers.revision
+        allowed = [each for each in found if find_token(each.service)]
+        return _choose(name, [e for e in allowed if wanted is None or e.revision in (None, wanted)])
+
     path = request.target.partition(b"?")[0].removesuffix(b"/")
     if request.may_repeat and path == _MODELS:
         cards = [_card(name) for name in models if find_token(name)]
         return Answer(200, "", data=msgspec.json.encode({"object": "list", "data": cards}))
     if request.may_repeat and path.startswith(_MODELS + b"/"):
-        name = path.removeprefix(_MODELS + b"/").decode("latin-1")
-        if not find_token(name):
-            return _unknown(name)
+        name = unquote(path.removeprefix(_MODELS + b"/"))
+        if isinstance(refusal := find(name), Answer):
+            return refusal
         return Answer(200, "", data=msgspec.json.encode(_card(name)))
     if request.method != b"POST":
         return _NO_MODEL
@@ -87,19 +107,31 @@ def route_openai(
             name = msgspec.json.decode(body, type=_Named).model
         except (msgspec.DecodeError, UnicodeError, RecursionError):
             return _NO_MODEL
-        token = find_token(name)
-        return _for_service(request, name, token) if token else _unknown(name)
+        if isinstance(found := find(name), Answer):
+            return found
+        return _for_service(request, found, find_token(found.service))
 
     return ByBody(route)
 
 
-def _for_service(request: Request, name: str, token: str) -> Request:
+def _choose(name: str, allowed: Sequence[Serving]) -> Serving | Answer:
+    services = sorted({each.service for each in allowed})
+    if len(services) > 1:  # Their settings and records differ.
+        text = f"Several services have {name}. Send one as `model`: {', '.join(services)}."
+        return _error(400, "ambiguous_model", text)
+    return allowed[0] if allowed else _unknown(name)
+
+
+def _for_service(request: Request, serving: Serving, token: str) -> Request:
     """The router checks the new request like any other."""
     old = request.headers
     pairs = [each for each in old.pairs if each[0].lower() not in (b"authorization", b"cookie")]
     pairs.append((b"Authorization", f"Bearer {token}".encode("latin-1")))
+    if serving.revision is not None and old.revision is None:
+        pairs.append((b"Grampus-Revision", b"%d" % serving.revision))
     headers = Headers(pairs, is_old=old.is_old, keeps_alive=old.keeps_alive)
-    return request._replace(target=service_path(name).encode() + request.target, headers=headers)
+    target = service_path(serving.service).encode() + request.target
+    return request._replace(target=target, headers=headers)
 
 
 def _card(name: str) -> dict[str, object]:
@@ -107,5 +139,6 @@ def _card(name: str) -> dict[str, object]:
 
 
 def _unknown(name: str) -> Answer:
-    text = f"There is no service {name[:80]!r} that this key may use. See GET /v1/models."
+    what = "running version" if "@" in name else "service"
+    text = f"There is no {what} {name[:80]!r} that this key may use. See GET /v1/models."
     return _error(404, "model_not_found", text)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.apply_versions import SCALING_VERSION
+from grampus.ledger.models.rejections import model_text
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.plan import MAX_CRASHES
 from grampus.ledger.services.queries.views import ScaledService
@@ -39,7 +40,7 @@ def list_scaled(queries: RunQueries, only: str = "") -> list[ScaledService]:
                 name, rules, wanted, reason, stays_awake=bool(updating or failing),
                 token_number=token_number, ready_within=endpoint.ready_within or DEFAULT_WAIT_MS,
                 cannot_start=bool(failing) and crashes >= MAX_CRASHES,
-                has_model=graph.tasks[0].served is not None,
+                model_text=model_text(graph.tasks[0].served),
             )
         )  # fmt: skip
     return found

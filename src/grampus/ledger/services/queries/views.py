@@ -182,7 +182,8 @@ class ScaledService(Struct, frozen=True):
     ready_within: int = 0
     #: True if all of its replicas crash repeatedly.
     cannot_start: bool = False
-    has_model: bool = False
+    #: What it serves, such as `delay@3`, or "".
+    model_text: str = ""
 
 
 #: The replicas that a service wants: a fixed number, or None if it is stopped.
