@@ -454,6 +454,25 @@ def fine_tuned():
     assert (len(set(texts[::2])), len(set(texts[1::2]))) == (1, 3)
 
 
+def unservable():
+    """Faults that only loading reveals: an unknown architecture, and a chat model's lost head."""
+    config = transformers.LlamaConfig(
+        hidden_size=16, intermediate_size=16, num_hidden_layers=1, num_attention_heads=2
+    )
+    for name, change, cause in [
+        ("unknown", {"model_type": "whale", "architectures": ["WhaleForMaskedLM"]}, "`whale`"),
+        ("headless", {"architectures": ["LlamaForCausalLM"]}, "no weights for `lm_head`"),
+    ]:
+        transformers.LlamaModel(config).save_pretrained(name)
+        transformers.BertTokenizer(chat_template="{{ messages[0].content }}").save_pretrained(name)
+        Path(name, "config.json").write_text(json.dumps(config.to_dict() | change))
+        with raises(subprocess.CalledProcessError):
+            Served(name, name=name)
+        (replica,) = client.service(name).info().members
+        assert replica.reason.startswith("its model can't be served"), replica
+        assert cause in replica.reason, replica
+
+
 QUESTION = "How many people live in Berlin?"
 FACTS = ["Bananas are yellow.", "Berlin has 3,520,031 inhabitants.", "Berlin has many museums."]
 

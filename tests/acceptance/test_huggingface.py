@@ -27,6 +27,7 @@ def test_a_chat_in_a_batch_gets_the_tokens_that_it_would_get_alone():
     [
         "embeddings", "sentiment", "images", "speech", "chat", "reranker", "questions",
         "translation", "image_embeddings", "other_tasks", "more_tasks", "fine_tuned", "rag",
+        "unservable",
     ],
 )  # fmt: skip
 def test_a_model_answers_as_its_library_does(tmp_path, check):

@@ -379,6 +379,7 @@ def test_a_model_that_would_answer_with_random_weights_is_refused(monkeypatch, e
         return nullcontext(None if excuse == "unused" else hook())
 
     weight = SimpleNamespace(is_leaf=True, is_meta=False, _is_hf_initialized=excuse == "loaded")
+    weight.cpu = lambda: weight
     weight.equal = lambda other: excuse == "computed"
     layers = {"classifier": SimpleNamespace(weight=weight, register_forward_pre_hook=watch)}
     pipeline = Echo(None)

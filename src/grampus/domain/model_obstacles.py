@@ -17,6 +17,8 @@ from grampus.domain.huggingface import (
 )
 from grampus.domain.model import NEEDS_PROGRAM, Manifest, ModelFormat
 
+#: Among the exception names of a replica whose model has an obstacle that only loading reveals.
+UNSERVABLE = "grampus.Unservable"
 NEEDS_BASE = (
     "this is an adapter without its base model. To have Grampus serve it, add it with --base-model"
 )

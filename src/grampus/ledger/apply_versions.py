@@ -108,3 +108,4 @@ LINK_VERSION = 11  # Ticks record what they have used, and can be outdated.
 READMISSION_VERSION = 11  # Endpoints don't keep a silent worker's name from a new folder.
 ASSET_VERSION = 11  # The events of Airflow's assets start DAGs.
 DEFERRAL_VERSION = 11  # A try of an Airflow task can go on in another attempt.
+UNSERVABLE_VERSION = 11  # A new model that can't be loaded fails its service at the first start.

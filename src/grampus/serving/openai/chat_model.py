@@ -6,6 +6,7 @@ import json
 import secrets
 import sys
 from collections.abc import Callable
+from concurrent.futures import Future, wait
 from contextlib import closing
 from importlib import metadata, util
 from pathlib import Path
@@ -31,6 +32,7 @@ from grampus.tasks.models.tensors import UNNAMED_OUTPUT, Array
 from grampus.tasks.wrong_input import WrongInput
 
 _ENGINE_MODULES = ("transformers", "torch", "accelerate", "fastapi", "uvicorn", "openai")
+_EXIT_S = 5
 
 
 class ChatModel(LibraryModel):
@@ -107,7 +109,8 @@ def open_chat_model(
     program = str(Path(__file__).with_name("engine_main.py"))
     # -P keeps the modules of this folder from hiding those of libraries.
     command = [sys.executable, "-P", program, folder, "trusted" if is_trusted else "untrusted"]
-    engine = Engine([*command, "batched" if batches else "single"], on_exit)
+    exited: Future[str] = Future()
+    engine = Engine([*command, "batched" if batches else "single"], exited.set_result)
     try:
         with offline():
             from transformers import AutoConfig, AutoTokenizer
@@ -120,9 +123,14 @@ def open_chat_model(
 
             # The engine spreads over all of them.
             model.gpus_used = torch.cuda.device_count() if torch.cuda.is_available() else 0
+        exited.add_done_callback(lambda _: on_exit(exited.result()))
         return model
-    except BaseException:
+    except BaseException as error:
+        # An engine that can't load the model closes its socket before its reason is known.
+        has_exited = isinstance(error, TaskFailure) and wait([exited], _EXIT_S).done
         engine.stop()
+        if has_exited:
+            raise TaskFailure(exited.result()) from None
         raise
 
 

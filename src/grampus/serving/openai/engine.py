@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import threading
 from collections.abc import Callable, Generator, Iterator, Sequence
+from pathlib import Path
 
 import httptools
 import msgspec
@@ -43,12 +44,14 @@ class Engine:
     def __init__(self, command: Sequence[str], on_exit: Callable[[str], None]) -> None:
         """Starts `command` with the descriptor of its listening socket as the last argument. It has
         to exit when its input ends. If it exits by itself, a thread calls `on_exit` with the
-        reason."""
+        reason, which the command may write to the file `$GRAMPUS_ENGINE_FAILURE`."""
         self._folder = tempfile.mkdtemp(prefix="grampus-chat-")
         # The path of a socket has at most 107 bytes, and that of the folder can be longer.
         self._descriptor = os.open(self._folder, os.O_RDONLY)
         self._path = f"/proc/self/fd/{self._descriptor}/socket"
         self._is_stopped = False
+        self._failure = Path(self._folder, "failure")
+        quiet = {"HF_HUB_OFFLINE": "1", "HF_HUB_DISABLE_PROGRESS_BARS": "1"}
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind(self._path)
             listener.listen()
@@ -56,16 +59,20 @@ class Engine:
                 [*command, str(listener.fileno())],
                 stdin=subprocess.PIPE,
                 pass_fds=[listener.fileno()],
-                env={**os.environ, "HF_HUB_OFFLINE": "1", "HF_HUB_DISABLE_PROGRESS_BARS": "1"},
+                env={**os.environ, **quiet, "GRAMPUS_ENGINE_FAILURE": str(self._failure)},
             )
         threading.Thread(target=self._watch, args=[on_exit], name="engine", daemon=True).start()
 
     def _watch(self, on_exit: Callable[[str], None]) -> None:
         code = self._process.wait()
+        try:
+            cause = self._failure.read_text(errors="replace")
+        except OSError:
+            cause = ""
         shutil.rmtree(self._folder, ignore_errors=True)
         if not self._is_stopped:
             how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
-            on_exit(f"the chat server {how}: see the replica's log")
+            on_exit(cause or f"the chat server {how}: see the replica's log")
 
     def stop(self) -> None:
         self._is_stopped = True

@@ -12,6 +12,7 @@ import socket
 import sys
 import threading
 import traceback
+from pathlib import Path
 from typing import Any
 
 
@@ -26,22 +27,35 @@ def _serve(folder: str, trust: str, _mode: str, descriptor: str) -> None:
         # The gateway records the requests.
         logging.getLogger("uvicorn.access").addFilter(lambda _: False)
         ServeOnSocket(folder, trust_remote_code=trust == "trusted", log_level="warning")
-    except BaseException:
+    except BaseException as error:
         traceback.print_exc()
+        if isinstance(error, Exception):
+            cause = str(error).removeprefix("TaskFailure: ")
+            Path(os.environ["GRAMPUS_ENGINE_FAILURE"]).write_text(cause)
     finally:
         os._exit(1)
 
 
-def _replace_runner(*, batches: bool) -> None:
+def _check_weights(model: Any, folder: str) -> None:
+    import torch
+
+    from grampus.tasks.models.loaders.huggingface.random_weights import refuse_random_weights
+
+    def load_again() -> Any:
+        return type(model).from_pretrained(folder, dtype=model.dtype)
+
+    with refuse_random_weights(model, load_again), torch.no_grad():
+        model(torch.tensor([[1, 2]], device=model.device))
+
+
+def _replace_runner(folder: str, *, batches: bool) -> None:
     """The server's own runner remains the fallback, also for a later transformers."""
     from transformers.cli.serving import model_manager
-
-    from grampus.tasks.models.loaders.huggingface.random_weights import refuse_idle_adapter
 
     single = model_manager.GenerateRunner
 
     def create_runner(model: Any, *arguments: Any, **options: Any) -> Any:
-        refuse_idle_adapter(model)
+        _check_weights(model, folder)
         try:
             if batches:
                 from grampus.serving.openai.engine_batch import BatchRunner
@@ -69,6 +83,6 @@ if __name__ == "__main__":
     main()
 elif __name__ == "__mp_main__":  # The process with the weights.
     try:
-        _replace_runner(batches=sys.argv[3] == "batched")
+        _replace_runner(sys.argv[1], batches=sys.argv[3] == "batched")
     except (ImportError, AttributeError) as error:
         logging.getLogger("grampus.serving").warning("chats run one at a time: %s", error)

@@ -6,7 +6,9 @@ Only definitions that need apply version 3 have endpoints, so these rules belong
 
 from __future__ import annotations
 
+from grampus.domain.model_obstacles import UNSERVABLE
 from grampus.domain.run import AttemptState, RunState, TaskState
+from grampus.ledger.apply_versions import UNSERVABLE_VERSION
 from grampus.ledger.runs.apply.progress import fail_downstream, finish_run_if_done
 from grampus.ledger.runs.apply.rows.booking_rows import delete_outcomes
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, finish_tasks, make_ready
@@ -23,6 +25,9 @@ LONG_START_MS = 60_000
 #: Maximum number of stored attempts of one endpoint, so that one that crashes for months does not
 #: fill the ledger.
 MAX_KEPT_ATTEMPTS = 50
+#: A model that can't be loaded counts as the series of crashes that raises an alert and rejects a
+#: canary. It is tried again much later, in case the worker's packages have changed.
+_SERIES, _UNSERVABLE_DELAY_MS = 3, 3_600_000
 
 
 def check_room(tx: RunTransaction, session: int, worker: str, count: int) -> Refusal | None:
@@ -107,6 +112,17 @@ def end_endpoint(
         return True
     if state == AttemptState.CANCELLED:
         return False  # its worker was stopped: it is ready again at once
+    if _is_unservable(tx, command, row):
+        tx.db.execute(
+            "UPDATE task_run SET failures = (failures / ?1 + 1) * ?1 WHERE run = ?2 AND idx = ?3",
+            (_SERIES, row.id, index),
+        )
+        make_ready(
+            tx, at, row, graph, index, TaskState.RUNNING, attempt=attempt + 1,
+            due=at + _UNSERVABLE_DELAY_MS, state=TaskState.RETRYING,
+            reason=f"its model can't be served: {command.error}",
+        )  # fmt: skip
+        return True
     crashes = tx.db.value(
         "UPDATE task_run SET failures = CASE WHEN ? THEN 0 ELSE failures END + 1"
         " WHERE run = ? AND idx = ? RETURNING failures",
@@ -120,6 +136,14 @@ def end_endpoint(
         reason=f"it ended{times}: {command.error or what}",
     )  # fmt: skip
     return True
+
+
+def _is_unservable(tx: RunTransaction, command: ReportAttempt, row: RunRow) -> bool:
+    """The live version has been loaded before, so its failures are those of a worker."""
+    if tx.version < UNSERVABLE_VERSION or UNSERVABLE not in command.exception:
+        return False
+    sql = "SELECT live < ? FROM service WHERE name = ?"
+    return bool(tx.db.value(sql, (row.version, row.workflow)))
 
 
 def _forget(tx: RunTransaction, command: ReportAttempt, ended_at: int) -> tuple[bool, bool, bool]:

@@ -32,7 +32,7 @@ def refuse_random_weights(model: Any, load_again: Callable[[], Any]) -> Iterator
     # Some weights, such as those of positions, are computed rather than stored.
     again = dict(load_again().named_modules()) if used else {}
     for name in sorted(used):
-        if not suspects[name].weight.equal(again[name].weight):
+        if not suspects[name].weight.cpu().equal(again[name].weight.cpu()):
             raise _refusal(name)
 
 
