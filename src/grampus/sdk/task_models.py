@@ -42,6 +42,10 @@ def add(
     holdout: str | Path | None = None,
     replaceable: Iterable[str] = (),
     columns: Iterable[str] = (),
+    types: Mapping[str, str] | None = None,
+    task: str | None = None,
+    trust_remote_code: bool = False,
+    base_model: str | Path | None = None,
 ) -> str:
     """Adds a model version to the registry, and returns its name, such as `delay@3`.
 
@@ -52,7 +56,8 @@ def add(
         added = registry.add(
             name, source, metrics=metrics, alias=alias, if_version=if_version, requires=requires,
             include=include, example=example, holdout=holdout, replaceable=replaceable,
-            columns=columns,
+            columns=columns, types=types, task=task, trust_remote_code=trust_remote_code,
+            base_model=base_model,
         )  # fmt: skip
     return str(added)
 
