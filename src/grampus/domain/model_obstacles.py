@@ -29,7 +29,10 @@ NEEDS_TASK = (
 _MERGE = "Save the result of `model.merge_and_unload()` and the tokenizer into a new folder"
 #: Empty files of a version, which record what `model add` has found inside its other files.
 DORA_MARK, WRAPPED_MARK = "grampus/dora", "grampus/wrapped-layers"
+ALORA_MARK = "grampus/activated-lora"
 MARKS = {
+    ALORA_MARK: "transformers ignores an activated LoRA adapter, which can't be merged either. As"
+    " the model, add a Python class that opens it with peft",
     DORA_MARK: f"transformers loads only a part of a DoRA adapter. {_MERGE}",
     WRAPPED_MARK: "the weights were saved while peft was wrapping the model's layers, so"
     f" transformers would fill them with random numbers. {_MERGE}",
