@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 import msgspec
+from msgspec.structs import replace
 
 from grampus.domain.model import (
     STRICT_HEADER,
@@ -130,7 +131,7 @@ class Models:
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
         """
-        from grampus.sdk.models.formats.adapter_folder import check_base
+        from grampus.sdk.models.formats.adapter_base import check_base, read_name
         from grampus.sdk.models.prepare import LibraryOptions, prepare
 
         _check_names(name, alias)
@@ -158,8 +159,11 @@ class Models:
             )
             if base_model is not None:
                 adapter = Path(str(source)) if found is None else found.path
-                named = Path(base_model).absolute() if base is None else base.address.repository
-                check_base(adapter, str(named))
+                on_hub = base and read_name(
+                    base.address.repository, base.address.revision, base.asked
+                )
+                notes = check_base(adapter, Path(base_model), on_hub)
+                prepared = replace(prepared, notes=(*prepared.notes, *notes))
             if found is not None:
                 prepared = prepared.with_source(str(found.address))
             return self.add_prepared(

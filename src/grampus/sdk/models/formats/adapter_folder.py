@@ -16,9 +16,7 @@ from grampus.sdk.models.model_files import SourceFile, display, list_model_files
 #: Files of the base that would override those of the adapter's own tokenizer.
 _TOKENIZER = re.compile(r"(tokenizer|added_tokens|special_tokens_map|chat_template)\.(json|jinja)")
 _VOCABULARY = re.compile(r"tokenizer\.json|vocab\.\w+|[^/]*\.model")
-_REPOSITORY = re.compile(r"\w[\w.-]*/\w[\w.-]*")
-#: A folder in the cache of the hub's client.
-_CACHED = re.compile(r"models--(?:[^/]+--)?([^/]+)/snapshots/\w+/?\Z")
+REPOSITORY = re.compile(r"\w[\w.-]*/\w[\w.-]*")
 
 
 def with_base(folder: Path, files: Sequence[SourceFile], base: Path) -> list[SourceFile]:
@@ -36,30 +34,12 @@ def with_base(folder: Path, files: Sequence[SourceFile], base: Path) -> list[Sou
     return [*files, *(each for path, each in others.items() if path not in own)]
 
 
-def check_base(folder: Path, base: str) -> None:
-    """Raises InvalidInput if the adapter names another base. One of the same size would load."""
-    name = str(read_json(folder / ADAPTER_CONFIG, dict).get("base_model_name_or_path") or "")
-    recorded, given = _short_name(name), _short_name(base)
-    if recorded and recorded.lower() != given.lower():
-        text = (
-            f"the adapter was trained on {name}, and would give wrong answers with another model."
-            f" Pass that one as --base-model. If {base} has the same weights, set"
-            f' `base_model_name_or_path` to "{given}" in a local copy of the adapter'
-        )
-        raise InvalidInput([Problem(text, ADAPTER_CONFIG)])
-
-
-def _short_name(model: str) -> str:
-    cached = _CACHED.search(model)
-    return cached[1] if cached else Path(model).name
-
-
 def suggest_base(folder: Path) -> str:
     """Returns the note for an adapter that was added alone."""
     config = read_json(folder / ADAPTER_CONFIG, dict)
     name, revision = str(config.get("base_model_name_or_path") or ""), config.get("revision")
     if name and Path(name).is_dir():
         return f"{NEEDS_BASE} {name}"
-    if _REPOSITORY.fullmatch(name):
+    if REPOSITORY.fullmatch(name):
         return f"{NEEDS_BASE} hf://{name}" + (f"@{revision}" if revision else "")
     return f"{NEEDS_BASE} and the folder or hf:// address of {name or 'that model'}"

@@ -27,6 +27,8 @@ class Downloaded(NamedTuple):
     task: str
     #: The copies of the weights that weren't downloaded.
     left_out: tuple[str, ...]
+    #: The revision as the user named it.
+    asked: str
 
 
 @contextlib.contextmanager
@@ -34,7 +36,8 @@ def download_model(source: str, on_progress: OnProgress) -> Iterator[Downloaded]
     """Yields the model at an `hf://` address. Its files are deleted only if the block succeeds, so
     that the same command resumes. Raises InvalidInput, Refused and ServerUnreachable."""
     with Hub(os.environ) as hub, contextlib.ExitStack() as held:
-        commit = hub.resolve(read_address(source))
+        address = read_address(source)
+        commit = hub.resolve(address)
         paths, left_out = select_files(commit.address, commit.files)
         name = hashlib.sha256(str(commit.address).encode()).hexdigest()[:16]
         folder = cache_folder(os.environ) / "grampus" / "hub" / name
@@ -50,9 +53,8 @@ def download_model(source: str, on_progress: OnProgress) -> Iterator[Downloaded]
         path = folder / commit.address.path
         # A file with parts beside it is added as a folder.
         is_split = path.suffix == ".gguf" and len(paths) > 1
-        yield Downloaded(
-            path.parent if is_split else path, commit.address, commit.task, tuple(left_out)
-        )
+        path = path.parent if is_split else path
+        yield Downloaded(path, commit.address, commit.task, tuple(left_out), address.revision)
         shutil.rmtree(folder, ignore_errors=True)
 
 
