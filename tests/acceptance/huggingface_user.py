@@ -598,6 +598,23 @@ def more_tasks():
     wanted = pipeline("depth-estimation", "depth")(image)["predicted_depth"].tolist()
     assert_same(predict(row)["predicted_depth"], [wanted])
 
+    # Grampus knows nothing about these two pipelines.
+    bert = transformers.BertModel(transformers.BertConfig(**text))
+    found = load("tokens", bert, tokenizer, task="feature-extraction")({"text": ["a film"]})
+    assert_same(found["predict"], [pipeline("feature-extraction", "tokens")("a film")])
+    config = transformers.SamConfig(
+        vision_config=vision | {"mlp_dim": 16, "window_size": 2},
+        prompt_encoder_config={"image_size": 32},
+    )
+    padder = transformers.SamImageProcessor(size={"longest_edge": 32}, pad_size=square["size"])
+    predict = load("sam", transformers.SamModel(config), padder, task="mask-generation")
+    params = {"points_per_crop": 2, "pred_iou_thresh": 0.0, "stability_score_thresh": 0.0}
+    wanted = [
+        each.tolist() for each in pipeline("mask-generation", "sam")(image, **params)["masks"]
+    ]
+    assert wanted
+    assert_same(predict(row, params=params)["masks"], [wanted])
+
     quiet = {"noise_scale": 0.0, "noise_scale_duration": 0.0}
     config = transformers.VitsConfig(**text, **quiet, flow_size=8, upsample_initial_channel=16)
     found = load("voice", transformers.VitsModel(config), tokenizer)({"text": ["a film"]})

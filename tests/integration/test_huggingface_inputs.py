@@ -389,3 +389,28 @@ def test_a_model_that_would_answer_with_random_weights_is_refused(monkeypatch, e
     monkeypatch.setitem(sys.modules, "transformers", library)
     with nullcontext() if excuse else pytest.raises(TaskFailure, match="for `classifier`"):
         open_pipeline(SimpleNamespace(files="."), HuggingFaceModel("text-classification"))
+
+
+@looped
+async def test_a_pipeline_that_grampus_does_not_know_decides_on_its_params(monkeypatch):
+    pipeline = Echo(None)
+    pipeline._sanitize_parameters = lambda sise=None, **more: [more.get("size")]
+    kinds = {"new": {"type": "text"}, "opens-urls": {"type": "video"}}
+    library = SimpleNamespace(pipeline=lambda *_, **__: pipeline)
+    library.pipelines = SimpleNamespace(check_task=lambda task: (task, kinds[task], None))
+    monkeypatch.setitem(sys.modules, "transformers", library)
+
+    def opened(task):
+        return open_pipeline(SimpleNamespace(files="."), HuggingFaceModel(task, takes="text"))
+
+    with pytest.raises(TaskFailure, match="takes more than a text"):
+        opened("opens-urls")
+    async with replica(opened("new")) as client:
+        for text, params, status, part in [
+            ("abc", {"size": 2}, 200, "3 {'size': 2}"),
+            ("abc", {"sise": 2}, 400, "no param 'sise'"),
+            ("abc", {"size": "/etc"}, 400, "a number"),
+            ("a " * 21, {}, 400, "21 tokens"),
+        ]:
+            got = await client.post(INVOKE, json={"inputs": [text], "params": params})
+            assert (got.status_code, part in got.text) == (status, True), got.text

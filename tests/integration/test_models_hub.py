@@ -4,6 +4,7 @@ import hashlib
 import json
 import sys
 import threading
+from contextlib import nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 from urllib.parse import unquote
@@ -16,6 +17,7 @@ from grampus.domain.model import Manifest, ModelFormat
 from grampus.domain.model_obstacles import find_obstacle
 from grampus.domain.model_warning import find_warning
 from grampus.errors import InvalidInput, Refused, ServerUnreachable
+from grampus.sdk import task_models
 from grampus.sdk.models.hub import library
 from grampus.sdk.models.hub.download import download_model
 from grampus.sdk.models.prepare import LibraryOptions, prepare
@@ -142,6 +144,9 @@ def test_a_manifest_says_what_cannot_be_served(tmp_path):
         "no tokenizer": {"config.json": CONFIG, "model.safetensors": WEIGHTS},
         "no processor": BERT | {"config.json": {"architectures": ["Wav2Vec2ForCTC"]}},
         "DoRA": BERT | ADAPTER | {"adapter_config.json": {"use_dora": True}},
+        "activated LoRA": BERT
+        | ADAPTER
+        | {"adapter_config.json": {"alora_invocation_tokens": [4]}},
         "while peft": BERT | weights_named("query.base_layer.weight"),
     }
     for number, (cause, files) in enumerate(cases.items()):
@@ -161,7 +166,7 @@ def test_an_adapter_is_joined_with_its_base_and_keeps_its_own_tokenizer(hub, tmp
         {"task": "token-classification"},
     )
     assert [each.size for each in model.files if each.path == "vocab.txt"] == [1]
-    with pytest.raises(InvalidInput, match=r"trained on o/r.*to \"other\""):
+    with pytest.raises(InvalidInput, match=r"trained on o/r.*to \".*/other\""):
         Models(None).add("m", lora, base_model=save(tmp_path / "other", BERT))
     for copy in ("R", "models--o--r/snapshots/0a1b"):
         Models(None).add("m", lora, base_model=save(tmp_path / copy, BERT))
@@ -171,6 +176,64 @@ def test_an_adapter_is_joined_with_its_base_and_keeps_its_own_tokenizer(hub, tmp
     for source, cause in [(whole, "only for an adapter"), (lora, "without an adapter of its own")]:
         with pytest.raises(InvalidInput, match=cause):
             prepare(source, base_model=whole)
+
+
+@pytest.mark.parametrize(
+    ("name", "revision", "base", "outcome"),
+    [
+        ("O/r", None, "hf://o/r", "same"),
+        ("other/r", None, "hf://o/r", "refused"),
+        ("other/r", None, f"models--o--r/snapshots/{COMMIT}", "refused"),
+        ("o/r", None, f"models--o--r/snapshots/{COMMIT}", "same"),
+        ("o/r", "v1", "hf://o/r", "refused"),
+        ("o/r", "v1", "hf://o/r@v1", "same"),
+        ("o/r", "v1", f"hf://o/r@{COMMIT}", "unknown"),
+        ("o/r", COMMIT[:8], "hf://o/r", "same"),
+        (f"/gone/models--o--r/snapshots/{'c' * 40}", None, "hf://o/r", "refused"),
+        ("one/best", None, "two/best", "refused"),
+        ("one/best", None, "one/best", "same"),
+        ("two/best", None, "hf://o/r", "same"),
+        ("/gone/best", None, "two/best", "unknown"),
+        ("r", None, "hf://o/r", "unknown"),
+        ("", None, "two/best", "unknown"),
+    ],
+)
+def test_an_adapter_never_gets_another_base_silently(
+    hub, tmp_path, monkeypatch, name, revision, base, outcome
+):
+    monkeypatch.setattr(Models, "add_prepared", lambda self, name, prepared, **_: prepared)
+    monkeypatch.chdir(tmp_path)
+    for folder in ("two/best", f"models--o--r/snapshots/{COMMIT}"):
+        save(tmp_path / folder, BERT)
+    save(tmp_path / "one/best", BERT | {"model.safetensors": WEIGHTS[::-1]})
+    config = {"base_model_name_or_path": name, "revision": revision}
+    lora = save(tmp_path / "lora", ADAPTER | {"adapter_config.json": config})
+    if outcome == "refused":
+        with pytest.raises(InvalidInput, match="was trained on"):
+            Models(None).add("m", lora, base_model=base)
+    else:
+        notes = Models(None).add("m", lora, base_model=base).notes
+        assert ("can't check" in notes[-1]) == (outcome == "unknown")
+
+
+def test_a_task_can_add_a_model_as_a_client_can(monkeypatch):
+    from grampus import models
+    from grampus.models import add
+
+    assert (models.add, models.__all__) == (add, task_models.__all__)
+    monkeypatch.setattr(task_models, "_registry", lambda: nullcontext(Models(None)))
+    options = {name: name for name in Models.add.__kwdefaults__ if name != "on_progress"}
+    del options["from_run"]
+    monkeypatch.setattr(Models, "add", lambda *_, **given: given == options)
+    assert add("m", ".", **options) == "True"
+
+
+@pytest.mark.parametrize(("files", "takes"), [({}, "text"), (SEES, "image")])
+def test_any_other_pipeline_takes_what_the_models_files_suggest(tmp_path, files, takes):
+    model = prepare(save(tmp_path, BERT | files), library=LibraryOptions("mask-generation"))
+    assert described(model) == {"task": "mask-generation", "takes": takes}
+    assert ([each.name for each in model.signature.inputs], obstacle_of(model)) == ([takes], "")
+    assert ("pillow" in model.requires, "torch" in model.requires) == (bool(files), True)
 
 
 def test_the_hubs_client_handles_tokens_rate_limits_and_large_files(hub, monkeypatch):
@@ -226,6 +289,8 @@ def test_a_models_code_is_stored_only_if_it_is_trusted(tmp_path):
         ),
         ({"adapter_config.json": {}}, {}, "adapter_model.safetensors is missing"),
         ({"config.json": b"{"}, {}, "cannot be read as JSON"),
+        ({}, {"task": "summarization"}, "text2text-generation"),
+        ({"processor_config.json": {"sampling_rate": 1}}, {"task": "other"}, "is not a task"),
         ({}, {"task": "text-clasification"}, "text-classification"),
     ],
 )

@@ -29,13 +29,16 @@ TEXT_PAIR = "text_pair"
 ADAPTER_CONFIG = "adapter_config.json"
 _ADAPTER_WEIGHTS = ("adapter_model.safetensors", "adapter_model.bin")
 _AUDIO_LIBRARY = "av>=14"
+OtherInput = Literal["text", "image"] | None
 
 
 class HuggingFaceModel(Struct, frozen=True, omit_defaults=True):
-    #: A key of `TASKS`, or "" if only a program of the user can serve the model.
+    #: The name of a pipeline or a key of `TASKS`, or "" if Grampus can't serve the model.
     task: str
     #: Whether the libraries may run the Python files of the model.
     trust_remote_code: bool = False
+    #: The input of a pipeline that isn't in `TASKS`.
+    takes: OtherInput = None
 
 
 class ModelTask(NamedTuple):
@@ -52,7 +55,8 @@ class ModelTask(NamedTuple):
         return self.pair or (self.takes,)
 
 
-#: Keyed by the task names of transformers. A model gets the first task whose classes match.
+#: The tasks that Grampus recognizes, by their names in transformers.
+#: A model gets the first task whose classes match.
 TASKS = {
     EMBEDDINGS: ModelTask("text", ()),
     "text-classification": ModelTask("text", ("ForSequenceClassification",)),
@@ -89,25 +93,32 @@ _PACKAGES = {
 }
 
 
-def signature_for(task: str) -> Signature | None:
+def describe_task(task: str, takes: OtherInput = None) -> ModelTask:
+    return ModelTask(takes, ()) if takes else TASKS[task]
+
+
+def signature_for(task: str, takes: OtherInput = None) -> Signature | None:
     """Returns the signature of a task. The outputs of a pipeline depend on its params."""
-    if task not in TASKS:
+    if task not in TASKS and not takes:
         return None
-    inputs = tuple(Tensor(name, "BYTES", (-1,)) for name in TASKS[task].inputs)
+    inputs = tuple(Tensor(name, "BYTES", (-1,)) for name in describe_task(task, takes).inputs)
     vectors = Tensor(EMBEDDING_OUTPUT, "FP32", (-1, -1))
     return Signature(inputs, (vectors,) if task in (EMBEDDINGS, IMAGE_EMBEDDINGS) else ())
 
 
-def packages_for(task: str, paths: Collection[str] = ()) -> tuple[str, ...]:
+def packages_for(
+    task: str, paths: Collection[str] = (), takes: OtherInput = None
+) -> tuple[str, ...]:
     """Returns the requirements of a model with these files, if its user has named none."""
-    if task not in TASKS:
+    if task not in TASKS and not takes:
         return ()
     libraries = {
         EMBEDDINGS: "sentence-transformers>=5",
         RANKING: "sentence-transformers>=6",
         GENERATION: CHAT_LIBRARY,
     }
-    found = (libraries.get(task, "transformers>=5"), "torch", *_PACKAGES[TASKS[task].takes])
+    decoders = _PACKAGES[describe_task(task, takes).takes]
+    found = (libraries.get(task, "transformers>=5"), "torch", *decoders)
     if applied_adapters(paths):
         found = (*found, "peft")
     if "tokenizer.json" not in paths and any(path.endswith((".model", ".spm")) for path in paths):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ from grampus.domain.huggingface import (
     TASKS,
     TEXT_TO_TEXT,
     HuggingFaceModel,
+    OtherInput,
     applied_adapters,
     find_adapters,
     has_adapter_weights,
@@ -48,6 +50,7 @@ _USES = (QUESTIONS, TEXT_TO_TEXT, "translation", "summarization")
 _IMAGE_WRITERS = ("image-to-text", "image-text-to-text")
 #: Only models that also read the layout of a page or a table have these settings.
 _LAYOUT = {"max_2d_position_embeddings", "type_vocab_sizes", "max_xpath_tag_unit_embeddings"}
+_SEES = {"image_processor", "image_processor_type", "image_mean"}
 _TRUST = "If you trust it, add the model with --trust-remote-code"
 
 
@@ -84,13 +87,11 @@ def from_huggingface(
         notes += _check_without_code(folder)
         chosen = {path for path in chosen if not path.endswith(".py")}
     _check_shards(folder, chosen)
-    if task is not None and task not in TASKS:
-        text = f"is not a task that Grampus serves{did_you_mean(task, list(TASKS))}"
-        raise InvalidInput([Problem(text, None, None, "task", task, ", ".join(TASKS))])
+    takes = None if task is None or task in TASKS else _find_input(folder, task)
     task = task or _find_task(folder, hub_task)
     if not task:
         notes.append(NEEDS_TASK)
-    content = msgspec.json.encode(HuggingFaceModel(task, trust_remote_code))
+    content = msgspec.json.encode(HuggingFaceModel(task, trust_remote_code, takes))
     kept = [each for each in files if each.path in chosen and each.path != DESCRIPTION_PATH]
     on_disk = {path: folder / path for path in chosen if (folder / path).is_file()}
     for mark in find_marks(on_disk, has_own_code=trust_remote_code):
@@ -99,9 +100,25 @@ def from_huggingface(
             kept.append(SourceFile(mark, b"", 0))
     return PreparedModel(
         ModelFormat.HUGGINGFACE, (*kept, SourceFile(DESCRIPTION_PATH, content, len(content))),
-        DESCRIPTION_PATH, signature_for(task), canonical_lines(packages_for(task, chosen)),
-        notes=tuple(notes),
+        DESCRIPTION_PATH, signature_for(task, takes),
+        canonical_lines(packages_for(task, chosen, takes)), notes=tuple(notes),
     )  # fmt: skip
+
+
+def _find_input(folder: _Folder, task: str) -> OtherInput:
+    """Returns what a pipeline outside `TASKS` takes. Only a replica can tell whether it exists."""
+    processor = _read_processor(folder)
+    is_mistake = not task or task in _USES or get_close_matches(task, TASKS, cutoff=0.9)
+    if is_mistake or (processor and not processor.keys() & _SEES):
+        text = f"is not a task that Grampus serves{did_you_mean(task, list(TASKS))}"
+        allowed = f"{', '.join(TASKS)}, or another pipeline that takes one text or image"
+        raise InvalidInput([Problem(text, None, None, "task", task, allowed)])
+    return "image" if processor else "text"
+
+
+def _read_processor(folder: _Folder) -> dict[str, Any]:
+    older = read_json(folder / "preprocessor_config.json", dict)
+    return {**older, **read_json(folder / "processor_config.json", dict)}
 
 
 def _find_task(folder: _Folder, hub_task: str) -> str:
@@ -134,10 +151,9 @@ def _find_task(folder: _Folder, hub_task: str) -> str:
 
 def _find_by_parts(folder: _Folder, config: dict[str, Any], name: str) -> str:
     """Returns the task of a model whose class, `name`, exists for several kinds of input."""
-    processor = read_json(folder / "preprocessor_config.json", dict)
-    processor |= read_json(folder / "processor_config.json", dict)
+    processor = _read_processor(folder)
     writes = name.endswith(("ForConditionalGeneration", "MTModel", "EncoderDecoderModel"))
-    if processor.keys() & {"image_processor", "image_processor_type", "image_mean"}:
+    if processor.keys() & _SEES:
         if writes:
             return _find_image_writer(folder, "")
         return IMAGE_EMBEDDINGS if name.endswith("Model") else ""

@@ -1,13 +1,16 @@
-"""Runs any pipeline that needs no special care, one row at a time. A row in `TASKS` and one in
-`PARAMS` are all that such a task needs."""
+"""Runs any pipeline that needs no special care, one row at a time."""
 
 from __future__ import annotations
 
 import base64
 import io
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
+import msgspec
+
+from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.models.loaders.huggingface.cells import read_image, read_text
 from grampus.tasks.models.loaders.huggingface.pipelines import PipelineModel
 from grampus.tasks.models.loaders.huggingface.token_limit import TokenLimit, find_limit
@@ -51,11 +54,58 @@ class AnyPipeline(PipelineModel):
             raise WrongInput("the text has nothing that the model can read")
 
 
+class OtherPipeline(AnyPipeline):
+    """A pipeline that isn't in `TASKS`, and may be the model's own code.
+
+    Pipelines open strings as paths or URLs. So only one for texts gets any, and never as a param.
+    """
+
+    def _try(self) -> None:
+        from transformers import pipelines
+
+        advice = "As the model, add a Python function that calls the pipeline"
+        own = getattr(self._pipeline.model.config, "custom_pipelines", {}).get(self.task)
+        kind = (own or pipelines.check_task(self.task)[1]).get("type", "text")
+        if self._input == "text" and kind != "text":
+            raise TaskFailure(f"{self.task} takes more than a text. {advice}")
+        try:
+            super()._try()
+        except (ValueError, TypeError, AttributeError, LookupError) as error:
+            text = f"{self.task} fails for a single {self._input} ({one_line(error)}). {advice}"
+            raise TaskFailure(text) from error
+        self.param_names = frozenset(_find_params(self._pipeline._sanitize_parameters)) - {_LABELS}
+
+    def _read_params(self, params: Mapping[str, object]) -> dict[str, Any]:
+        try:
+            return msgspec.convert(params, dict[str, int | float | bool], strict=False)
+        except msgspec.ValidationError:
+            raise WrongInput("each param of this model has to be a number, true or false") from None
+
+    def _call(self, row: Any, params: dict[str, Any]) -> Any:
+        try:
+            return super()._call(row, params)
+        except (TypeError, ValueError) as error:
+            if not params or isinstance(error, WrongInput):
+                raise
+            raise WrongInput(f"the model fails with these params: {error}") from error
+
+
+def _find_params(sort: Any) -> Iterator[str]:
+    """Yields the params that a pipeline uses. It has no list of them, and silently drops others, so
+    this tries each name in the method that sorts them."""
+    code = sort.__code__
+    for group in (code.co_varnames, *code.co_consts):
+        for name in group if isinstance(group, tuple) else (group,):
+            with suppress(TypeError, ValueError, AttributeError):
+                if sort(**{name: 0}) != sort(**{name: 1}):
+                    yield name
+
+
 def _as_json(value: Any) -> Any:
     """Tensors become lists, and images become PNG files in base64, as in Hugging Face's API."""
     if isinstance(value, Mapping):
         return {name: _as_json(each) for name, each in value.items()}
-    if isinstance(value, list):
+    if isinstance(value, list | tuple):
         return [*map(_as_json, value)]
     if hasattr(value, "getpixel"):
         value.save(file := io.BytesIO(), "PNG")

@@ -6,7 +6,7 @@ from abc import abstractmethod
 from collections.abc import Mapping
 from typing import Any
 
-from grampus.domain.huggingface import TASKS, TEXT_PAIR, signature_for
+from grampus.domain.huggingface import TEXT_PAIR, OtherInput, describe_task, signature_for
 from grampus.domain.model import Signature, Tensor
 from grampus.tasks.models.loaders.huggingface.cells import Pair
 from grampus.tasks.models.loaders.huggingface.params import PARAMS, read_params
@@ -21,21 +21,22 @@ class LibraryModel(Model):
         " worker's driver"
     )
 
-    def __init__(self, task: str) -> None:
+    def __init__(self, task: str, takes: OtherInput = None) -> None:
         self.task = task
-        self.signature = signature_for(task)
-        self.param_names = frozenset(PARAMS[task])
-        self._input = TASKS[task].takes
+        self._kind = describe_task(task, takes)
+        self.signature = self._listed = signature_for(task, takes)
+        self.param_names = frozenset(PARAMS.get(task, ()))
+        self._input = self._kind.takes
         self.file_inputs = frozenset({self._input} - {"text"})
         if task == "text-classification":
             names = (self._input, TEXT_PAIR)
             self.signature = Signature(tuple(Tensor(name, "BYTES", (-1,)) for name in names))
             self.optional_inputs = frozenset({TEXT_PAIR})
-        self.misplaced_columns = frozenset({TEXT_PAIR}) - self.optional_inputs - {*TASKS[task].pair}
+        self.misplaced_columns = frozenset({TEXT_PAIR}) - self.optional_inputs - {*self._kind.pair}
 
     @property
     def listed_signature(self) -> Signature | None:
-        return signature_for(self.task)
+        return self._listed
 
     def predict(self, inputs: Mapping[str, Array]) -> dict[str, Array]:
         return self.predict_with(inputs, self.params)
@@ -45,11 +46,14 @@ class LibraryModel(Model):
     ) -> dict[str, Array]:
         self.check_params(params or ())
         check_inputs(self.signature, inputs, self.optional_inputs)
-        first, second = TASKS[self.task].pair or (self._input, TEXT_PAIR)
+        first, second = self._kind.pair or (self._input, TEXT_PAIR)
         cells = inputs[first].ravel().tolist()
         if second in inputs:
             cells = [*map(Pair, cells, inputs[second].ravel().tolist())]
-        return self._predict(cells, read_params(self.task, params))
+        return self._predict(cells, self._read_params(params or {}))
+
+    def _read_params(self, params: Mapping[str, object]) -> dict[str, Any]:
+        return read_params(self.task, params)
 
     @abstractmethod
     def _predict(self, cells: list[object], params: dict[str, Any]) -> dict[str, Array]:

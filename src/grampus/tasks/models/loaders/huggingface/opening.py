@@ -18,11 +18,12 @@ from grampus.domain.huggingface import (
     TASKS,
     TEXT_TO_TEXT,
     HuggingFaceModel,
+    describe_task,
 )
 from grampus.domain.model_obstacles import find_obstacle
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.adapters import check_adapters
-from grampus.tasks.models.loaders.huggingface.any_pipeline import AnyPipeline
+from grampus.tasks.models.loaders.huggingface.any_pipeline import AnyPipeline, OtherPipeline
 from grampus.tasks.models.loaders.huggingface.bare_model import BareModel
 from grampus.tasks.models.loaders.huggingface.image_embeddings import ImageEmbeddings
 from grampus.tasks.models.loaders.huggingface.pipelines import (
@@ -58,7 +59,7 @@ def read_description(version: ModelFolder) -> HuggingFaceModel:
     description = msgspec.json.decode(version.entry.read_bytes(), type=HuggingFaceModel)
     if obstacle := find_obstacle(version.manifest):
         raise TaskFailure(obstacle)
-    if description.task not in TASKS:
+    if description.task not in TASKS and not description.takes:
         raise TaskFailure(f"the task {description.task} needs a newer Grampus on this machine")
     check_adapters(version, has_own_code=description.trust_remote_code)
     return description
@@ -81,12 +82,14 @@ def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Model:
 
     def load() -> Any:
         folder, trust = str(version.files), description.trust_remote_code
-        if (task := TASKS[description.task]).auto_class:
+        if (task := describe_task(description.task, description.takes)).auto_class:
             return BareModel(task, folder, trust_remote_code=trust)
         return transformers.pipeline(description.task, folder, trust_remote_code=trust)
 
     pipeline = load()
     with refuse_random_weights(pipeline.model, lambda: load().model):
+        if description.takes:
+            return OtherPipeline(description.task, pipeline, description.takes)
         return _try_pipeline(description.task, pipeline)
 
 

@@ -6,7 +6,7 @@ from abc import abstractmethod
 from collections.abc import Sequence
 from typing import Any
 
-from grampus.domain.huggingface import TEXT_PAIR
+from grampus.domain.huggingface import TEXT_PAIR, OtherInput
 from grampus.tasks.models.loaders.huggingface.cells import read_image, read_pair, read_text
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
 from grampus.tasks.models.loaders.huggingface.params import TRUNCATE, truncates_by_default
@@ -22,8 +22,8 @@ NEW_TOKENS = 256
 
 
 class PipelineModel(LibraryModel):
-    def __init__(self, task: str, pipeline: Any) -> None:
-        super().__init__(task)
+    def __init__(self, task: str, pipeline: Any, takes: OtherInput = None) -> None:
+        super().__init__(task, takes)
         self._pipeline = pipeline
         self.gpus_used = int(pipeline.device.type != "cpu")
         self._batch_rows = 1
