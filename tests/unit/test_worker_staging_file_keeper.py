@@ -230,6 +230,14 @@ def test_a_result_may_point_into_a_dataset(attempt, file, fails):
     assert attempt.end(as_json(f"/var/w/{file}"), **flags).broken == fails
 
 
+def test_mlflows_local_store_gets_its_own_advice(attempt):
+    (attempt.folder / "mlruns").mkdir()
+    for name in ("mlflow.db", "mlruns/MLmodel"):
+        Path(attempt.folder, name).touch()
+    [warning] = attempt.end(as_json("")).warnings
+    assert warning.endswith("set `mlflow: true` on the task")
+
+
 def test_files_that_the_result_carries_are_no_leftovers(attempt):
     (attempt.folder / "out").mkdir()
     for name in ("out/a", "outer"):
