@@ -206,3 +206,33 @@ def test_a_rollback_leaves_the_recording_as_it_is(way, old, new):
     book.settle()
     assert {(each.model, each.record) for each in list_endpoints(book.queries)} == {(1, new)}
     refused(book.do(commands["service"]), "conflict")
+
+
+@pytest.mark.parametrize("state", ["pending", "paused", "rejected", "rolled back"])
+def test_changing_the_recording_changes_nothing_else(state):
+    book = Book(StepwiseUpdate(steps=(10, 50, 100)))
+    book.set(2)
+    book.settle()
+    if state != "pending":
+        book.do(book.verdict("reject" if state == "rejected" else "admit"))
+    if state == "paused":
+        book.by_hand("continue")
+        book.by_hand("pause")
+    if state == "rolled back":
+        book.by_hand("finish")
+        book.settle()
+        book.do(EndProbation(book.at, "web", 2, False, "why"))
+
+    def look():
+        book.settle()
+        endpoints = list_endpoints(book.queries)
+        assert {each.record for each in endpoints} == {book.record}
+        steps = [(each.step, each.paused) for each in list_updates(book.queries)]
+        probations = book.ledger.database.query("SELECT previous FROM service_probation")
+        return [(x.run, x.is_held) for x in endpoints], steps, probations, book.service().rejected
+
+    before = look()
+    for book.record in (Recording(), None):
+        for is_new in (True, False):
+            assert book.serve(alias="prod")[1] == is_new
+            assert look() == before

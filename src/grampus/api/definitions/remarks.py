@@ -23,7 +23,7 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
         await describe_followed(backend, workflow),
         await describe_started(backend, workflow),
     ]
-    if workflow.service is not None and not created:
+    if workflow.service is not None:
         notes.append(await backend.reads.query(explain_unchanged, workflow))
     if tasks := [(t.name, t.group) for t in workflow.tasks if t.group != DEFAULT_GROUP]:
         workers = await backend.reads.query(RunQueries.workers)

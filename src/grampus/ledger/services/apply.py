@@ -42,6 +42,7 @@ from grampus.ledger.services.scaling import SCALED_DOWN, read_scaling, set_repli
 from grampus.ledger.services.steps import begin_steps
 from grampus.ledger.services.withdrawn.holds import find_hold, fingerprint
 from grampus.ledger.services.withdrawn.marks import mark_replaced, release_files
+from grampus.ledger.services.withdrawn.targets import keep_recording
 
 MAX_SERVICES = 500
 #: Maximum number of replicas of one service, and of all services together.
@@ -71,8 +72,13 @@ def apply_service(tx: RunTransaction, command: ApplyService) -> tuple[int, bool]
     if tx.version >= ROLLBACK_VERSION and known is not None:
         version = tx.db.value("SELECT version FROM service WHERE name = ?", (command.name,))
         newest = tx.graph(command.name, version).workflow
-        if find_hold(Definitions.of(tx), complete):
-            return _apply_held(tx, command, newest, replicas) or (version, False)
+        recording = keep_recording(newest, complete)
+        changes_only_that = recording is not newest and recording.content() == complete.content()
+        if changes_only_that or find_hold(Definitions.of(tx), complete):
+            refusal = _apply_held(tx, command, newest, replicas)
+            if refusal or recording is newest:
+                return refusal or (version, False)
+            return _change_recording(tx, command, version, recording)
         if fingerprint(complete) != fingerprint(newest):
             release_files(tx, command.name)
     if tx.version >= SCALING_VERSION and command.replicas == 0:
@@ -95,6 +101,43 @@ def _apply_held(
     if stopped:
         _change(tx, command, "restarted", "stopped = 0, updating = ?, failing = 0", 1)
     return None
+
+
+def _change_recording(
+    tx: RunTransaction, command: ApplyService, before: int, workflow: Workflow
+) -> tuple[int, bool] | Refusal:
+    """Publishes a version that differs from `before` only in `record`. It takes that one's place in
+    a rollout, a rejection or a rollback."""
+    name, at = command.name, command.at
+    answer = _publish(tx, at, name, pack_definition(workflow.content()))
+    if isinstance(answer, Refusal):
+        return answer
+    version = answer[0]
+    mark_replaced(tx, name)
+    tx.db.execute(
+        "UPDATE service SET version = ?1, applied_at = ?2, step_since = ?2 WHERE name = ?3",
+        (version, at, name),
+    )
+    tx.db.execute(
+        "UPDATE service_withdrawn SET restored = ? WHERE service = ? AND restored = ?",
+        (version, name, before),
+    )
+    _keep_equal_replicas(tx, name, version)
+    pass_on_probation(tx, name, before, version)
+    record_change(tx, at, name, "applied", command.by)
+    tx.changed_services[name] = None
+    return answer
+
+
+def _publish(tx: RunTransaction, at: int, name: str, packed: bytes) -> tuple[int, bool] | Refusal:
+    # All features of services belong to apply version 3, and so does this code.
+    answer = apply_workflow_2(tx, ApplyWorkflow2(at, name, 3, packed))
+    if not isinstance(answer, Refusal):
+        version, is_new = answer
+        mark_workflow(tx, name, version)
+        if is_new:
+            inherit_scope(tx, name, version)
+    return answer
 
 
 def _check_definition(
@@ -155,14 +198,10 @@ def start_update(
     If `in_steps` is false, the update replaces the replicas without steps, whatever the definition
     declares. So does a `rollback`, which is the text for the history."""
     db = tx.db
-    # All features of services belong to apply version 3, and so does this code.
-    answer = apply_workflow_2(tx, ApplyWorkflow2(at, name, 3, packed))
+    answer = _publish(tx, at, name, packed)
     if isinstance(answer, Refusal):
         return answer
     version, is_new = answer
-    mark_workflow(tx, name, version)
-    if is_new:
-        inherit_scope(tx, name, version)
     rejected = "rejected" if tx.version >= MODEL_VERSION else "NULL"
     before = db.one(f"SELECT replicas, stopped, {rejected} FROM service WHERE name = ?", (name,))
     begins_update = before is not None and (is_new or before[2] is not None)

@@ -13,11 +13,14 @@ from msgspec.structs import replace
 
 from grampus.domain.workflow import Workflow
 from grampus.ledger.models.rejections import Definitions, model_text, serve_of
+from grampus.ledger.services.withdrawn.targets import keep_recording
 
 
 def fingerprint(workflow: Workflow) -> str:
     """Returns a hash of the file from which a definition was made. The version that an alias names
-    is not part of the file."""
+    is not part of the file. It leaves out `record`, so changing that retries no model."""
+    if workflow.service is not None:
+        workflow = replace(workflow, service=replace(workflow.service, record=None))
     action = serve_of(workflow)
     if action is not None and action.alias:
         workflow = replace(workflow, tasks=(workflow.tasks[0].with_model_version(None),))
@@ -38,6 +41,8 @@ def find_hold(ledger: Definitions, workflow: Workflow) -> str:
     assert newest is not None
     retry = f"grampus service rollout {name} retry"
     if file != fingerprint(newest):
+        if keep_recording(newest, workflow) is not newest:
+            return ""  # The file has changed.
         found = ledger.db.one(
             "SELECT author, change FROM service_withdrawn WHERE service = ? AND file = ?"
             " ORDER BY version DESC",
