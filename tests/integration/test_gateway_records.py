@@ -8,7 +8,7 @@ from grampus.clock import SystemClock
 from grampus.datasets.records.segments import Spooled, read_record, split_segment
 from grampus.domain.datasets.records import MAX_BODY_BYTES
 from grampus.domain.workflow import Recording
-from grampus.gateway import recorder
+from grampus.gateway import recorder, unsaved_samples
 from tests.integration.gateway_ground import Service, gateway, raw, until
 from tests.integration.test_gateway_answers import FORMS, GOOD, INFER, NAN, TOKEN, says
 from tests.looped import gateway_looped as looped
@@ -17,7 +17,8 @@ SETTINGS = {"workflow": "delay", "repeat": True, "record": Recording()}
 
 
 @pytest.fixture(autouse=True)
-def _any_disk(monkeypatch):
+def _any_disk(monkeypatch, tmp_path_factory):
+    monkeypatch.setattr(unsaved_samples, "MEMORY", tmp_path_factory.mktemp("memory"))
     monkeypatch.setattr(recorder, "MIN_FREE_BYTES", 0)
 
 
@@ -107,3 +108,24 @@ async def test_records_are_written_in_the_background(tmp_path, monkeypatch):
             await until(lambda count=count: len(list(tmp_path.iterdir())) == count)
         writing.cancel()
         assert len(await recorded(ground, tmp_path)) == 2
+
+
+@pytest.mark.parametrize("is_taken_over_twice", [False, True])
+@looped
+async def test_the_next_gateway_counts_what_a_crash_has_lost(tmp_path, is_taken_over_twice):
+    async with gateway() as ground:
+        await serve(ground, tmp_path, says("live", *GOOD))
+        await ground.ask(INFER, b"saved")
+        await ground.proxy.recorder.flush()
+        for _ in range(3):
+            await ground.ask(INFER, b"lost")
+        successor = recorder.Recorder(tmp_path, SystemClock())
+        await successor.flush()
+        assert len(list(tmp_path.iterdir())) == 1
+        ground.proxy.recorder = successor  # That frees the first one's locks, as its death would.
+        if is_taken_over_twice:
+            recorder.Recorder(tmp_path, SystemClock())
+        for _ in range(2):
+            assert len(await recorded(ground, tmp_path)) == 1
+            assert sum(Spooled.parse(each.name).dropped for each in tmp_path.iterdir()) == 3
+        assert not list(unsaved_samples.MEMORY.iterdir())

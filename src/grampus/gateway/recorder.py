@@ -22,6 +22,7 @@ from grampus.datasets.records.segments import Spooled
 from grampus.domain.datasets.records import MAX_BODY_BYTES, SEGMENT_BYTES
 from grampus.domain.workflow import Recording
 from grampus.gateway.core.request import Request
+from grampus.gateway.unsaved_samples import SAVED, TAKEN, UnsavedSamples
 from grampus.ledger.services.queries.views import EndpointView
 
 INTERVAL_S = 1.0
@@ -68,6 +69,8 @@ class Recorder:
         self._dropped: Counter[str] = Counter()
         #: The thread's own count of the drops that no file has reported yet.
         self._unreported: Counter[str] = Counter()
+        self._unsaved = UnsavedSamples(folder)
+        self._dropped += self._unsaved.take_over()
         self._thread = ThreadPoolExecutor(1, "records")
 
     def add(
@@ -81,6 +84,7 @@ class Recorder:
     ) -> None:
         """`took` is in s. `view` is the replica that has answered."""
         service, headers = sample.service, request.headers
+        self._unsaved[service][TAKEN] += 1
         if self._bytes > MAX_MEMORY_BYTES:
             self._dropped[service] += 1
             return
@@ -111,9 +115,11 @@ class Recorder:
 
     async def flush(self) -> None:
         """It also waits for an earlier write."""
+        self._dropped += self._unsaved.take_over()  # A predecessor may have died while draining.
         written = self._thread.submit(self._write_all, self._batches, self._dropped)
         self._batches, self._open, self._dropped, self._bytes = [], {}, Counter(), 0
         await asyncio.shield(asyncio.wrap_future(written))
+        self._unsaved.release()
 
     def _write_all(self, batches: list[_Batch], dropped: Counter[str]) -> None:
         self._unreported.update(dropped)
@@ -127,6 +133,8 @@ class Recorder:
             )  # fmt: skip
             if len(data) <= room and self._write(name, data):
                 room -= len(data)
+                if accounted := name.records + name.dropped:
+                    self._unsaved[batch.service][SAVED] += accounted
             else:
                 self._unreported[batch.service] = name.dropped + name.records
 
