@@ -11,6 +11,7 @@ INFER = f"POST /v2/models/delay/infer\n{TOKEN}"
 FORMS = pytest.mark.parametrize("form", ["Age: 1", "Keep-Alive: timeout=5"])
 GOOD, REFUSED = ("200 OK",), ("400 No",)
 NAN, EMPTY = ("200 OK", "Grampus-Output: non-finite"), ("200 OK", "Grampus-Output: empty")
+ONE, TWO = "Grampus-Filled: 0 1 a", "Grampus-Filled: 0 1 a b"
 
 
 def says(name, status, *headers):
@@ -43,6 +44,8 @@ def counts_of(ground, version):
         (GOOD, EMPTY, {}, b"live", {"empty": 1, "missed": 1}),
         (EMPTY, REFUSED, {}, b"live", {"invalid": 1, "missed": 1}),
         (EMPTY, EMPTY, {}, b"live", {"empty": 1}),
+        ((*GOOD, ONE), (*EMPTY, ONE), {}, b"live", {"empty": 1}),
+        ((*EMPTY, TWO), (*EMPTY, ONE), {}, b"live", {"empty": 1, "missed": 1}),
         (NAN, REFUSED, {}, b"live", {"invalid": 1}),
         (REFUSED, REFUSED, {}, b"live", {"invalid": 1}),
         (GOOD, ("429 Busy",), {}, b"next", {}),
@@ -62,6 +65,7 @@ def test_what_counts_as_a_miss(form, live, following, changes, answered_by, coun
                 found = counts_of(ground, version)._asdict()
                 names = "good", "empty", "non_finite", "invalid", "missed"
                 assert {name: found[name] for name in names if found[name]} == expected
+            assert found["filled"] == ({0: 1, 1: 1, 10: 1} if ONE in following else {})
 
     test()
 

@@ -129,3 +129,32 @@ def test_a_canary_is_unhealthy_only_if_its_callers_see_its_answers(missed):
     health.after(answers(1, good=200))
     errors = health.after(answers(2, good=140, invalid=60, missed=missed), following=2)
     assert bool(errors) == (not missed)
+
+
+def filling(count, *outputs):
+    """Returns `filled` for answers with content. `outputs` says how many have each output."""
+    return dict(enumerate((count, count, *outputs)))
+
+
+def test_an_optional_output_raises_no_alert_and_hides_no_blank_one():
+    plain = {"good": 200, "filled": filling(200, 200)}
+    optional = {"empty": 200, "filled": filling(200, 200)}
+    blanking = {"empty": 200, "filled": filling(200, 140)}
+    assert told(optional, blanking | {"missed": 60}).startswith("reject: it returned empty")
+    assert told(blanking, blanking | {"missed": 30}).startswith("continue")
+    health = Health()
+    health.after(answers(1, **plain))
+    assert health.after(answers(2, **optional), live=2) == ""
+    errors = health.after(answers(3, **blanking), live=3)
+    assert errors == "60 of 200 requests got empty values; before, 0 of 200"
+
+
+def test_a_version_that_never_has_any_content_is_unhealthy():
+    blank, health = answers(1, empty=50, filled={0: 50}), Health()
+    assert health.after(blank) == ""
+    assert health.after(blank) == "100 of 100 requests got empty values"
+    new_leader = Health(health.service)
+    assert new_leader.after(blank)
+    assert new_leader.after(answers(1, good=1, filled=filling(1))) == ""
+    assert health.after(blank)
+    assert health.after(blank, errors="") == ""  # It was restarted.

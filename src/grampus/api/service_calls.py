@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from grampus.domain.answer_quality import Quality
+from grampus.domain.answer_quality import Filled, Quality
 
 
 class ServiceCall(NamedTuple):
@@ -26,3 +26,4 @@ class ServiceReply(NamedTuple):
     #: The model version that has answered, such as `delay@3`, if the service says so.
     version: str = ""
     output: Quality = Quality.GOOD
+    filled: Filled = frozenset()

@@ -47,6 +47,8 @@ class VersionTraffic(Struct, frozen=True, array_like=True):
     #: Requests that name a version, except those in `refused` and `left`; and how many failed.
     pinned: Count = 0
     pinned_failed: Count = 0
+    #: How many of `good` and `empty` have each member of `domain.answer_quality.Filled`.
+    filled: dict[int, int] = {}
 
     @property
     def predictions(self) -> int:

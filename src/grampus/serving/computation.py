@@ -19,6 +19,7 @@ import numpy as np
 
 from grampus.serving.batch_check import CHECKED_BATCHES, BatchCheck
 from grampus.serving.blame import blame
+from grampus.serving.output_check import describe_numbers
 from grampus.serving.pieces import compute_in_pieces, is_same_in_a_pair
 from grampus.serving.refusal import Refusal
 from grampus.serving.tensors import as_output
@@ -116,6 +117,8 @@ class Computation:
         self.may_split = True
         self._pairs_left = 0 if is_library else CHECKED_BATCHES
         self._recent_seconds = _AHEAD_S
+        #: While the results of a batch are handed out: the header lines that hold for all, if any.
+        self.batch_marks = b""
 
     def warm_up(self, times: int = 3) -> None:
         """Computes the example, so that everything is loaded before the first request. Exceptions
@@ -297,11 +300,12 @@ class Computation:
         else:
             assert not isinstance(result, bytes)
             counts.requests += len(batch)
-            at = 0
+            at, self.batch_marks = 0, describe_numbers(result)
             for query in batch:
                 end = at + query.rows
                 query.on_result({name: each[at:end] for name, each in result.items()})
                 at = end
+            self.batch_marks = b""
         if self.waiting:
             self._loop.call_soon(self._next)
         else:

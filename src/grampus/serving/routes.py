@@ -307,7 +307,7 @@ class Routes:
         """Answers with the result of a computation."""
         try:
             if not isinstance(result, Exception):
-                request.marks += describe_output(result)
+                request.marks += self._computation.batch_marks or describe_output(result)
             if isinstance(result, Refusal):
                 send_error(request, result)
             elif isinstance(result, Exception):

@@ -6,9 +6,12 @@ counts for the replica that didn't answer it.
 
 from __future__ import annotations
 
+from binascii import hexlify
+from collections.abc import Iterator
+from itertools import chain
 from random import randbytes, random
 
-from grampus.domain.answer_quality import Quality, rate_answer
+from grampus.domain.answer_quality import Filled, Quality, is_miss, rate_answer
 from grampus.gateway.connections.carrier import Carrier
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.connections.kept_body import KeptBody
@@ -23,6 +26,14 @@ from grampus.ledger.services.queries.views import EndpointView
 LEFT, LOST = 0, 502
 #: The status with which a bug of Grampus is counted: as an error, but not as one of the version.
 _NOT_FAILED = 400
+
+
+def _draw_ids() -> list[bytes]:
+    """Drawing them one by one takes several times as long."""
+    return hexlify(randbytes(16 * 256), b" ", 16).split()
+
+
+_IDS: Iterator[bytes] = chain.from_iterable(iter(_draw_ids, None))
 
 
 class Accounting:
@@ -49,7 +60,7 @@ class Accounting:
         self.request = request
         self.now = carrier.now
         #: b"" at a relay, because the gateway adds the ID.
-        self.id = request.headers.request_id or randbytes(16).hex().encode()
+        self.id = request.headers.request_id or next(_IDS)
         #: What the present replica has said about its answer.
         self.marks = NO_MARKS
         #: None unless the request is being recorded.
@@ -63,7 +74,7 @@ class Accounting:
         #: True if the request names a version.
         self._is_pinned = False
         #: The version that has handled the request poorly, if another one has got it since.
-        self._doubted: tuple[Tally, Quality] | None = None
+        self._doubted: tuple[Tally, Quality, Filled] | None = None
 
     def with_id(self, headers: list[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
         """Returns the headers of an answer with the ID. A service may choose one itself."""
@@ -91,17 +102,20 @@ class Accounting:
     def _count_answer(self, status: int, view: EndpointView) -> None:
         """Counts the answer of a replica, whether or not the client gets it."""
         tally, quality = self._tally, self._rate(status, view)
-        self._is_pinned = self._is_pinned or self.marks.is_pinned
-        self._count(_NOT_FAILED if self.marks.is_own_fault else status)
+        _, is_own_fault, is_pinned, filled = self.marks
+        if is_pinned:
+            self._is_pinned = True
+        self._count(_NOT_FAILED if is_own_fault else status)
         if tally is None or quality is None or self._is_pinned:
             return
         if self._doubted is None:
-            tally.predictions[quality] += 1
-            self._doubted = (tally, quality) if quality else None
+            tally.add_prediction(quality, filled if status < 300 else NO_MARKS.filled)
+            if quality:
+                self._doubted = tally, quality, filled
             return
         # A second opinion isn't part of this version's own share of the requests.
-        doubted, its_quality = self._doubted
-        if doubted is not tally and quality < min(its_quality, Quality.NON_FINITE):
+        doubted, its_quality, its_filled = self._doubted
+        if doubted is not tally and is_miss(its_quality, its_filled, quality, filled):
             doubted.missed += 1
 
     def _draw(self, view: EndpointView, body: KeptBody | None) -> None:

@@ -22,6 +22,7 @@ from grampus.gateway.core.answer_head import (
     make_answer_head,
     read_batches,
     read_marks,
+    read_plain_head,
 )
 from grampus.gateway.core.concurrency import BUSY, read_concurrency
 from grampus.gateway.core.replica_selection import Replica
@@ -89,7 +90,8 @@ class EndpointConnection(asyncio.Protocol):
             status = int(data[9:12])
             marks = exchange.marks = self._plain_marks
             is_rejected = (status >= 400 or marks.output) and exchange.is_answered_better(status)
-            self.replica.tally.add_batches(*self._plain_batches)
+            if self._plain_batches[0]:
+                self.replica.tally.add_batches(*self._plain_batches)
             if not is_rejected:
                 exchange.on_answer_begins(status)
                 if (sample := exchange.sample) is not None:
@@ -156,10 +158,9 @@ class EndpointConnection(asyncio.Protocol):
         if not is_plain_answer(data):
             return False
         self._plain_head, self._plain_bytes = data[: data.find(b"\r\n\r\n") + 4], len(data)
-        self._plain_batches = read_batches(self._plain_head)
-        self._plain_marks = read_marks(self._plain_head)
+        self._plain_batches, self._plain_marks, concurrency = read_plain_head(self._plain_head)
         if self.replica.is_model_server:
-            self._announced = read_concurrency(self._plain_head)
+            self._announced = concurrency
             self.replica.has_announced |= self._announced > 0
         return True
 

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from grampus.domain.answer_quality import PINNED_LINE, Quality, read_output
+from grampus.domain.answer_quality import PINNED_LINE, Filled, Quality, read_filled, read_output
 from grampus.gateway.core.body_length import split_length
-from grampus.gateway.core.concurrency import BUSY
+from grampus.gateway.core.concurrency import BUSY, read_concurrency
 from grampus.gateway.core.hop_by_hop import HOP_BY_HOP, named_by_connection
 from grampus.gateway.core.mount import MOUNTED
 
@@ -22,7 +22,7 @@ MOVED = b"Grampus-Moved"
 #: Header in an answer with the status 500 from a replica of a model: Grampus has failed, and the
 #: model hasn't.
 _OWN_FAULT = b"Grampus-Fault: grampus\r\n"
-_MARK = re.compile(rb"Grampus-(?:Fault|Output|Pinned):")
+_MARK = re.compile(rb"Grampus-(?:Fault|Filled|Output|Pinned):")
 REQUEST_ID = b"X-Request-Id"
 #: First line of an answer that may be passed on unchanged. Answers with other statuses have no
 #: body, or are not for the client.
@@ -47,6 +47,7 @@ class Marks(NamedTuple):
     is_own_fault: bool = False
     #: True if the request has named a version.
     is_pinned: bool = False
+    filled: Filled = frozenset()
 
 
 NO_MARKS = Marks()
@@ -55,7 +56,7 @@ NO_MARKS = Marks()
 def read_marks(head: bytes) -> Marks:
     if _MARK.search(head) is None:
         return NO_MARKS
-    return Marks(read_output(head), _OWN_FAULT in head, PINNED_LINE in head)
+    return Marks(read_output(head), _OWN_FAULT in head, PINNED_LINE in head, read_filled(head))
 
 
 class AnswerHead(NamedTuple):
@@ -119,6 +120,12 @@ def read_batches(head: bytes) -> tuple[int, int]:
     reports."""
     found = _BATCHES.search(head)
     return (0, 0) if found is None else (int(found[1]), int(found[2]))
+
+
+@lru_cache(maxsize=1024)
+def read_plain_head(head: bytes) -> tuple[tuple[int, int], Marks, int]:
+    """Returns its batches, marks and concurrency. A model's answers have few different heads."""
+    return read_batches(head), read_marks(head), read_concurrency(head)
 
 
 def is_plain_answer(data: bytes) -> bool:

@@ -7,14 +7,17 @@ read. This module does no I/O.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from typing import NamedTuple
 
-from grampus.domain.answer_quality import Quality
+from grampus.domain.answer_quality import Filled, Quality
 from grampus.domain.cluster.latency import LAST_BUCKET, bucket_limit, quantile
 from grampus.gateway.core.silence import RepeatLimit
 
 #: Upper limits of all buckets but the last one, in ms.
 _LIMITS = [bucket_limit(bucket) for bucket in range(LAST_BUCKET)]
+#: With more different sets of filled outputs, a version is judged by whole answers.
+MAX_SHAPES = 64
 
 
 class Counts(NamedTuple):
@@ -41,13 +44,14 @@ class Counts(NamedTuple):
     missed: int
     pinned: int
     pinned_failed: int
+    filled: dict[int, int]
 
 
 class Tally:
     __slots__ = (
         "_beginnings", "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "left",
         "missed", "pinned", "pinned_failed", "predictions", "refused", "repeat_limit", "repeated",
-        "requests",
+        "requests", "shapes",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -59,6 +63,8 @@ class Tally:
         #: By `Quality`. For these and the next counts, see `protocol.VersionTraffic`.
         self.predictions = [0] * len(Quality)
         self.missed = self.pinned = self.pinned_failed = 0
+        #: Predictions by their filled outputs.
+        self.shapes: dict[Filled, int] = {}
         self.repeat_limit = RepeatLimit()
         #: Time since which no replica of the version answers, in s; None while one does.
         self.gone_since: float | None = None
@@ -79,6 +85,13 @@ class Tally:
         ms = seconds * 1000
         self._ms += ms
         self._buckets[bisect_left(_LIMITS, ms)] += 1
+
+    def add_prediction(self, quality: Quality, filled: Filled) -> None:
+        self.predictions[quality] += 1
+        if filled in self.shapes:
+            self.shapes[filled] += 1
+        elif len(self.shapes) < MAX_SHAPES:
+            self.shapes[filled] = 1
 
     def add_pinned(self, status: int) -> None:
         """Notes that a request which `add` has counted names a version."""
@@ -103,8 +116,11 @@ class Tally:
     def read(self, service: str, version: int, waiting: int) -> Counts:
         latency = {bucket: count for bucket, count in enumerate(self._buckets) if count}
         good, empty, non_finite, invalid = self.predictions
+        filled: Counter[int] = Counter()
+        for shape, count in self.shapes.items():
+            filled.update(dict.fromkeys(shape, count))
         return Counts(
             service, version, self.requests, self.refused, self.failed, self.repeated, waiting,
             latency, round(self._ms), self.batches, self.batched, self.left, good, empty,
-            non_finite, invalid, self.missed, self.pinned, self.pinned_failed,
+            non_finite, invalid, self.missed, self.pinned, self.pinned_failed, dict(filled),
         )  # fmt: skip

@@ -10,6 +10,7 @@ from itertools import accumulate
 
 from msgspec.structs import replace
 
+from grampus.domain.answer_quality import LISTED, count_blanks
 from grampus.domain.cluster.significance import exceeds, is_above
 from grampus.protocol import VersionTraffic
 
@@ -34,6 +35,7 @@ def count_valid(traffic: VersionTraffic) -> int:
 
 def find_misses(live: VersionTraffic, following: VersionTraffic, chance: float) -> str:
     """Returns why the next version is rejected, or ""."""
+    live, following = _by_same_output(live, following)
     valid = count_valid(following)
     # A miss can arrive in a later report than its request, and so in another step.
     missed = min(following.missed, valid)
@@ -51,7 +53,22 @@ def is_in_doubt(live: VersionTraffic, following: VersionTraffic) -> bool:
     """Returns True if the version misses too many requests, unless the live one misses as many."""
     valid = count_valid(following)
     has_misses = is_above(min(following.missed, valid), valid, TOLERANCE, MAX_CHANCE)
-    return has_misses and _is_worse_overall(live, following, 0.5)
+    return has_misses and _is_worse_overall(*_by_same_output(live, following), 0.5)
+
+
+def _by_same_output(
+    live: VersionTraffic, following: VersionTraffic
+) -> tuple[VersionTraffic, VersionTraffic]:
+    """Counts only one output's empty values, so that an optional output doesn't hide them."""
+    if not all(0 < x.filled.get(LISTED, 0) == x.good + x.empty for x in (live, following)):
+        return live, following
+    usual, its = count_blanks(live.filled, following.filled)
+    return _with_empty(live, usual), _with_empty(following, its)
+
+
+def _with_empty(traffic: VersionTraffic, most: int) -> VersionTraffic:
+    empty = min(traffic.empty, most)
+    return replace(traffic, good=traffic.good + traffic.empty - empty, empty=empty)
 
 
 def _is_worse_overall(live: VersionTraffic, following: VersionTraffic, chance: float) -> bool:

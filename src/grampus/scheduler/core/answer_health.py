@@ -7,9 +7,10 @@ only ever an alert.
 from __future__ import annotations
 
 import re
-from collections import deque
-from dataclasses import dataclass
+from collections import Counter, deque
+from dataclasses import dataclass, field, replace
 
+from grampus.domain.answer_quality import HAS_CONTENT, LISTED, count_blanks
 from grampus.domain.cluster.significance import exceeds, is_above
 from grampus.protocol import VersionTraffic
 
@@ -19,6 +20,8 @@ LEAST_REQUESTS, CHANCE = 50, 0.001
 #: An alert begins if this share of the requests is refused or not finite, or if the poor answers
 #: exceed the previous revision's share by `RISE`. It ends at half of each.
 MOST, RISE = 0.5, 0.1
+#: It also begins after so many answers of a revision, if none of them had any content.
+LEAST_BLANK = 100
 _KEPT_VERSIONS = 4
 _LEAST_EVIDENCE = 5
 #: Matches what `describe` returns. A new leader gets the earlier share from the stored text.
@@ -34,6 +37,7 @@ class _Answers:
     empty: int = 0
     #: The callers of these got the live version's answer instead.
     missed: int = 0
+    filled: Counter[int] = field(default_factory=Counter)
 
     def add(self, other: _Answers) -> None:
         self.requests += other.requests
@@ -41,6 +45,16 @@ class _Answers:
         self.non_finite += other.non_finite
         self.empty += other.empty
         self.missed += other.missed
+        self.filled.update(other.filled)
+
+    @property
+    def is_listed(self) -> bool:
+        """True if the filled outputs of all its predictions are known."""
+        return 0 < self.filled[LISTED] == self.requests - self.refused - self.non_finite
+
+    @property
+    def is_blank(self) -> bool:
+        return self.is_listed and not self.filled[HAS_CONTENT]
 
     @property
     def unusable(self) -> int:
@@ -71,6 +85,8 @@ class AnswerWatch:
         self._totals: dict[int, _Answers] = {}
         self._slices: dict[int, deque[_Answers]] = {}
         self._live = 0
+        #: A revision whose blank answers are normal.
+        self._accepted = 0
         #: All answers of the revision that was live before, or of the last one that had any.
         self._before: _Answers | None = None
 
@@ -78,6 +94,7 @@ class AnswerWatch:
         if not (new.predictions or new.missed):
             return
         answers = _Answers(now, new.predictions, new.invalid, new.non_finite, new.empty, new.missed)
+        answers.filled.update(new.filled)
         self._totals.setdefault(new.version, _Answers()).add(answers)
         slices = self._slices.setdefault(new.version, deque(maxlen=OLDEST_MS // SLICE_MS))
         if slices and now - slices[-1].began < SLICE_MS:
@@ -94,7 +111,7 @@ class AnswerWatch:
 
     def forget(self) -> None:
         """Call it when an alert has ended under the same revision, such as by a restart."""
-        self._before = None
+        self._before, self._accepted = None, self._live
         for slices in self._slices.values():
             slices.clear()
 
@@ -111,6 +128,10 @@ class AnswerWatch:
         for recent, before in compared:
             if text := _judge(recent, before, is_alerting=report is not None):
                 return text
+        total = self._totals.get(self._live, _Answers())
+        if total.is_blank and self._live != self._accepted:
+            if total.empty >= LEAST_BLANK or report is not None:
+                return total.describe()
         return "" if all(recent.requests >= _LEAST_EVIDENCE for recent, _ in compared) else None
 
     def _recent(self, now: int, version: int) -> _Answers:
@@ -125,6 +146,10 @@ class AnswerWatch:
 
 def _judge(recent: _Answers, before: _Answers | None, *, is_alerting: bool) -> str:
     if before is not None and before.requests:
+        if before.is_listed and recent.is_listed:
+            usual, its = count_blanks(before.filled, recent.filled)
+            before = replace(before, empty=min(before.empty, usual))
+            recent = replace(recent, empty=min(recent.empty, its))
         rise = recent.poor / max(recent.requests, 1) - before.poor / before.requests
         if is_alerting:
             has_risen = rise > RISE / 2

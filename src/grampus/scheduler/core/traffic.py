@@ -28,7 +28,7 @@ MAX_TOTALS = 5_000
 _COUNTS = tuple(
     name
     for name in VersionTraffic.__struct_fields__
-    if name not in ("service", "version", "waiting", "latency")
+    if name not in ("service", "version", "waiting", "latency", "filled")
 )
 
 #: By service and version.
@@ -165,10 +165,11 @@ def _count(counts: Counts, new: VersionTraffic) -> None:
 def _combine(one: VersionTraffic, other: VersionTraffic, sign: int) -> VersionTraffic:
     """Returns the sum, or the difference if `sign` is -1. The number of waiting requests becomes 0,
     because it is no sum over time."""
-    latency = {
-        bucket: count
-        for bucket in one.latency | other.latency
-        if (count := one.latency.get(bucket, 0) + sign * other.latency.get(bucket, 0))
-    }
     counts = {name: getattr(one, name) + sign * getattr(other, name) for name in _COUNTS}
-    return replace(one, **counts, waiting=0, latency=latency)
+    latency = _combine_keys(one.latency, other.latency, sign)
+    filled = _combine_keys(one.filled, other.filled, sign)
+    return replace(one, **counts, waiting=0, latency=latency, filled=filled)
+
+
+def _combine_keys(one: dict[int, int], other: dict[int, int], sign: int) -> dict[int, int]:
+    return {key: n for key in one | other if (n := one.get(key, 0) + sign * other.get(key, 0))}

@@ -8,7 +8,7 @@ import ssl
 import httpx
 
 from grampus.api.service_calls import ServiceCall, ServiceReply
-from grampus.domain.answer_quality import read_output
+from grampus.domain.answer_quality import read_filled, read_output
 from grampus.errors import ServerUnreachable
 
 #: Where a process of this machine reaches a listener at all addresses.
@@ -46,10 +46,12 @@ async def call_gateway(
         raise ServerUnreachable(f"the service didn't respond within {call.timeout_s:g} s") from None
     except httpx.HTTPError as error:
         raise ServerUnreachable(f"the connection to the service broke: {error!r}") from None
+    head = b"".join(b"%b: %b\r\n" % each for each in response.headers.raw)
     return ServiceReply(
         response.status_code,
         bytes(body[: call.max_bytes]),
         is_cut=len(body) > call.max_bytes,
         version=response.headers.get("Grampus-Version", ""),
-        output=read_output(b"".join(b"%b: %b\r\n" % each for each in response.headers.raw)),
+        output=read_output(head),
+        filled=read_filled(head),
     )
