@@ -178,6 +178,18 @@ def error_of(response):
 
 
 @looped
+async def test_a_chat_without_content_is_marked_as_empty(tmp_path):
+    async with chatting(tmp_path) as client:
+        for is_streamed in (False, True):
+            for stop, mark in (("a b", "empty"), ("b", None), ("a c", None)):
+                response = await client.post(
+                    CHAT, json=saying("a b", stop=stop, stream=is_streamed)
+                )
+                assert (response.status_code, response.headers.get("Grampus-Output")) == (200, mark)
+                assert len(events(response.text)) == (4 if is_streamed else 1)
+
+
+@looped
 async def test_embeddings_come_as_floats_or_base64_with_their_usage(embedder):
     async with replica(embedder, kind=ModelFormat.HUGGINGFACE) as client:
         assert (await client.get(f"{ROOT}/v1/models")).json()["data"][0]["id"] == "delay"

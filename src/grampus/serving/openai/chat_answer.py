@@ -79,5 +79,12 @@ class StreamRewriter:
         return write_event(msgspec.json.encode(chunk))
 
 
+def has_content(events: bytes) -> bool:
+    """Returns True if any of these complete events has text, reasoning or a tool call."""
+    chunks = (msgspec.json.decode(x.removeprefix(b"data: ")) for x in events.split(b"\n\n") if x)
+    deltas = (choice["delta"] for chunk in chunks for choice in chunk["choices"])
+    return any(value for delta in deltas for key, value in delta.items() if key != "role")
+
+
 def write_event(payload: bytes) -> bytes:
     return b"data: %b\n\n" % payload

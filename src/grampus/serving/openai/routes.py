@@ -8,10 +8,10 @@ from functools import partial
 
 import msgspec
 
-from grampus.domain.answer_quality import OUTPUT_LINES, PINNED_LINE, Quality
+from grampus.domain.answer_quality import BLANK_LINES, PINNED_LINE
 from grampus.serving.blame import report_bug
 from grampus.serving.http_connection import Request
-from grampus.serving.openai.chat_answer import DONE, write_event
+from grampus.serving.openai.chat_answer import DONE, has_content, write_event
 from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_request import ChatRequest, read_chat
 from grampus.serving.openai.embeddings import KIND, read_embeddings, write_embeddings
@@ -123,7 +123,7 @@ class OpenAiRoutes:
             answer = model.complete(asked, name, is_wanted)
             message = answer["choices"][0]["message"]
             if not (message.get("content") or message.get("tool_calls")):
-                request.marks += OUTPUT_LINES[Quality.EMPTY]
+                request.marks += BLANK_LINES
             return msgspec.json.encode(answer)
 
         send = partial(self._send, request, msgspec.json.encode)
@@ -158,6 +158,8 @@ class _Stream:
         self._request = request
         self._tell_batches = tell_batches
         self._has_begun = False
+        #: Events wait for the first content, so that the head can say if there is none.
+        self._held = b""
         loop = asyncio.get_running_loop()
 
         def send(events: bytes) -> None:
@@ -170,16 +172,24 @@ class _Stream:
         self.query = Query({}, 0, 0, None, None, self._end, request.is_wanted, compute)
 
     def _send(self, events: bytes) -> None:
-        connection = self._request.connection
-        if not self._has_begun:
-            self._has_begun = True
-            self.query.due = None  # A deadline is for the beginning of an answer.
-            connection.begin_stream(self._tell_batches() + self._request.marks)
-        connection.send_piece(events)
+        if self._has_begun:
+            self._request.connection.send_piece(events)
+            return
+        self._held += events
+        if has_content(events):
+            self._begin()
+
+    def _begin(self, marks: bytes = b"") -> None:
+        connection, self._has_begun = self._request.connection, True
+        self.query.due = None  # A deadline is for the beginning of an answer.
+        connection.begin_stream(self._tell_batches() + self._request.marks + marks)
+        connection.send_piece(self._held)
 
     def _end(self, outcome: Outcome) -> None:
         connection = self._request.connection
         if not isinstance(outcome, Exception):
+            if not self._has_begun:
+                self._begin(BLANK_LINES)
             connection.end_stream(DONE)
         elif self._has_begun:
             # The event tells the caller why, and the broken connection tells the gateway.
