@@ -16,7 +16,7 @@ from grampus.clock import Clock
 from grampus.domain.model import read_manifest
 from grampus.errors import GrampusError, Refused
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.commands import Refusal, SubmitRun
+from grampus.ledger.runs.commands import CancelRun, Refusal, SubmitRun
 from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
@@ -24,19 +24,21 @@ from grampus.ledger.services.queries.preflights import (
     Preflight,
     find_gate_run,
     list_live_models,
+    list_needless_gates,
     list_preflights,
 )
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.gate import follow_gate
 from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_requests
-from grampus.server.preflight.replay import Ask, Replay
+from grampus.server.preflight.replay import Ask, LiveUnavailable, Replay
 from grampus.server.preflight.rules import Verdict, computes_embeddings, is_due, refuse
 
 log = logging.getLogger("grampus.master")
 
 INTERVAL_S = 0.25
 #: A version is rejected if it couldn't be tried for this long, although it answers health checks.
+#: If the live version is the cause, the preflight goes on without it instead.
 MAX_TROUBLE_MS = 120_000
 #: The pause after a manifest couldn't be read, or a gate couldn't start.
 RETRY_S = 5.0
@@ -79,20 +81,34 @@ class PreflightDriver:
         running: dict[str, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             marking = tasks.create_task(self._mark_embeddings())
+            has_ended = True  # Perhaps under the previous leader.
             while not self._changed.stopped:
                 self._changed.clear()
                 found = await self._reads.query_with_retries(list_preflights)
                 self._preflights = {each.key: each for each in found}
                 for key in running.keys() - self._preflights.keys():
                     running.pop(key).cancel()
+                    has_ended = True
                 for key in self._preflights.keys() - running.keys():
                     running[key] = tasks.create_task(self._follow(key))
-                if found:
+                if has_ended:
+                    has_ended = await self._cancel_gates()
+                if found or has_ended:
                     await asyncio.sleep(INTERVAL_S)
                 else:
                     await self._changed.wait()
             for task in (marking, *running.values()):
                 task.cancel()
+
+    async def _cancel_gates(self) -> bool:
+        """Returns False if there was nothing to cancel."""
+        commands = [
+            CancelRun(self._clock.now(), run, f"service {service}, which no longer needs this gate")
+            for run, service in await self._reads.query_with_retries(list_needless_gates)
+        ]
+        if commands:
+            await propose_or_refuse(self._proposer, commands, INTERVAL_S)
+        return bool(commands)
 
     async def _follow(self, key: str) -> None:
         """Proposes the verdict until the preflight has ended, which cancels this task."""
@@ -108,26 +124,33 @@ class PreflightDriver:
     async def _find_verdict(self, key: str) -> Verdict:
         verdict: Verdict | None = None
         trouble_since: int | None = None
+        live_until: int | None = None
         recorded: list[Recorded] = []
         while verdict is None:
             await asyncio.sleep(INTERVAL_S)
             preflight, began = self._preflights[key], self._clock.ticks()
+            waits_for_live = live_until is None or began < live_until
             try:
-                verdict = await self._look(preflight, recorded)
+                verdict = await self._look(preflight, recorded, waits_for_live)
                 trouble_since = None
+            except LiveUnavailable:
+                trouble_since, live_until = None, live_until or began + MAX_TROUBLE_MS
             except GrampusError as error:
                 trouble_since = began if trouble_since is None else trouble_since
                 if self._clock.ticks() - trouble_since >= MAX_TROUBLE_MS:
                     verdict = refuse(preflight.service, f"it couldn't be tried: {error}")
         return verdict
 
-    async def _look(self, preflight: Preflight, recorded: list[Recorded]) -> Verdict | None:
+    async def _look(
+        self, preflight: Preflight, recorded: list[Recorded], waits_for_live: bool
+    ) -> Verdict | None:
         _, state = await self._reads.query_with_retries(find_gate_run, preflight)
         if not state and not is_due(preflight, self._clock.now()):
             return None
         if not state and preflight.is_replayed:
             recorded[:] = recorded or await self._read_recorded(preflight.service)
-            verdict = await Replay(preflight, self._key(), self._ask, self._read_blob).run(recorded)
+            replay = Replay(preflight, self._key(), self._ask, self._read_blob)
+            verdict = await replay.run(recorded, waits_for_live=waits_for_live)
             if not (verdict.has_passed and preflight.gate):
                 return verdict
         found = await self._reads.query_with_retries(follow_gate, preflight, self._clock.now())

@@ -11,16 +11,16 @@ import msgspec
 
 from grampus.api.service_calls import ServiceCall, ServiceReply
 from grampus.auth.endpoints import service_token
-from grampus.domain.answer_quality import STRICT_CALLERS, Quality
+from grampus.domain.answer_quality import STRICT_CALLERS
 from grampus.domain.model import read_manifest
 from grampus.domain.service import service_path
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
 from grampus.server.preflight.recorded import Recorded
 from grampus.server.preflight.rules import (
+    BlankOutputs,
     Verdict,
     find_recorded_fault,
-    has_content,
     is_handled,
     judge_example,
     make_up_requests,
@@ -39,6 +39,10 @@ ENOUGH_RECORDED = 10
 _MAX_EXAMPLE_BYTES = 16 << 20
 
 
+class LiveUnavailable(ServerUnreachable):
+    """The live version gave no answer to compare with. That isn't the next version's fault."""
+
+
 class Replay:
     """Its methods raise GrampusError if the preflight should be tried again."""
 
@@ -48,26 +52,46 @@ class Replay:
         self._token = service_token(key, preflight.service, preflight.token_number)
         self._ask = ask
         self._read_blob = read_blob
-        #: Whether the next version has given any answer without empty values, and whether the live
-        #: one has, where the next one's was empty.
-        self._has_content = self._lacks_content = False
+        self._blanks = BlankOutputs()
+        self._has_live = preflight.live.answers_since is not None
+        self._waits_for_live = True
 
-    async def run(self, recorded: Sequence[Recorded] = ()) -> Verdict:
-        """Pass the same `recorded` for each try."""
+    async def run(
+        self, recorded: Sequence[Recorded] = (), *, waits_for_live: bool = True
+    ) -> Verdict:
+        """Pass the same `recorded` for each try. Unless it `waits_for_live`, it goes on without a
+        live version that doesn't answer."""
+        self._waits_for_live = waits_for_live
         verdict = await self._judge(recorded)
-        if verdict.has_passed and self._lacks_content and not self._has_content:
+        if verdict.has_passed and self._blanks.are_found:
             reason = "all its answers had empty values, unlike the live version's"
             return refuse(self._preflight.service, reason)
         return verdict
 
-    async def _compare_content(
-        self, reply: ServiceReply, ask_live: Callable[[], Awaitable[ServiceReply]]
-    ) -> None:
-        self._has_content |= has_content(reply)
-        is_decided = self._has_content or self._lacks_content
-        can_ask = self._preflight.live.answers_since is not None
-        if reply.output is Quality.EMPTY and can_ask and not is_decided:
-            self._lacks_content = has_content(await ask_live())
+    async def _ask_live(
+        self, ask: Callable[[Revision], Awaitable[ServiceReply]]
+    ) -> ServiceReply | None:
+        try:
+            return await ask(self._preflight.live) if self._has_live else None
+        except ServerUnreachable as error:
+            if self._waits_for_live:
+                raise LiveUnavailable(str(error)) from None
+            self._has_live = False
+            return None
+
+    async def _is_telling(
+        self,
+        reply: ServiceReply,
+        ask: Callable[[Revision], Awaitable[ServiceReply]],
+        without_live: bool,
+    ) -> bool:
+        """Returns True if either version handles the request. `reply` is the next one's."""
+        if self._blanks.add(reply):
+            self._blanks.add_live(await self._ask_live(ask))
+        if is_handled(reply):
+            return True
+        other = await self._ask_live(ask)
+        return without_live if other is None else is_handled(other)
 
     async def _judge(self, recorded: Sequence[Recorded]) -> Verdict:
         replies = await self._replay(recorded)
@@ -91,13 +115,8 @@ class Replay:
             if each is odd or now() > until:
                 continue
             reply = await self._send(following, each)
-            await self._compare_content(reply, partial(self._send, live, each))
-            if is_handled(reply):
-                replies.append(reply)
-            elif live.answers_since is None:
-                if each.version == live.model and reply.status >= 400:
-                    replies.append(reply)
-            elif is_handled(await self._send(live, each)):
+            was_handled = each.version == live.model and reply.status >= 400
+            if await self._is_telling(reply, partial(self._send, each=each), was_handled):
                 replies.append(reply)
         return replies
 
@@ -105,7 +124,7 @@ class Replay:
         try:
             return await self._call(revision, each.path, each.body, each.headers, RECORDED_S)
         except ServerUnreachable:
-            each.losses += 1
+            each.losses += revision is self._preflight.following
             raise
 
     async def _try_example(self) -> Verdict:
@@ -121,25 +140,20 @@ class Replay:
         replies = []
         for body in bodies:
             reply = await self._infer(following, body, is_strict)
-            if example:  # A good model may find nothing in a made-up row.
-                await self._compare_content(reply, partial(self._infer, live, body, False))
-            if is_handled(reply) or await self._does_live_handle(body):
+            # The live version has handled its stored example at its start.
+            ask = partial(self._infer, body=body, is_strict=False)
+            if await self._is_telling(reply, ask, without_live=bool(example)):
                 replies.append(reply)
         if not replies:
-            return Verdict(True, f"it wasn't tried, because {live.model} has no working example")
+            why = "has no working example" if self._has_live else "doesn't answer"
+            return Verdict(True, f"it wasn't tried, because {live.model} {why}")
         return judge_example(self._preflight.service, what, replies)
 
-    async def _does_live_handle(self, body: bytes) -> bool:
-        live = self._preflight.live
-        # Without a replica, this is the stored example, which the version has handled at its start.
-        return live.answers_since is None or is_handled(await self._infer(live, body, False))
-
     async def _describe_live(self) -> dict[str, Any]:
-        if self._preflight.live.answers_since is None:
+        reply = await self._ask_live(partial(self._call, path="/example", body=None, headers={}))
+        if reply is None or reply.status != 200 or reply.is_cut:
             return {}
-        reply = await self._call(self._preflight.live, "/example", None, {})
-        is_usable = reply.status == 200 and not reply.is_cut
-        return msgspec.json.decode(reply.body, type=dict) if is_usable else {}
+        return msgspec.json.decode(reply.body, type=dict)
 
     async def _read_example(self) -> bytes:
         manifest = read_manifest(await self._read_blob(self._preflight.live.manifest))

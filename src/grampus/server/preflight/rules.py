@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from grampus.api.service_calls import ServiceReply
-from grampus.domain.answer_quality import Quality, rate_answer
+from grampus.domain.answer_quality import Quality, is_miss, rate_answer
 from grampus.domain.model import Manifest
 from grampus.domain.service import finish_command
 from grampus.ledger.services.queries.preflights import Preflight
@@ -67,8 +67,31 @@ def is_handled(reply: ServiceReply) -> bool:
     return rate_answer(reply.status, reply.output) in (Quality.GOOD, Quality.EMPTY)
 
 
-def has_content(reply: ServiceReply) -> bool:
-    return rate_answer(reply.status, reply.output) is Quality.GOOD
+class BlankOutputs:
+    """Finds out whether the next version always leaves empty what the live one fills."""
+
+    def __init__(self) -> None:
+        self._has_full_answer = False
+        self._filled: frozenset[int] = frozenset()
+        self._live: list[ServiceReply] = []
+
+    def add(self, reply: ServiceReply) -> bool:
+        """Takes an answer of the next version. Returns True if the live one's is needed too."""
+        if not is_handled(reply):
+            return False
+        self._has_full_answer |= reply.output is Quality.GOOD
+        self._filled |= reply.filled
+        return not (self._has_full_answer or self.are_found)
+
+    def add_live(self, reply: ServiceReply | None) -> None:
+        if reply is not None and is_handled(reply):
+            self._live.append(reply)
+
+    @property
+    def are_found(self) -> bool:
+        return not self._has_full_answer and any(
+            is_miss(Quality.EMPTY, self._filled, each.output, each.filled) for each in self._live
+        )
 
 
 def judge_example(service: str, what: str, replies: Sequence[ServiceReply]) -> Verdict:

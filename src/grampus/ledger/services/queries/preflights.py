@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from msgspec import Struct
 
 from grampus.domain.service import PENDING, WAIVED, is_replayed
@@ -48,7 +50,7 @@ class Preflight(Struct, frozen=True):
     @property
     def key(self) -> str:
         """Differs for each try. It is also the `request` of the gate's run."""
-        return f"gate {self.service} {self.following.number} {self.since}"
+        return _key(self.service, self.following.number, self.since)
 
 
 class LiveModel(Struct, frozen=True):
@@ -57,6 +59,29 @@ class LiveModel(Struct, frozen=True):
     #: "" if the service has no model any more.
     manifest: str
     embeds: bool
+
+
+def _key(service: str, version: int, since: int) -> str:
+    return f"gate {service} {version} {since}"
+
+
+def list_needless_gates(queries: RunQueries) -> list[tuple[str, str]]:
+    """Returns the unfinished runs of gates whose preflight has ended, each with its service."""
+    if not queries.has_version(PREFLIGHT_VERSION):
+        return []
+    db = queries.database
+    runs = db.query(
+        "SELECT id, request FROM run WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED')"
+        " AND request GLOB 'gate *'"
+    )
+    # This is read second, so it has the preflight of a run that has just begun.
+    rows = db.query("SELECT name, version, step_since FROM service WHERE preflight = ?", (PENDING,))
+    pending = {_key(*row) for row in rows}
+    return [
+        (run, found[1])
+        for run, key in runs
+        if key not in pending and (found := re.fullmatch(r"gate (\S+) \d+ \d+", key))
+    ]
 
 
 def list_preflights(queries: RunQueries) -> list[Preflight]:

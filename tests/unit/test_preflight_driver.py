@@ -1,0 +1,123 @@
+"""The leader's side of a preflight, with a real ledger and versions whose answers you choose."""
+
+import asyncio
+from contextlib import asynccontextmanager
+from itertools import count
+
+import pytest
+
+from grampus.api.service_calls import ServiceReply
+from grampus.domain.answer_quality import Quality
+from grampus.domain.model import Manifest, ModelFile, ModelFormat
+from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
+from grampus.ledger.services.commands import StopService
+from grampus.ledger.services.queries.preflights import list_needless_gates, list_preflights
+from grampus.server.preflight import driver
+from tests.looped import looped
+from tests.unit.test_ledger_service_preflight import Book
+from tests.waiting_async import until
+
+GOOD = ServiceReply(200, b"", filled=frozenset({0, 1, 7}))
+OPTIONAL = GOOD._replace(output=Quality.EMPTY)
+BLANK = OPTIONAL._replace(filled=frozenset({0}))
+REFUSED, BUSY = ServiceReply(400, b""), ServiceReply(429, b"")
+
+
+@pytest.fixture(autouse=True)
+def _no_pauses(monkeypatch):
+    monkeypatch.setattr(driver, "INTERVAL_S", 0.001)
+
+
+class Leader:
+    """Plays all parts that the driver uses. The live version repeats its last answer."""
+
+    def __init__(self, live=(GOOD,), following=GOOD, example="", gate=None):
+        self.book, self.live, self.following = Book(gate=gate), list(live), following
+        self.example, self.ticks = example, count(0, 20_000).__next__
+        flow = Workflow("evaluate", (Task("check", Shell("true")),))
+        self.book.do(ApplyWorkflow2(self.now(), "evaluate", 3, pack_definition(flow.content())))
+        self.book.set(2)
+        self.book.settle()
+
+    @asynccontextmanager
+    async def leading(self):
+        preflights = driver.PreflightDriver(self, self, self, lambda: self, bytes, self.ask)
+        running = asyncio.create_task(preflights.run(1))
+        yield
+        preflights.stop()
+        await running
+
+    def gates(self):
+        sql = "SELECT state FROM run WHERE workflow = 'evaluate' ORDER BY seq"
+        return [state for (state,) in self.book.ledger.database.query(sql)]
+
+    async def ask(self, call):
+        if call.json is None:
+            return ServiceReply(200, b'{"inputs": [{"data": [0]}]}')
+        if call.credentials["Grampus-Revision"] != "1":
+            return self.following
+        return self.live.pop(0) if self.live[1:] else self.live[0]
+
+    def now(self):
+        return self.book.at
+
+    async def open(self, _):
+        files = (ModelFile("x", 1, ("part",)),)
+        yield Manifest(ModelFormat.ONNX, files, "x", example=self.example).content()
+
+    async def propose(self, *commands):
+        return [self.book.do(each) for each in commands]
+
+    async def query(self, function, *args):
+        return function(self.book.queries, *args)
+
+    query_with_retries = query
+
+
+@pytest.mark.parametrize(
+    ("live", "following", "example", "reason"),
+    [
+        ([GOOD], BLANK, "", "all its answers had empty values"),
+        ([OPTIONAL], BLANK, "x", "all its answers had empty values"),
+        ([BUSY, BUSY, GOOD], BLANK, "", "all its answers had empty values"),
+        ([BLANK], BLANK, "", ""),
+        ([GOOD], OPTIONAL, "x", ""),
+        ([BUSY], OPTIONAL, "x", ""),
+        ([BUSY], REFUSED, "", ""),
+        ([BUSY], REFUSED, "x", "it refused the example"),
+        ([GOOD], REFUSED, "", "it refused a row"),
+        ([REFUSED], REFUSED, "x", ""),
+        ([GOOD], BUSY, "", "it couldn't be tried"),
+    ],
+)
+@looped
+async def test_a_version_is_rejected_only_for_its_own_faults(live, following, example, reason):
+    leader = Leader(live, following, example)
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    rejected = leader.book.service().rejected
+    assert rejected.startswith(reason) if reason else not rejected
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+@pytest.mark.parametrize("action", ["finish", "reject", "return"])
+@looped
+async def test_a_gate_that_nobody_waits_for_is_cancelled(action, has_new_leader):
+    leader = Leader(gate="evaluate")
+    book = leader.book
+
+    def end():
+        assert list_needless_gates(book.queries) == []
+        book.set(1) if action == "return" else book.by_hand(action)
+
+    async with leader.leading():
+        await until(leader.gates)
+        if not has_new_leader:
+            end()
+            await until(lambda: leader.gates() == ["CANCELLED"])
+            return
+    book.do(StopService(book.at, "web", "ann"))
+    end()
+    async with leader.leading():
+        await until(lambda: leader.gates() == ["CANCELLED"])
