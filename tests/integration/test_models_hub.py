@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-import sys
 import threading
 from contextlib import nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -10,6 +9,7 @@ from types import SimpleNamespace
 from urllib.parse import unquote
 
 import pytest
+from huggingface_hub import constants
 from msgspec.structs import replace
 
 from grampus.domain.huggingface import with_audio_library
@@ -238,20 +238,12 @@ def test_any_other_pipeline_takes_what_the_models_files_suggest(tmp_path, files,
 
 def test_the_hubs_client_handles_tokens_rate_limits_and_large_files(hub, monkeypatch):
     monkeypatch.setattr(library, "MAX_HTTP_BYTES", len(WEIGHTS) - 1)
-    for hub.is_limited, error in [(False, Refused), (True, ServerUnreachable)]:
-        with pytest.raises(error, match="install the hub's client"):
-            fetch()
-    client = SimpleNamespace(
-        get_token=lambda: "right",
-        http_backoff=lambda *_, **__: setattr(hub, "is_limited", False),
-        hf_hub_download=lambda _, path, local_dir, **__: save(local_dir, BERT) / path,
-    )
-    for name in ("huggingface_hub", "huggingface_hub.utils"):
-        monkeypatch.setitem(sys.modules, name, client)
-    monkeypatch.setattr(library, "is_installed", lambda: True)
-    hub.is_gated = True
+    monkeypatch.setenv("HF_TOKEN", "right")
+    hub.is_gated, hub.limited = True, 1
     assert stored(fetch()[1]) == set(BERT)
-    assert "model.safetensors" not in dict(hub.asked)
+    assert [path for path, agent in hub.agents.items() if "hf_hub" in agent] == [
+        "model.safetensors"
+    ]
 
 
 def test_a_folder_with_one_onnx_file_stays_an_onnx_model(tmp_path):
@@ -316,7 +308,8 @@ def test_a_snapshot_in_the_cache_is_read_through_its_links_and_no_others(tmp_pat
 class Hub(BaseHTTPRequestHandler):
     def do_GET(self):
         hub, token = self.server, self.headers.get("Authorization")
-        if hub.is_limited:
+        if hub.limited:
+            hub.limited -= 1
             return self.send(429, b"")
         if self.path.startswith("/api/models/o/r/revision/"):
             siblings = [
@@ -337,14 +330,18 @@ class Hub(BaseHTTPRequestHandler):
         hub.asked.append((path, begin))
         begin = begin if hub.has_ranges else 0
         data = hub.damaged.get(path, hub.files[path])
-        self.send(206 if begin else 200, data[begin:], sent=max(hub.breaks_at - begin, 0))
+        hub.agents[path] = self.headers["User-Agent"]
+        headers = {"X-Repo-Commit": COMMIT, "ETag": hashlib.sha256(data).hexdigest()}
+        self.send(206 if begin else 200, data[begin:], headers, max(hub.breaks_at - begin, 0))
+
+    do_HEAD = do_GET
 
     def send(self, status, body, headers=(), sent=None):
         self.send_response(status)
         for name, value in {"Content-Length": len(body), **dict(headers)}.items():
             self.send_header(name, str(value))
         self.end_headers()
-        self.wfile.write(body[:sent])
+        self.wfile.write(body[:sent] if self.command == "GET" else b"")
 
     def log_message(self, *_):
         pass
@@ -355,12 +352,18 @@ def hub(tmp_path, monkeypatch):
     with ThreadingHTTPServer(("127.0.0.1", 0), Hub) as server:
         server.files, server.asked, server.damaged = dict(BERT), [], {}
         server.is_gated, server.breaks_at, server.has_ranges = False, 1 << 30, True
-        server.is_limited = False
-        monkeypatch.setattr(library, "is_installed", lambda: False)
-        monkeypatch.setenv("HF_ENDPOINT", f"http://127.0.0.1:{server.server_port}")
+        server.limited, server.agents = 0, {}
+        # The library reads its variables when it is imported.
+        monkeypatch.setattr(constants, "HF_TOKEN_PATH", str(tmp_path / "huggingface/token"))
+        monkeypatch.setattr(constants, "HF_HUB_DISABLE_TELEMETRY", True)
+        url = f"http://127.0.0.1:{server.server_port}"
+        template = constants.HUGGINGFACE_CO_URL_TEMPLATE.replace(constants.ENDPOINT, url)
+        monkeypatch.setattr(constants, "HUGGINGFACE_CO_URL_TEMPLATE", template)
+        monkeypatch.setattr(constants, "ENDPOINT", url)
+        monkeypatch.setenv("HF_ENDPOINT", url)
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")
-        for name in ("HF_TOKEN", "HF_HOME", "HF_TOKEN_PATH", "HUGGING_FACE_HUB_TOKEN"):
+        for name in ("HF_TOKEN", "HUGGING_FACE_HUB_TOKEN"):
             monkeypatch.delenv(name, raising=False)
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield server
@@ -408,17 +411,6 @@ def test_no_file_is_written_outside_the_folder_on_any_system(hub):
     assert stored(fetch()[1]) == set(BERT)
 
 
-@pytest.mark.parametrize(
-    "variables", [{"HF_HOME": "~/hf"}, {"HF_TOKEN_PATH": "$HOME/hf/token"}, {"HF_TOKEN": "rig\nht"}]
-)
-def test_the_token_is_found_as_huggingface_hub_finds_it(hub, tmp_path, monkeypatch, variables):
-    hub.is_gated = True
-    save(tmp_path, {"hf/token": b"right\n"})
-    for name, value in (variables | {"HOME": str(tmp_path)}).items():
-        monkeypatch.setenv(name, value)
-    assert fetch()[1].format == "huggingface"
-
-
 def test_a_damaged_file_is_downloaded_again(hub):
     hub.damaged = {"model.safetensors": WEIGHTS[::-1]}
     with pytest.raises(Refused, match="arrived damaged"):
@@ -434,7 +426,7 @@ def test_a_gated_model_asks_for_a_token(hub, tmp_path, monkeypatch):
     save(tmp_path, {"huggingface/token": b"wrong\n"})
     with pytest.raises(InvalidInput, match="your token has no access"):
         fetch()
-    monkeypatch.setenv("HF_TOKEN", "right")
+    monkeypatch.setenv("HF_TOKEN", "rig\nht")
     assert fetch()[1].format == "huggingface"
 
 

@@ -1,14 +1,13 @@
 """Lists and downloads the files of one commit of a repository on the hub.
 
 `huggingface_hub` can't resume a file in a later command, so ordinary files are downloaded here.
-`library.py` has what is left to it. It is optional, to keep it out of every project's packages.
+`library.py` has what is left to it.
 """
 
 from __future__ import annotations
 
 import contextlib
 import hashlib
-import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -68,7 +67,6 @@ class Hub:
 
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._endpoint = (environ.get("HF_ENDPOINT") or ENDPOINT).rstrip("/")
-        self._environ = environ
         self._token = ""
         headers = {"Accept-Encoding": "identity"}
         self._http = httpx.Client(
@@ -159,7 +157,7 @@ class Hub:
         self, method: str, url: str, address: HubAddress, headers: Mapping[str, str] | None = None
     ) -> Iterator[httpx.Response]:
         try:
-            for may_wait in (library.is_installed(), False):
+            for may_wait in (True, False):
                 sent = {**(headers or {}), **self._authorize()}
                 with self._http.stream(method, url, headers=sent) as response:
                     if response.status_code != httpx.codes.TOO_MANY_REQUESTS or not may_wait:
@@ -175,7 +173,7 @@ class Hub:
 
     def _authorize(self) -> dict[str, str]:
         """A token can expire between two files. httpx drops it on a redirect to another host."""
-        self._token = library.get_token() if library.is_installed() else find_token(self._environ)
+        self._token = library.get_token()
         return {"Authorization": f"Bearer {self._token}"} if self._token else {}
 
     def _check(self, response: httpx.Response, address: HubAddress) -> None:
@@ -184,8 +182,7 @@ class Hub:
             return
         if status == httpx.codes.TOO_MANY_REQUESTS or status >= 500:
             text = f"{self._endpoint} answered {status}. To resume, run the same command later"
-            advice = library.advise("wait for rate limits") if status < 500 else ""
-            raise ServerUnreachable(text + advice)
+            raise ServerUnreachable(text)
         page = f"{self._endpoint}/{address.repository}"
         if code == "GatedRepo" and self._token:
             text = f"is gated, and your token has no access: request it at {page}"
@@ -198,7 +195,7 @@ class Hub:
         else:
             text = f"doesn't exist, or needs a token (the hub answered {status}): {_LOG_IN}"
         if self._token and status == httpx.codes.UNAUTHORIZED:
-            text += f". The token may have expired{library.advise('have it renewed')}"
+            text += ". The token may have expired"
         raise InvalidInput([Problem(text, str(address))])
 
 
@@ -209,17 +206,6 @@ def _is_whole(file: HubFile, path: Path) -> bool:
         return True
     with path.open("rb") as data:
         return hashlib.file_digest(data, "sha256").hexdigest() == file.sha256
-
-
-def find_token(environ: Mapping[str, str]) -> str:
-    token = environ.get("HF_TOKEN") or environ.get("HUGGING_FACE_HUB_TOKEN") or ""
-    if not token:
-        home = environ.get("HF_HOME") or cache_folder(environ) / "huggingface"
-        path = environ.get("HF_TOKEN_PATH") or Path(home, "token")
-        with contextlib.suppress(OSError):
-            token = Path(os.path.expandvars(os.path.expanduser(path))).read_text()
-    # With a line break in it, the error of httpx would show the token.
-    return "".join(token.split())
 
 
 def cache_folder(environ: Mapping[str, str]) -> Path:

@@ -1,36 +1,28 @@
-"""Leaves tokens, rate limits and very large files to `huggingface_hub`, if it is installed."""
+"""Leaves tokens, rate limits and very large files to `huggingface_hub`.
+
+Its import is slow, and only models from the hub need it.
+"""
 
 from __future__ import annotations
 
-import shlex
-import sys
 from collections.abc import Mapping
-from importlib.util import find_spec
 from pathlib import Path
 
 from grampus.errors import Refused, ServerUnreachable
 from grampus.sdk.models.hub.address import HubAddress
-from grampus.tasks.extras import installer
 
 #: The hub serves larger files only through Xet.
 MAX_HTTP_BYTES = 50 * 10**9
 
 
-def is_installed() -> bool:
-    return find_spec("huggingface_hub") is not None
-
-
-def advise(purpose: str) -> str:
-    """Returns a further sentence for an error that the library would have prevented, or ""."""
-    command = shlex.join([*installer(sys.executable), "huggingface_hub"])
-    return "" if is_installed() else f". To {purpose}, install the hub's client: {command}"
-
-
 def get_token() -> str:
-    """The library renews a token that has expired."""
+    """The library renews a token that has expired. Raises Refused."""
     import huggingface_hub
 
-    return str(huggingface_hub.get_token() or "")
+    try:
+        return str(huggingface_hub.get_token() or "")
+    except Exception as error:
+        raise Refused(f"your token for the hub can't be read: {error}") from error
 
 
 def wait_for_rate_limit(url: str, headers: Mapping[str, str], timeout: float) -> None:
@@ -38,15 +30,13 @@ def wait_for_rate_limit(url: str, headers: Mapping[str, str], timeout: float) ->
     from huggingface_hub.utils import http_backoff
 
     try:
-        http_backoff("HEAD", url, headers=headers, timeout=timeout, retry_on_status_codes=429)
+        http_backoff("HEAD", url, headers=dict(headers), timeout=timeout, retry_on_status_codes=429)
     except Exception as error:  # Each major version uses another HTTP library.
         raise _failure(error) from error
 
 
 def download(endpoint: str, address: HubAddress, path: str, folder: Path) -> Path:
-    """Returns the file, which is below `folder`. Raises Refused and ServerUnreachable."""
-    if not is_installed():
-        raise Refused(f"{path} is too large for plain HTTP{advise('download it')}")
+    """Returns the file, which is below `folder`. Raises ServerUnreachable."""
     from huggingface_hub import hf_hub_download
 
     repository, revision, _ = address
