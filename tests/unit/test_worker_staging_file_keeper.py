@@ -235,7 +235,7 @@ def test_mlflows_local_store_gets_its_own_advice(attempt):
     for name in ("mlflow.db", "mlruns/MLmodel"):
         Path(attempt.folder, name).touch()
     [warning] = attempt.end(as_json("")).warnings
-    assert warning.endswith("set `mlflow: true` on the task")
+    assert "set `mlflow: true` on the task" in warning
 
 
 def test_files_that_the_result_carries_are_no_leftovers(attempt):

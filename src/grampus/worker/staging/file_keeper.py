@@ -188,9 +188,8 @@ class FileKeeper:
         if (invocation := self._staged.invocation) and plan(invocation.spec).task.airflow:
             text = f"its folder was deleted with {names}, so no other task sees them"
             return [f"{text}. To keep Airflow's home, {SHARING_ADVICE}"]
-        if all(name == "mlflow.db" or name.startswith("mlruns/") for name in missed):
-            advice = "To keep MLflow's runs and models, set `mlflow: true` on the task"
-            return [f"its folder was deleted with {names}. {advice}"]
+        if any(name == "mlflow.db" or name.startswith("mlruns/") for name in missed):
+            names += ". To keep MLflow's runs and models, set `mlflow: true` on the task"
         return [
             f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
             " to another task, return its Path. Write temporary ones to a temporary directory, or"
