@@ -231,7 +231,8 @@ class Dispatch(Accounting):
             replica = self._take_place(plan, replica, now)
             if replica is None:
                 return
-            self._leave_queue()
+            if self._entry is not None:
+                self._entry.leave()
         # After a lost connection only a new one shows whether a replica is alive, because several
         # replicas may end at the same moment.
         while replica.idle and not (failures and failures.lost):
@@ -252,7 +253,7 @@ class Dispatch(Accounting):
         None if the request waits, or was answered."""
         if not plan.needs_place(self.request, chosen):
             return chosen
-        if chosen.limit and self._await_body():
+        if chosen.limit and not self.is_received and self._await_body():
             return None
         replica: EndpointReplica | None = chosen
         if self._is_for_next is None:
@@ -340,7 +341,7 @@ class Dispatch(Accounting):
         limit = self._limit_at(replica, now) if self._place and replica.view.relay else None
         self.may_be_sent_back = limit is not None and self.is_received
         data = self._plan.make_head(request, replica, left, limit, self.id)
-        if request.has_body:
+        if self._body is not NO_BODY:
             data += self._body.encode(request.headers.is_chunked, self.is_received)
             self._ask_for_body()
         connection.transport.write(data)

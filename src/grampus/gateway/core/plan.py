@@ -28,6 +28,7 @@ class Plan(Generic[Connection]):
         "is_pinned",
         "moved",
         "repeats",
+        "replicas",
     )  # fmt: skip
 
     def __init__(
@@ -42,6 +43,7 @@ class Plan(Generic[Connection]):
         first one. `mount` is None at a relay, which changes no paths. `moved` is for relays only:
         an answer that tells the gateway that nothing has reached the attempt."""
         self._group = group
+        self.replicas: Sequence[Replica[Connection]] = group.replicas
         self._login = login
         self._find_lines = find_lines
         self._lines: dict[Replica[Connection], bytes] = {}
@@ -60,10 +62,6 @@ class Plan(Generic[Connection]):
     def is_current(self) -> bool:
         """True until the table of endpoints has changed."""
         return self._group.is_current
-
-    @property
-    def replicas(self) -> Sequence[Replica[Connection]]:
-        return self._group.replicas
 
     @property
     def of_next_version(self) -> Sequence[Replica[Connection]]:
