@@ -52,6 +52,28 @@ async def test_only_the_answers_to_callers_are_recorded(tmp_path, form):
         assert "secret" not in repr(x)
 
 
+@pytest.mark.parametrize(
+    ("body", "header", "id"),
+    [
+        (b'{"inputs": [], "id": "order-1"}', "", "order-1"),
+        (b'{"inputs": [%b], "id": "order-1"}' % (b" " * 400_000), "", "order-1"),
+        (b'{"id":"order-1","inputs":[]}\xff', "", "order-1"),
+        (b'{"id": "order-1"}', "\nX-Request-Id: own", "own"),
+        (b'{"inputs": [{"id": "inner"}]}', "", None),
+        (b'{"id": "two\\r\\nlines"}', "", None),
+        (b'{"id": 7}', "", None),
+    ],
+    ids=range(7),
+)
+@looped
+async def test_a_v2_request_is_recorded_under_its_own_id(tmp_path, body, header, id):
+    async with gateway() as ground:
+        await serve(ground, tmp_path, says("live", *GOOD))
+        got = (await ground.ask(INFER + header, body)).headers["x-request-id"]
+        assert [each.id.decode() for each in await recorded(ground, tmp_path)] == [got]
+        assert got == id if id else len(got) == 32
+
+
 STREAM = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n1\r\nb\r\n"
 HALF = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf"
 

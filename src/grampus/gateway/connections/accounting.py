@@ -16,6 +16,7 @@ from grampus.gateway.connections.carrier import Carrier
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.connections.kept_body import KeptBody
 from grampus.gateway.core.answer_head import NO_MARKS, REQUEST_ID
+from grampus.gateway.core.inference_id import read_inference_id
 from grampus.gateway.core.request import Request
 from grampus.gateway.core.tally import Tally
 from grampus.gateway.recorder import Sample, extend
@@ -89,7 +90,8 @@ class Accounting:
     def _rate(self, status: int, view: EndpointView) -> Quality | None:
         """Returns None unless this is a model's answer to a request for a prediction."""
         if view.model and self.request.method == b"POST":
-            return rate_answer(status, self.marks.output)
+            output = self.marks.output
+            return output if status == 200 else rate_answer(status, output)
         return None
 
     def _count(self, status: int) -> None:
@@ -102,10 +104,11 @@ class Accounting:
     def _count_answer(self, status: int, view: EndpointView) -> None:
         """Counts the answer of a replica, whether or not the client gets it."""
         tally, quality = self._tally, self._rate(status, view)
-        _, is_own_fault, is_pinned, filled = self.marks
-        if is_pinned:
+        marks = self.marks
+        filled = marks.filled
+        if marks.is_pinned:
             self._is_pinned = True
-        self._count(_NOT_FAILED if is_own_fault else status)
+        self._count(_NOT_FAILED if marks.is_own_fault else status)
         if tally is None or quality is None or self._is_pinned:
             return
         if self._doubted is None:
@@ -129,6 +132,13 @@ class Accounting:
             sample = self.sample = Sample(view.workflow, settings)
             if body.size:
                 sample.request = extend(sample.request, body.encode(False, False))
+                self._adopt_id(sample)
+
+    def _adopt_id(self, sample: Sample) -> None:
+        """A V2 client looks for its record under the `id` that it has put in the body."""
+        request, body = self.request, sample.request
+        if body and b'"id"' in body and request.target.endswith(b"/infer"):
+            self.id = request.headers.request_id or read_inference_id(body) or self.id
 
     def _record(self, sample: Sample, view: EndpointView | None, is_received: bool) -> None:
         self.sample = None

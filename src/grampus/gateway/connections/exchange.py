@@ -69,6 +69,8 @@ class Exchange(Dispatch):
 
     def on_body_end(self) -> None:
         self.is_received = True
+        if self.sample is not None and not self.has_begun:
+            self._adopt_id(self.sample)
         if self.connection is not None and self.request.headers.is_chunked:
             self.connection.transport.write(LAST_CHUNK)
         if self._awaits_body:
