@@ -6,7 +6,32 @@ Rule: `…` stands for anything within its line; a line that has nothing else, f
 from __future__ import annotations
 
 import re
+import shlex
 import sys
+
+#: Lines that a command prints while it waits. Which ones you get depends on timing.
+_PROGRESS = re.compile(
+    r"^\d\d:\d\d:\d\d  .*\n"  # a run
+    r"|^RUNNING: \d+ of .*\n"  # a backfill
+    r"|^(\w+): .*\n(?=(?:.*\n)*\1 revision \d)",  # a service
+    re.MULTILINE,
+)
+#: What differs each time, and what stands for it. Ticks, such as `2026-01-01 02:00`, don't differ.
+_VARYING = {
+    r"(?:(?<=run )|(?<=bf-)|(?<=logs )|(?<=result )|(?<=wait )|(?<=  )|^)[a-z2-7]{12}\b": "ID",
+    r"(?<=sha256 )\w{12}": "HASH",
+    r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d( [+-]\d\d:\d\d)?": "TIME",
+    r"(?:(?<=next run )|(?<=until ))\d{4}-\d\d-\d\d \d\d:\d\d": "TIME",
+    r"\b(\d+(\.\d)?[dhms])+\b": "DURATION",
+}
+
+
+def normalized(output: str) -> str:
+    """Removes progress lines, and replaces IDs, clock times and durations with placeholders."""
+    output = _PROGRESS.sub("", output)
+    for pattern, placeholder in _VARYING.items():
+        output = re.sub(pattern, placeholder, output, flags=re.MULTILINE)
+    return output
 
 
 def commands_of(page: str) -> list[tuple[str, str]]:
@@ -22,8 +47,8 @@ def commands_of(page: str) -> list[tuple[str, str]]:
 def arguments_of(command: str) -> list[str]:
     """Returns the arguments that run a line of a page. A plain `grampus` command needs no shell, so
     `tests/forks.py` can start it cheaply."""
-    if re.fullmatch(r"grampus [\w ./:,=@-]+", command):
-        return [sys.executable, "-m", "grampus.cli.main", *command.split()[1:]]
+    if re.fullmatch(r"grampus ([\w ./:,=@-]|'[^']*')+", command):
+        return [sys.executable, "-m", "grampus.cli.main", *shlex.split(command)[1:]]
     return ["bash", "-c", command]
 
 

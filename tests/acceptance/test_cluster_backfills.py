@@ -23,7 +23,7 @@ tasks: {one: {shell: "echo {{ params.at }}; sleep 0.2"}}
 
 @pytest.mark.covered_by(
     "unit/test_ledger_backfills.py",
-    "acceptance/test_schedule_page.py",
+    "acceptance/test_guides.py",
     "acceptance/test_background_loops.py::test_every_loop_of_a_cluster_completes_a_turn",
 )
 def test_each_tick_has_one_run_and_no_planned_run_is_left_out(tmp_path: Path) -> None:

@@ -79,7 +79,8 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
 
 
 def test_the_page_about_clusters_is_true(shell: Shell) -> None:
-    page = PAGE.read_text() + PAGE.with_name("backup.md").read_text()
+    names = ("cluster.md", "failover.md", "backup.md")
+    page = "".join(PAGE.with_name(name).read_text() for name in names)
     for port, free in zip((8470, 8480, 8490), free_ports(3), strict=True):
         page = page.replace(f"127.0.0.1:{port}", f"127.0.0.1:{free}")
     commands = commands_of(page)

@@ -1,41 +1,18 @@
-"""`docs/running/alerts.md`: its commands do what it says, and its definitions mean the same."""
+"""`docs/running/alerts.md`: an alert starts a workflow, and its definitions mean the same."""
 
 from __future__ import annotations
 
 import re
-import subprocess
 from pathlib import Path
 
 from grampus.sdk.loading.load import load
 from tests.acceptance.node import Ground
-from tests.receivers import receiving
 
 PAGE = (Path(__file__).parents[2] / "docs" / "running/alerts.md").read_text()
 
 
 def blocks(language: str) -> list[str]:
     return re.findall(rf"```{language}\n(.*?)```", PAGE, re.DOTALL)
-
-
-def test_the_first_commands_bring_a_message(tmp_path: Path) -> None:
-    text = blocks("console")[0]
-    commands = [line.removeprefix("$ grampus ").split() for line in text.splitlines()]
-    ground = Ground(tmp_path)
-    node = ground.start().ready()
-    try:
-        with receiving() as slack:
-            for command in commands:
-                given = slack.url if command[0] == "connection" else ""
-                done = subprocess.run(
-                    [*ground.base_command, *command],
-                    env=ground.env, input=given, capture_output=True, text=True, timeout=60,
-                )  # fmt: skip
-                assert done.returncode == 0, done.stderr
-            assert "team accepted the message" in done.stderr
-            assert slack.received[0].body["text"].startswith("A test message of Grampus for team")
-        node.stop()
-    finally:
-        node.kill()
 
 
 def test_the_rules_of_a_workflow_are_the_same_in_yaml_and_python(tmp_path: Path) -> None:

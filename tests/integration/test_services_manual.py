@@ -1,4 +1,4 @@
-"""Runs the commands of docs/serving/services.md on a real node, and the dashboard example."""
+"""The examples of docs/serving/services.md that its commands leave out."""
 
 from __future__ import annotations
 
@@ -19,7 +19,6 @@ from grampus.config import load_config
 from grampus.domain.service import SERVICE_KEYS
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
-from tests.pages import arguments_of, comes_out, commands_of
 from tests.ports import free_port
 
 PROJECT = Path(__file__).parents[2]
@@ -57,22 +56,11 @@ def port(env: dict[str, str]) -> Iterator[int]:
             node.wait(30)
 
 
-def test_what_the_page_shows_comes_out(env: dict[str, str], port: int, tmp_path: Path) -> None:
+def test_the_streamlit_example_loads(tmp_path: Path) -> None:
     for text, name in re.findall(r"```(?:yaml|python)\n(# (\S+)\n.*?)```", PAGE, re.DOTALL):
         (tmp_path / name).write_text(text)
     (tmp_path / "app.py").write_text("")
-    assert [each.replicas for each in load(tmp_path / "hello.py")] == [2]
     assert [each.workflow.name for each in load(tmp_path / "counter.yaml")] == ["counter"]
-    commands = commands_of(PAGE)
-    assert len(commands) > 3
-    for command, wanted in commands:
-        shell = arguments_of(command.replace(":8472/", f":{port + 2}/"))
-        done = subprocess.run(
-            shell, env=env, cwd=tmp_path, capture_output=True, text=True, timeout=60
-        )
-        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-        assert not wanted or comes_out(wanted, done.stdout), f"{command}: {done.stdout}"
-    assert '<a href="files.yaml">' in done.stdout  # The last command is curl.
 
 
 def test_the_dashboard_answers_while_one_of_its_processes_is_killed(

@@ -23,7 +23,10 @@ PAGES = {
     if str(path.relative_to(DOCS)) not in GENERATED
 }
 #: Their examples need Spark, models or an app, so tests of their own run them.
-RUN_ELSEWHERE = ["data/spark.md", "serving/models.md", "serving/serving.md", "serving/services.md"]
+RUN_ELSEWHERE = [
+    "data/spark.md",
+    *(f"serving/{name}.md" for name in ("models", "serving", "services", "updates")),
+]
 #: Page, file name and text of each block that names its file in its first line.
 FILES = [
     (page, name, block)

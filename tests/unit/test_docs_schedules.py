@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from types import SimpleNamespace
-
-import pytest
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Deadline
 from grampus.ledger.runs.commands import PauseSchedule
 from grampus.sdk.loading.yaml.file import read_yaml
-from grampus.sdk.local import run_local
 from tests.unit.deadline_world import HOUR, DeadlineWorld
 
 PAGE = "".join(
@@ -31,16 +27,6 @@ def test_the_examples_load() -> None:
         assert problems == [], line
         workflow = declared[0].workflow
         assert workflow.schedule or workflow.deadline
-
-
-def test_the_dates_are_those_of_the_page(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    [text] = re.findall(r"```yaml\n(# monthly.yaml\n.*?)```", PAGE, re.DOTALL)
-    (declared,), problems = read_yaml(text, "monthly.yaml")
-    assert problems == []
-    flow = SimpleNamespace(source=tmp_path / "monthly.yaml", trace=lambda: traced)
-    traced = SimpleNamespace(workflow=declared.workflow, functions={}, problems=())
-    run_local(flow, {}, tick="2026-11-01")
-    assert capfd.readouterr().out == "load --from 2026-10-01 --until 2026-11-01\nclose 202610\n"
 
 
 def test_whole_workflows_load() -> None:
@@ -71,11 +57,3 @@ def test_the_reasons_are_those_that_people_get() -> None:
     world.go("2026-11-25 12:00")
     assert world.alerts()[2:4] == [failed, paused]
     assert absent in world.alerts()
-
-
-def test_the_deadline_of_the_page_about_alerts_loads() -> None:
-    page = (Path(__file__).parents[2] / "docs/running/alerts.md").read_text()
-    [block] = re.findall(r"```yaml\n([^`]*?deadline:.*?)```", page, re.DOTALL)
-    (declared,), problems = read_yaml(block, "w.yaml")
-    assert problems == []
-    assert declared.workflow.deadline == Deadline("06:30", 2 * HOUR)

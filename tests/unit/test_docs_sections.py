@@ -28,7 +28,7 @@ def test_each_section_mentions_the_weighty_commands_in_its_examples():
 
 
 def test_examples_that_have_slipped_are_noticed():
-    page = (DOCS / "operations/cluster.md").read_text().partition("## Workers cannot reach")[0]
+    page = (DOCS / "operations/failover.md").read_text()
     page += (DOCS / "operations/backup.md").read_text()
     blocks = iter(["", *(found[0] for found in BLOCK.finditer(page))])
     slipped = BLOCK.sub(lambda _: next(blocks), page)
