@@ -445,6 +445,12 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     _schedule("Schedule.assets", "assets", lambda each: each.assets is not None, 11),
     *(Feature(11, f"Airflow.{name}", "assets", _has_assets) for name in ("inlets", "outlets")),
+    Feature(
+        11,
+        "Workflow.max_failed_runs",
+        "`max_consecutive_failed_dag_runs`",
+        lambda workflow: workflow.max_failed_runs != 0,
+    ),
     Feature(11, "Airflow.home", "Airflow's home", _has_home),
     _operator("mapped_group", "mapped task groups"),
     _operator("max_per_dag", "`max_active_tis_per_dag`"),

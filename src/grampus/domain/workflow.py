@@ -711,6 +711,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: Set by `submit` and `notebook run`. A job is unpublished, like a trial, but it writes
     #: the real datasets.
     is_job: bool = False
+    #: An Airflow DAG is paused after this many failed runs in a row; 0 means never.
+    max_failed_runs: int = 0
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

@@ -23,6 +23,8 @@ def check_airflow(workflow: Workflow) -> Iterator[Problem]:
     is_misplaced = workflow.schedule and workflow.schedule.assets and not workflow.airflow_rules
     if is_misplaced or any(each.assets for each in (workflow.schedules or {}).values()):
         yield Problem("is for the schedule of an Airflow DAG", field="schedule.assets")
+    if not 0 <= workflow.max_failed_runs <= (2**31 if workflow.airflow_rules else 0):
+        yield Problem("is a number of runs of an Airflow DAG", field="max_failed_runs")
     if not any(task.airflow for task in workflow.tasks):
         if workflow.max_active_tasks is not None:
             yield Problem("is for Airflow DAGs. Use a `pool` instead", field="max_active_tasks")

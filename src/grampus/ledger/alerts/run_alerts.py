@@ -198,6 +198,9 @@ def _report_failure(tx: RunTransaction, event: RunFinished, run: _Run) -> None:
         return
     graph = tx.graph(run.workflow, run.version)
     task, text = find_cause(tx, graph, event.run, event.reason)
+    paused = "SELECT paused FROM workflow WHERE name = ?"
+    if graph.workflow.max_failed_runs and tx.db.value(paused, (run.workflow,)):
+        text = f"the DAG is paused until you run `grampus workflow resume {run.workflow}`. {text}"
     for channel in channels:
         write_alert(
             tx, event.at, channel, "failed", workflow=run.workflow, run=event.run, task=task,

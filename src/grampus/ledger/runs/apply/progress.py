@@ -23,6 +23,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.airflow import explain_success
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
+from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import Overlapping, count_overlapping, overlapping
@@ -228,6 +229,8 @@ def _end_if_done(tx: RunTransaction, at: int, row: RunRow) -> bool:
             and (graph := tx.graph(row.workflow, row.version)).is_airflow
         ):
             reason = explain_success(tx.db, row.id, graph)
+        elif row.ruled and row.failed:
+            pause_if_failing(tx, at, row)
     end_run(tx, at, row, state, reason)
     return True
 

@@ -153,9 +153,15 @@ class RunViews:
         if self._db.value("SELECT hard FROM run WHERE id = ?", (run,)):
             return ()
         left = self._db.query(
-            "SELECT idx FROM task_run WHERE run = ?"
+            "SELECT idx, state FROM task_run WHERE run = ?"
             " AND state IN ('WAITING', 'READY', 'RUNNING', 'RETRYING') ORDER BY idx",
             (run,),
         )
         cleaners = {DRIVER} if graph.is_dynamic else graph.rules.cleaners
-        return tuple(graph.tasks[index].name for (index,) in left if index in cleaners)
+        if graph.is_airflow:
+            # A timeout only leaves a DAG its callbacks, and a cancellation its teardowns.
+            is_late = self._db.value("SELECT expired FROM run WHERE id = ?", (run,))
+            role = "callbacks" if is_late else "teardown"
+            roles = [task.airflow and task.airflow.role for task in graph.tasks]
+            left = [(n, state) for n, state in left if state != "WAITING" or roles[n] == role]
+        return tuple(graph.tasks[index].name for index, _ in left if index in cleaners)
