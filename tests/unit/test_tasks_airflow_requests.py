@@ -468,3 +468,40 @@ def test_the_callback_of_a_dag_gets_the_task_that_ended_it(monkeypatch, run_stat
     tasks = [replace(status("a"), tries=4, **first), replace(status("z"), **last)]
     callbacks.run_callbacks(dag, supervisor(run("own", 10, run_state), tasks={"own": tasks}))
     assert seen == [("a", 4)]
+
+
+def with_prior_xcoms(monkeypatch, *runs, version="3.3.2", limit=9):
+    """Each run has pushed its id, except for `empty`."""
+    names = imported("supervisor").prior_runs.__globals__
+    monkeypatch.setitem(names, "version", lambda: version)
+    monkeypatch.setitem(names, "MAX_RUNS", limit)
+    asking = supervisor(*(replace(each, number=-n) for n, each in enumerate(runs)))
+    asking.cluster.xcoms = lambda task, id: {} if id == "empty" else {-1: {"k": id}}
+    return asking
+
+
+def pull_prior(asking, kind="GetXComSequenceSlice"):
+    answer = send(asking, kind, include_prior_dates=True, start=None, stop=None, step=None)
+    return answer.value if kind == "GetXCom" else answer.root
+
+
+def test_prior_dates_give_the_latest_xcom_or_all_of_them(monkeypatch):
+    earlier = run("empty", 9), run("b", 8), run("replaced", 8), run("a", 7)
+    asking = with_prior_xcoms(monkeypatch, run("later", 11), run("own", 10), *earlier)
+    assert (pull_prior(asking, "GetXCom"), pull_prior(asking)) == ("b", ["a", "b"])
+    send(asking, "SetXCom", value="now")
+    assert (pull_prior(asking, "GetXCom"), pull_prior(asking)) == ("now", ["a", "b", "now"])
+    asking = with_prior_xcoms(monkeypatch, *earlier, run("undated", 1, logical_date="none"))
+    assert pull_prior(asking, "GetXCom") == "undated"
+    assert pull_prior(with_prior_xcoms(monkeypatch, *earlier, limit=4)) == ["a", "b"]
+    asking = with_prior_xcoms(monkeypatch, *earlier, limit=3)
+    assert pull_prior(asking, "GetXCom") == "b"
+    with pytest.raises(TaskFailure, match="more than 3 runs"):
+        pull_prior(asking)
+
+
+@pytest.mark.parametrize(("version", "expected"), [("3.2.1", ["a"]), ("3.2.2", [])])
+def test_prior_dates_of_another_dag_follow_the_version(monkeypatch, version, expected):
+    asking = with_prior_xcoms(monkeypatch, run("later", 11), run("a", 7), version=version)
+    asking.runs.own = asking.runs.own._replace(dag="consumer")
+    assert pull_prior(asking) == expected

@@ -22,6 +22,7 @@ from grampus.tasks.airflow.engine.assets import Assets
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.engine.rendered_fields import record_fields
 from grampus.tasks.airflow.other_runs import DagRun, Runs
+from grampus.tasks.airflow.prior_xcoms import prior_runs
 from grampus.tasks.failure import TaskFailure, one_line
 
 #: Stands for Airflow 2's `key=None`, which pulls what a task has pushed last.
@@ -151,14 +152,25 @@ class Supervisor:
     def _xcoms(self, request: Any, only: int = -1) -> dict[int, Any]:
         """Returns the values of the requested key, in the order of their map indexes. `only` is a
         map index if no other is needed."""
-        if getattr(request, "include_prior_dates", False):
+        run = self.runs.with_id(request.dag_id, request.run_id)
+        return self._xcoms_in(run, request, only) if run else {}
+
+    def _xcoms_by_run(self, request: Any, only: int | None = None) -> Iterator[dict[int, Any]]:
+        index = -1 if only is None else only
+        if not getattr(request, "include_prior_dates", False):
+            yield self._xcoms(request, index)
+            return
+        if self.settings.airflow == 2:  # It expects one value where this library returns a list.
             self._refuse("reading the XComs of earlier runs (include_prior_dates)")
+        is_single = only is not None
+        for run in prior_runs(self.runs, request.dag_id, request.run_id, latest_first=is_single):
+            yield self._xcoms_in(run, request, index)
+
+    def _xcoms_in(self, run: DagRun, request: Any, only: int) -> dict[int, Any]:
         task, index = request.task_id, self.attempt.map_index
-        if not self._is_own_run(request):
-            found = {}
-            if run := self.runs.with_id(request.dag_id, request.run_id):
-                found = self.cluster.xcoms(name_of(task), run.id)
-                self.runs.note_input(run, name_of(task), is_xcom=True)
+        if run is not self.runs.own:
+            found = self.cluster.xcoms(name_of(task), run.id)
+            self.runs.note_input(run, name_of(task), is_xcom=True)
         elif task == self.attempt.step.task:
             found = (self.cluster.xcoms(name_of(task)) if index >= 0 else {}) | {index: self.xcom}
         elif only == index >= 0 and task not in self._fetched:
@@ -174,7 +186,7 @@ class Supervisor:
 
     def _get_xcom(self, request: Any) -> Any:
         index = -1 if request.map_index is None else request.map_index
-        value = self._xcoms(request, index).get(index)
+        value = next((x[index] for x in self._xcoms_by_run(request, index) if index in x), None)
         return make(comms.XComResult, key=request.key, value=copy.deepcopy(value))
 
     def _count_xcoms(self, request: Any) -> Any:
@@ -187,7 +199,9 @@ class Supervisor:
         return make(comms.XComSequenceIndexResult, root=copy.deepcopy(values[request.offset]))
 
     def _get_xcom_slice(self, request: Any) -> Any:
-        values = list(self._xcoms(request).values())[request.start : request.stop : request.step]
+        items = [item for found in self._xcoms_by_run(request) for item in found.items()]
+        items.sort(key=lambda item: item[0])
+        values = [value for _, value in items][request.start : request.stop : request.step]
         return make(comms.XComSequenceSliceResult, root=copy.deepcopy(values))
 
     def _get_variable(self, request: Any) -> Any:
