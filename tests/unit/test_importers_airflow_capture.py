@@ -90,10 +90,10 @@ def test_a_secrets_backend_is_kept_with_its_token_as_a_secret(tmp_path):
 
 
 def test_only_the_variables_that_a_project_uses_are_taken_from_a_shell(tmp_path):
-    env = dict.fromkeys(["AWS_REGION", "STAGE", "MINE"], "a")
+    env = dict.fromkeys(["AWS_REGION", "DO_NOT_TRACK", "STAGE", "MINE"], "a")
     files = {"profiles.yml": "env_var('STAGE')", ".env": f"{TIME_ZONE}=Asia/Tokyo"}
     plan, file = imported(tmp_path, files, env=env, saw_scheduler=False)
-    assert list(file.env) == ["AWS_REGION", "STAGE"]
+    assert list(file.env) == ["AWS_REGION", "DO_NOT_TRACK", "STAGE"]
     assert plan.warnings[0].endswith(": MINE")
     assert f".env:1 has another {TIME_ZONE}" in plan.warnings[2]
 
@@ -105,6 +105,11 @@ def test_only_the_variables_that_a_project_uses_are_taken_from_a_shell(tmp_path)
         ({"airflow": "2.5.0"}, "Grampus supports"),
         ({"env": {"DATA": f"{HOME}/data"}}, "doesn't have: DATA"),
         ({"connections": {"dwh": {"host": "db"}}}, "Docker's network: dwh"),
+        ({"connections": {"s3": {"extra": '{"endpoint_url": "http://db:9"}'}}}, "network: s3"),
+        ({"connections": {"api": {"host": "http://db/v1"}}}, "network: api"),
+        ({"env": {"AIRFLOW_CONN_A": "mysql://me:elephants@db:1/x"}}, "network: AIRFLOW_CONN_A"),
+        ({"env": {"AIRFLOW_CONN_A": '{"host": "db"}'}}, "network: AIRFLOW_CONN_A"),
+        ({"variables": {"a": "db", "b": "x://db:y@db.invalid", "host": "db"}}, "network: host"),
         ({"dags": {"a": Dag(), "b": Dag(is_paused=True)}}, "paused in Airflow: b."),
         ({"folders": {f"{HOME}/dags": ["sales.py", "made.py"]}}, "lacks: made.py"),
         ({"folders": {f"{HOME}/config": ["airflow_local_settings.py"]}}, "lacks airflow_local"),
@@ -286,3 +291,15 @@ def test_an_empty_plugin_folder_stays_in_use(tmp_path):
 @pytest.mark.parametrize("files", [{"run.sh": "tools/bin/python"}, {"a.py": "HOME / 'tools'"}])
 def test_a_script_or_a_joined_path_can_name_a_virtual_environment(tmp_path, files):
     assert "tools/bin/python" in imported(tmp_path, files, environments={"tools": []})[0].files
+
+
+def test_a_sample_connection_is_one_until_its_password_changes(tmp_path):
+    passwords = {"ftp_default": "airflow", "postgres_default": "mine", "dwh": "airflow"}
+    plan, _ = imported(tmp_path, connections={k: {"password": v} for k, v in passwords.items()})
+    assert (plan.samples, len(plan.items)) == ({("connection", "ftp_default")}, 3)
+
+
+@pytest.mark.parametrize(("core", "expected"), [({}, "300"), ({"dagbag_import_timeout": "9"}, "9")])
+def test_cosmos_gets_time_to_fill_its_cache(tmp_path, core, expected):
+    fields = {"packages": (Package("astronomer-cosmos", "1"),), "settings": {"core": core}}
+    assert imported(tmp_path, **fields)[1].env == {"AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT": expected}

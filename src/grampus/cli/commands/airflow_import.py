@@ -75,7 +75,8 @@ def _store(
         for (kind, name), value in found.items.items():
             client.variables.put(name, value, workflows=workflows, kind=kind)
             print(f"{kind} {escape(name)}", flush=True)
-            warn_if_short(kind, name, value)
+            if (kind, name) not in found.samples:
+                warn_if_short(kind, name, value)
         for name, value in found.secrets.items():
             client.secrets.put(name, value, workflows=workflows)
             print(f"secret {name}", flush=True)

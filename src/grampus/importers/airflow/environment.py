@@ -21,7 +21,8 @@ _PADDING = "(padding)"
 #: Libraries read these without the project naming them.
 _OF_LIBRARIES = re.compile(
     r"(AIRFLOW|AWS|AZURE|GOOGLE|GCP|GCLOUD|DBT|SNOWFLAKE|DATABRICKS|MLFLOW|OPENAI|OPENLINEAGE"
-    r"|SPARK|PYSPARK|VAULT|KAGGLE|SOURCES|DESTINATION)_.*|PG[A-Z]+|TZ"
+    r"|SPARK|PYSPARK|VAULT|KAGGLE|SOURCES|DESTINATION|COSMOS|DLT|GX|SODA|HF|WANDB|ANTHROPIC|MINIO"
+    r"|NLS|TNS)_.*|PG[A-Z]+|TZ|PYTHONHASHSEED|DO_NOT_TRACK|\w+_(ANALYTICS|TELEMETRY|USAGE_STATS)\w*"
 )
 _SECRET_NAME = re.compile(r"^airflow_conn_|(^|_)(pw|psw|pat|pin|sas|salt|cookie|jwt|creds?)(_|$)")
 #: Names that say what a credential is for, or where it is.

@@ -28,6 +28,8 @@ from grampus.sdk.deploying.airflow.other_settings import DATE_DEFAULTS, unapplie
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE, head_of
 
 _OLDEST_PYTHON = (3, 11)
+#: In a URL, or in a connection that is written as JSON.
+_HOST = re.compile(r'(?:://(?:[^/\s"]*@)?|"host":\s*")([\w.-]+)')
 
 
 def plan_project(capture: Capture, root: Path) -> Plan:
@@ -59,6 +61,9 @@ def plan_project(capture: Capture, root: Path) -> Plan:
         fields["accept"] = ["no_email"]
         plan.notes.append("your Airflow has no mail server, so tasks send no emails here either")
     fields["env"] = env = task_environment(plan, capture, repository.words)
+    if any(each.name == "astronomer-cosmos" for each in capture.packages):
+        # Its cache stays behind, so the first import of each file runs dbt.
+        env.setdefault("AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT", "300")
     is_named = any(capture.home in text for text in (repository.code, *env.values()))
     if is_named and capture.home not in IMAGE_PATHS:
         env["AIRFLOW_HOME"] = capture.home  # Tasks then find the project at this path too.
@@ -151,12 +156,22 @@ def _differences(capture: Capture, repository: Repository, env: dict[str, str]) 
     ]:
         yield f"these variables name paths that this project doesn't have: {', '.join(lost)}"
     services = re.findall(r"(?m)^ {2,4}([\w.-]+):\s*$", repository.text(r"compose.*\.ya?ml$"))
-    hosts = {name: each.get("host") for name, each in capture.connections.items()}
-    hosts |= {name: value for name, value in env.items() if "HOST" in name}
-    if inner := [name for name in hosts if hosts[name] in (*services, "host.docker.internal")]:
-        yield f"these use a host that only exists in Docker's network: {listed(inner)}"
+    if inner := _users_of({*services, "host.docker.internal"}, capture, env):
+        yield f"these use a host that only exists in Docker's network: {', '.join(inner)}"
     if paused := sorted(id for id, dag in capture.dags.items() if dag.is_paused):
         yield (
             f"these DAGs are paused in Airflow: {', '.join(paused)}. Every schedule begins paused"
             " here. To hold back triggered runs too, use `grampus workflow pause` after you deploy"
         )
+
+
+def _users_of(hosts: set[str], capture: Capture, env: dict[str, str]) -> list[str]:
+    """Returns the connections, variables and environment variables that name one of the hosts."""
+    # `env` only has templates for the values that have become secrets.
+    values = [*capture.variables.items(), *((x, capture.env.get(x, env[x])) for x in env)]
+    texts = [
+        (name, f"://{each.get('host')} {each.get('extra')}")
+        for name, each in capture.connections.items()
+    ]
+    texts += [(name, f"://{text}" if "HOST" in name.upper() else text) for name, text in values]
+    return [name for name, text in texts if hosts.intersection(_HOST.findall(text))]
