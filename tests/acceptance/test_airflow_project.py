@@ -207,7 +207,9 @@ class Own(AirflowPlugin):
         (tmp_path / name).write_text(text)
     (dag,) = client.deploy(tmp_path, dry_run=True, skip_refused=True).dags
     assert not dag.deployable
-    assert dag.findings[0].text.count("on_dag_run_failed, task_instance_mutation_hook") == 1
+    listener, policy = dag.findings[0].text.partition(": ")[2].split(", ")
+    assert listener.startswith("on_dag_run_failed in ")
+    assert policy == "task_instance_mutation_hook in airflow_local_settings"
 
 
 TRIGGERING = """

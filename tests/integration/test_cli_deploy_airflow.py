@@ -45,7 +45,7 @@ def test_every_command_says_what_to_write(cli):
 
 
 def test_refused_dags_stop_a_deployment_and_are_never_pruned(cli, monkeypatch):
-    files = [facts("a"), facts("b", "sla"), facts("c", "run_as_user")]
+    files = [facts("a"), facts("b", "executor"), facts("c", "run_as_user")]
     monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
     Path("airflow.yaml").write_text("airflow: 3")
     Path("own.yaml").write_text("workflow: own\ntasks: {a: {shell: 'true'}}")
@@ -257,3 +257,22 @@ def test_a_dag_folder_that_git_ignores_is_named_as_the_cause(cli, monkeypatch):
     assert "add the line `!dags/` to .grampusignore" in cli("deploy")[2]
     Path(".grampusignore").write_text("!dags/")
     assert cli("deploy")[0] == 0
+
+
+def test_each_difference_is_printed_once(cli, monkeypatch):
+    hook = Finding("a hook isn't called", 2, difference="no_effect")
+    files = [facts(name, "resources") for name in "abcd"]
+    more = [{"variables": ("region",)}] * 2 + [{"findings": (hook,)}] * 2
+    files = [replace(x, dags=(replace(x.dags[0], **y),)) for x, y in zip(files, more, strict=True)]
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
+    Path("airflow.yaml").write_text("airflow: 3")
+    assert "c, d: differs: a hook" in cli("deploy")[2]
+    for options in (["--dry-run"], []):
+        text = "".join(cli("deploy", "--skip-refused", *options)[1:])
+        assert [text.count(x) for x in ("region", "resources", "a hook", "as it is")] == [
+            1,
+            1,
+            1,
+            0,
+        ]
+        assert "0 as in Airflow, 4 with differences, 0 refused (2 left out)" in text

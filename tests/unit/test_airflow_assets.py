@@ -129,3 +129,4 @@ def test_the_hooks_of_libraries_count_only_if_they_do_something(module, queue, c
     policy.name = "task_instance_mutation_hook"
     policy.get_hookimpls.return_value = [Mock(function=function)]
     assert len(hooks.uncalled_hooks()) == count
+    assert all(each.endswith(f" in {module}") for each in hooks.uncalled_hooks())

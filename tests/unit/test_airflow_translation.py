@@ -14,6 +14,7 @@ from grampus.domain.airflow.facts import (
     Timetable,
     name_of,
 )
+from grampus.domain.airflow.minor_differences import ALWAYS_MINOR
 from grampus.domain.workflow import Length, PoolClaim, Retry
 from grampus.errors import InvalidInput
 from grampus.sdk.answers import DagReport
@@ -44,7 +45,8 @@ def test_refusals_cannot_be_accepted(name):
 def test_a_difference_has_to_be_accepted(name):
     difference = tables.DIFFERENT[name][0]
     assert difference in tables.DIFFERENCES
-    airflow = 2 if name == "deferrable" else 3  # Only the emulation has this difference.
+    # Only the emulation holds back a DAG without a schedule for these.
+    airflow = 2 if name in ("deferrable", "sla", *ALWAYS_MINOR) else 3
     dags = dag("x", uses=(name,)), dag("y", uses=(name,))
     found = verdicts(*dags, airflow=airflow, accept={difference: ["x"]})
     assert [each.workflow is not None for each in found] == [True, False]
@@ -113,6 +115,20 @@ def test_a_tick_that_differs_late_in_the_year_is_found():
         return (after // DAY + 1 + (after // DAY == 363)) * DAY
 
     assert "Grampus at 1970-12-31T00:00" in first_other_tick(Timetable("0 0 * * *"), theirs, 0)
+
+
+@pytest.mark.parametrize(("hours", "differs"), [([1], False), ([0, 1], True), ([2], True)])
+def test_one_run_in_either_of_two_repeated_hours_is_the_same_by_the_clock(hours, differs):
+    timetable, midnight = Timetable("0 2 31 10 *", tz="Europe/Berlin"), read_date("2027-10-31")
+    ticks = [midnight.replace(hour=hour) for hour in hours]
+    ticks += [midnight.replace(year=year, hour=1) for year in (2028, 2029)]
+    asked = (
+        timetable,
+        lambda at: next(x for x in map(to_ms, ticks) if x > at),
+        to_ms(midnight) - DAY,
+    )
+    assert first_other_tick(*asked)
+    assert bool(first_other_tick(*asked, by_clock=True)) == differs
 
 
 def test_code_that_needs_the_database_is_reported():

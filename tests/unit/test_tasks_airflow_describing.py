@@ -7,7 +7,7 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from grampus.domain.airflow.dates import to_datetime
-from grampus.domain.airflow.facts import DagFacts, Timetable
+from grampus.domain.airflow.facts import DagFacts, TaskFacts, Timetable
 from tests.unit.private_imports import import_with
 
 HOUR = 3_600_000
@@ -117,3 +117,31 @@ def test_only_sensors_that_sleep_give_up_their_slot():
 def test_a_branch_differs_if_its_elements_decide(classes, group, next_group, differs):
     task = operator(*classes, group=group, downstream_list=[operator(group=next_group)])
     assert describing.branches_by_element(task) == differs
+
+
+@pytest.mark.parametrize(
+    ("hours", "is_restricted", "expected"),
+    [([1, 9], False, True), ([1, 11], False, False), ([1], True, False)],
+)
+def test_events_that_have_all_passed_need_no_schedule(hours, is_restricted, expected):
+    timetable = type("EventsTimetable", (), {"__module__": "airflow.timetables.events"})()
+    timetable.event_dates = [to_datetime(each * HOUR) for each in hours]
+    timetable.restrict_to_events = is_restricted
+    assert describing._has_only_past_events(timetable, 10 * HOUR) == expected
+
+
+@pytest.mark.parametrize(
+    ("ends", "refused", "notes"),
+    [([20, 20], [0, 0], 0), ([9, 9], [0, 0], 1), ([15, 20], [1, 0], 0), ([20, None], [1, 0], 0)],
+)
+def test_the_dates_of_tasks(ends, refused, notes):
+    uses = "a task's own start_date", "a task's own end_date"
+    tasks = [
+        Mock(start_date=to_datetime(start * HOUR), end_date=end and to_datetime(end * HOUR))
+        for start, end in zip((8, 9), ends, strict=True)
+    ]
+    timetable = Timetable(every=2 * HOUR, interval=None)
+    facts = DagFacts("d", (TaskFacts("t", uses=uses),) * 2, timetable=timetable)
+    facts = describing._with_task_dates(facts, Mock(tasks=tasks, end_date=None), 10 * HOUR)
+    assert [each.has_begun for each in facts.tasks] == [True, False]
+    assert ([x.uses.count(uses[1]) for x in facts.tasks], len(facts.findings)) == (refused, notes)

@@ -49,16 +49,22 @@ def print_dags(result: Deployment) -> None:
     """Prints what differs from Airflow or is refused. A plan also lists the other DAGs."""
     if not result.dags:
         return
+    from grampus.domain.airflow.tables import NOTED
+    from grampus.sdk.deploying.airflow.problems import blocking_problems
+
     # The emulation has another library and other providers, which no check covers.
     is_upgraded = any(is_emulated(dag.airflow, dag.library) for dag in result.dags)
     verdict = "can be deployed, but test it first" if is_upgraded else "runs as it is"
     same = "without detected differences" if is_upgraded else "as in Airflow"
-    for dag in result.dags:
-        if result.dry_run and not dag.findings:
-            print(escape(str(Problem(verdict, dag.file, dag.line, dag.dag))))
+    for dag in result.dags if result.dry_run else ():
+        if all(finding.difference in NOTED for finding in dag.findings):
+            text = "can be deployed, with the differences in the notes" if dag.findings else verdict
+            print(escape(str(Problem(text, dag.file, dag.line, dag.dag))))
         for finding in dag.findings:
-            if result.dry_run or not finding.accepted:
+            if finding.accepted and finding.difference not in NOTED:
                 print(escape(str(dag.describe(finding))))
+    for problem in blocking_problems(result.dags):
+        print(escape(str(problem)))
     counts = Counter(dag.status for dag in result.dags)
     left_out = sum(not dag.deployable for dag in result.dags)
     print(

@@ -154,13 +154,21 @@ def _latest_tick(timetable: Timetable, at: int) -> int:
     raise ValueError(f"the schedule has no tick before {to_datetime(at)}")
 
 
-def first_other_tick(timetable: Timetable, theirs: Callable[[int], int], now: int) -> str:
+def first_other_tick(
+    timetable: Timetable, theirs: Callable[[int], int], now: int, *, by_clock: bool = False
+) -> str:
     """Describes the first tick within 400 days on which Airflow and Grampus disagree, or returns
     "". `theirs` returns Airflow's next tick. The times of day repeat, so after the first day one
-    tick a day is compared, except when the clocks change."""
+    tick a day is compared, except when the clocks change. With `by_clock`, it doesn't matter in
+    which of two repeated hours a run starts."""
     schedule, tz, at = schedule_of(timetable), timetable.tz, now
     while at < now + 400 * _DAY:
         ours, other = next_tick(schedule, at), theirs(at)
+        if by_clock and ours is not None and ours != other:
+            is_repeated = local_text(ours, tz) == local_text(other, tz)
+            if is_repeated and next_tick(schedule, ours) == theirs(other):
+                at = max(ours, other)
+                continue
         if ours != other:
             shown = "never" if ours is None else f"at {_with_offset(ours, tz)}"
             return f"Airflow starts a run at {_with_offset(other, tz)}, but Grampus {shown}"

@@ -54,7 +54,7 @@ class Finding(Struct, frozen=True):
     text: str
     line: int | None = None
     task: str = ""
-    #: Its name in `tables.DIFFERENCES`; "" for a refusal.
+    #: Its name in `tables.DIFFERENCES`, or `tables.MINOR`; "" for a refusal.
     difference: str = ""
 
 
@@ -117,6 +117,10 @@ class TaskFacts(Struct, frozen=True, omit_defaults=True):
     outlets: tuple[Asset, ...] = ()
     #: The digest of the graph up to this task.
     shape: str = ""
+    #: False if it has an `sla`, but no address or no mail server for reporting a miss.
+    may_mail: bool = True
+    #: It has its own `start_date`, which the logical dates of new runs have passed.
+    has_begun: bool = False
 
 
 class ParamFacts(Struct, frozen=True, omit_defaults=True):
@@ -159,6 +163,7 @@ class DagFacts(Struct, frozen=True, omit_defaults=True):
     dag_count: int = 0
     #: The file whose top-level code created it, which its own file may only have imported.
     origin: str = ""
+    max_failed_runs: int = 0
 
 
 class FileFacts(Struct, frozen=True, omit_defaults=True):

@@ -7,11 +7,11 @@ dbt imports every module whose name begins with `dbt_` as a plugin.
 from __future__ import annotations
 
 import ast
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from grampus.domain.airflow.facts import DagFacts, FileFacts
+from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding
 
 
 def count_siblings(name: str, dags: Mapping[str, object], origins: Mapping[int, str]) -> int:
@@ -29,6 +29,22 @@ def has_logic(module: ast.Module) -> bool:
             case ast.If(test) if not ast.unparse(test).startswith(("__name__", "TYPE_CHECKING")):
                 return True
     return False
+
+
+def with_findings(
+    dags: Sequence[DagFacts], module: ast.Module, find: Callable[[ast.stmt], list[Finding]]
+) -> list[DagFacts]:
+    """Gives the findings of a statement to the DAGs that it creates or adds tasks to. Those of
+    other code, such as a shared function, go to all DAGs of the file."""
+    lines = {dag.id: {dag.line, *(task.line for task in dag.tasks)} for dag in dags}
+    found = {dag.id: list(dag.findings) for dag in dags}
+    for statement in module.body:
+        if findings := find(statement):
+            first = min(x.lineno for x in (statement, *getattr(statement, "decorator_list", ())))
+            span = range(first, (statement.end_lineno or first) + 1)
+            for id in [id for id in lines if not lines[id].isdisjoint(span)] or lines:
+                found[id] += findings
+    return [replace(dag, findings=tuple(found[dag.id])) for dag in dags]
 
 
 def without_imported_dags(files: Sequence[FileFacts]) -> list[FileFacts]:

@@ -16,6 +16,9 @@ DIFFERENCES = (
     "reads_variables", "other_schedule",
     "mapped_branches",
 )  # fmt: skip
+MINOR = "minor"
+#: These need no `accept`, and get one note for all DAGs.
+NOTED = (MINOR, "reads_variables")
 
 #: Arguments that become part of the workflow.
 TRANSLATED = frozenset({
@@ -110,7 +113,7 @@ _UNAVAILABLE = {
     **dict.fromkeys(("task_state_store", "asset_state_store"), "Airflow's state store"),
     **dict.fromkeys(("inlet_events", "triggering_asset_events"), "asset events"),
     "include_prior_dates": "the XComs of earlier runs",
-    "fail_when_dag_is_paused": "Airflow's database",
+    "fail_when_dag_is_paused": "the record of the other DAG",
 }  # fmt: skip
 
 #: Advice for a file whose import error contains the key. The first match counts.
@@ -168,10 +171,19 @@ def likely_failures(tree: ast.AST, library: str = "", has_assets: bool = False) 
         if has_assets and name == "created_dagruns":
             text = "the created_dagruns of an asset event may be empty, even if it has started runs"
             found.setdefault(name, Finding(text, node.lineno, difference="no_effect"))
-        if has_assets and _UNAVAILABLE.get(name) == "asset events":
+        if (needed := _UNAVAILABLE.get(name)) is None or library.startswith("2."):
             continue
-        if name in _UNAVAILABLE and not library.startswith("2."):
-            text = f"{name} needs {_UNAVAILABLE[name]}, so code that uses it fails"
+        if has_assets and needed == "Airflow's database":
+            text = f"{name} needs {needed}, so code that uses it fails, as it does in Airflow 3"
+            found.setdefault(name, Finding(text, node.lineno, difference=MINOR))
+        elif has_assets and name == "include_prior_dates":
+            text = (
+                f"{name} lists the values of several runs oldest first, while Airflow leaves the"
+                " order to its database. To get only the latest one, pass map_indexes=-1"
+            )
+            found.setdefault(name, Finding(text, node.lineno, difference=MINOR))
+        elif not (has_assets and needed == "asset events"):
+            text = f"{name} needs {needed}, so code that uses it fails"
             found.setdefault(name, Finding(text, node.lineno, difference="may_fail"))
     return list(found.values())
 

@@ -53,7 +53,7 @@ def with_condition(facts: DagFacts, dag: Any, now: int) -> DagFacts:
     uses = list(dict.fromkeys(_refused_in(condition)))
     # Airflow 2 gives a run outside these dates no tasks.
     starts = [to_ms(each.start_date) for each in (dag, *dag.tasks) if each.start_date]
-    if is_of_2 and (dag.end_date or min(starts, default=0) > now):
+    if is_of_2 and (any(x.end_date for x in (dag, *dag.tasks)) or min(starts, default=0) > now):
         uses.append("a schedule on datasets with an end_date or a future start_date")
     if uses:
         return replace(facts, uses=(*facts.uses, *uses))

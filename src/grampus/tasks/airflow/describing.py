@@ -14,9 +14,9 @@ from airflow.timetables.base import TimeRestriction
 from msgspec.structs import replace
 
 from grampus.domain.airflow.assets import assets_in, key_of
-from grampus.domain.airflow.dates import schedule_of, to_ms
+from grampus.domain.airflow.dates import interval_at, schedule_of, to_ms
 from grampus.domain.airflow.facts import DagFacts, Finding, TaskFacts, Timetable, prefixes_of
-from grampus.domain.airflow.tables import REPLACE_SCHEDULE, SUPPORTED
+from grampus.domain.airflow.tables import MINOR, REPLACE_SCHEDULE, SUPPORTED
 from grampus.domain.schedules.schedule import check_schedule, next_tick
 from grampus.tasks.airflow import asset_facts
 from grampus.tasks.airflow.expansion import (
@@ -72,8 +72,27 @@ def describe(dag: Any, lines: Lines, now: int, has_assets: bool = False) -> DagF
         owners=tuple(sorted(owners - {"airflow"})),
         has_callbacks=bool(reports or dag.on_success_callback or dag.on_failure_callback),
         uses=tuple(uses),
+        max_failed_runs=max(dag.max_consecutive_failed_dag_runs, 0),
     )
-    return _with_assets(facts, dag, now) if has_assets else _with_schedule(facts, dag, now)
+    if not has_assets:
+        return _with_schedule(facts, dag, now)
+    return _with_task_dates(_with_assets(facts, dag, now), dag, now)
+
+
+def _with_task_dates(facts: DagFacts, dag: Any, now: int) -> DagFacts:
+    """`default_args` often gives all tasks other dates than their DAG."""
+    tasks, end = [], _latest(dag)
+    for each, task in zip(facts.tasks, dag.tasks, strict=True):
+        if "a task's own start_date" in each.uses:
+            date = interval_at(facts.timetable or Timetable(), now)[0]
+            each = replace(each, has_begun=to_ms(task.start_date) <= date)
+        if task.end_date == end:
+            each = replace(each, uses=tuple(x for x in each.uses if x != "a task's own end_date"))
+        tasks.append(each)
+    if end and to_ms(end) < now:
+        text = "runs that you start after the end_date have tasks, while Airflow may give them none"
+        facts = replace(facts, findings=(*facts.findings, Finding(text, facts.line, "", MINOR)))
+    return replace(facts, tasks=tuple(tasks))
 
 
 def _with_assets(facts: DagFacts, dag: Any, now: int) -> DagFacts:
@@ -85,8 +104,19 @@ def _with_assets(facts: DagFacts, dag: Any, now: int) -> DagFacts:
             return facts
     if asset_facts.is_partitioned(timetable):
         return replace(facts, uses=(*facts.uses, "a schedule with asset partitions"))
-    dates = {name: getattr(dag, name) for name in ("start_date", "end_date", "catchup", "tasks")}
+    if _has_only_past_events(timetable, now):
+        text = "all dates of the EventsTimetable have passed, so no run starts by itself"
+        return replace(facts, findings=(Finding(text, facts.line, "", MINOR),))
+    dates = {name: getattr(dag, name) for name in ("start_date", "catchup", "tasks")}
+    dates["end_date"] = _latest(dag)
     return _with_schedule(facts, SimpleNamespace(timetable=timetable, **dates), now, True)
+
+
+def _has_only_past_events(timetable: Any, now: int) -> bool:
+    kind = type(timetable)
+    if kind.__name__ != "EventsTimetable" or not kind.__module__.startswith(_BUILT_IN):
+        return False
+    return not timetable.restrict_to_events and all(to_ms(x) < now for x in timetable.event_dates)
 
 
 def with_variables(facts: DagFacts, dag: Any, variables: tuple[str, ...]) -> DagFacts:
@@ -162,6 +192,11 @@ def _earliest(dag: Any) -> Any:
     return min((x.start_date for x in (dag, *dag.tasks) if x.start_date), default=None)
 
 
+def _latest(dag: Any) -> Any:
+    ends = [task.end_date for task in dag.tasks]
+    return dag.end_date or (max(ends, default=None) if all(ends) else None)
+
+
 def _zone_name(zone: Any) -> str:
     offset = getattr(zone, "offset", None)
     if offset is None or offset % 3600:
@@ -207,6 +242,7 @@ def _task(task: Any, lines: Lines, decides: bool, weights: Mapping[str, int]) ->
         waits_for_dag=_waits_for_dag(task),
         pokes=_pokes(task),
         uses=tuple(_uses(task)),
+        may_mail=not _argument(task, "sla") or bool(task.email and _can_mail()),
     )
 
 

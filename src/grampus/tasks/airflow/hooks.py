@@ -28,11 +28,15 @@ def uncalled_hooks() -> list[str]:
         policies = airflow_settings.get_policy_plugin_manager()
     hook = policies.hook.task_instance_mutation_hook
     hooks += [(hook.name, each.function) for each in hook.get_hookimpls()]
-    return sorted({name for name, function in hooks if _has_effect(name, function)})
+    return sorted({f"{name} in {_module_of(x)}" for name, x in hooks if _has_effect(name, x)})
+
+
+def _module_of(function: Any) -> str:
+    return str(getattr(function, "__module__", ""))
 
 
 def _has_effect(name: str, function: Any) -> bool:
-    module = str(getattr(function, "__module__", ""))
+    module = _module_of(function)
     if name != "task_instance_mutation_hook":
         # The listeners of these libraries only send telemetry to their makers.
         return not module.startswith(("cosmos.", "dagfactory."))

@@ -11,7 +11,7 @@ import tempfile
 import time
 import traceback
 from collections import deque
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
@@ -24,8 +24,13 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.domain.airflow.dates import first_other_tick, to_datetime, to_ms
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Timetable
-from grampus.domain.airflow.imported_dags import count_siblings, has_logic, without_imported_dags
-from grampus.domain.airflow.tables import likely_failures
+from grampus.domain.airflow.imported_dags import (
+    count_siblings,
+    has_logic,
+    with_findings,
+    without_imported_dags,
+)
+from grampus.domain.airflow.tables import MINOR, likely_failures
 from grampus.tasks.airflow.dag_params import describe_params
 from grampus.tasks.airflow.describing import Lines, describe, options_digest, with_variables
 from grampus.tasks.airflow.engine.attempt import Supervising
@@ -69,7 +74,11 @@ def read_folder(root: Path, supervisor: Supervising) -> list[FileFacts]:
             elif time.monotonic() > fork.deadline:
                 os.kill(pid, signal.SIGKILL)
     hooks = uncalled_hooks()
-    found = [replace(x, dags=tuple(with_hooks(dag, hooks) for dag in x.dags)) for x in found]
+
+    def complete(dag: DagFacts) -> DagFacts:
+        return with_hooks(_with_ticks_compared(dag, supervisor.settings.assets), hooks)
+
+    found = [replace(file, dags=tuple(map(complete, file.dags))) for file in found]
     return sorted(without_imported_dags(found), key=lambda file: file.path)
 
 
@@ -94,7 +103,7 @@ def _collect(fork: _Fork, code: int, limit: float) -> FileFacts:
     with fork.answer as answer:
         answer.seek(0)
         try:
-            file = msgspec.json.decode(answer.read(), type=FileFacts)
+            return msgspec.json.decode(answer.read(), type=FileFacts)
         except msgspec.ValidationError as error:
             return FileFacts(fork.name, error=Finding(f"an argument has the wrong type: {error}"))
         except msgspec.DecodeError:
@@ -102,7 +111,6 @@ def _collect(fork: _Fork, code: int, limit: float) -> FileFacts:
             if time.monotonic() > fork.deadline:
                 text = f"importing it takes over {limit:.0f} seconds: move slow code into tasks"
             return FileFacts(fork.name, error=Finding(text))
-    return replace(file, dags=tuple(map(_with_ticks_compared, file.dags)))
 
 
 def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
@@ -121,9 +129,9 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     if supervisor.refusal:
         return FileFacts(name, error=Finding(supervisor.refusal))
     module = ast.parse(path.read_bytes() if path.suffix == ".py" else "")
-    warnings = likely_failures(module, version(), supervisor.settings.assets)
+    find = partial(likely_failures, library=version(), has_assets=supervisor.settings.assets)
     facts = [_describe(dags[each], lines, supervisor) for each in sorted(dags)]
-    facts = [replace(dag, findings=(*dag.findings, *warnings)) for dag in facts]
+    facts = with_findings(facts, module, find)
     facts = [replace(dag, origin=origins.get(id(dags[dag.id]), "")) for dag in facts]
     facts = [replace(dag, dag_count=count_siblings(dag.id, dags, origins)) for dag in facts]
     mask = supervisor.cluster.masked
@@ -146,7 +154,12 @@ def _without_caches(variables: list[str]) -> tuple[str, ...]:
 def _describe(dag: Any, lines: Lines, supervisor: Supervising) -> DagFacts:
     settings = supervisor.settings
     replace_schedule(dag, settings)
-    facts = describe(dag, lines, SystemClock().now(), settings.assets)
+    try:
+        facts = describe(dag, lines, SystemClock().now(), settings.assets)
+    except Exception as error:  # The file's other DAGs can still be deployed.
+        traceback.print_exc()
+        line = lines.get((dag.dag_id, ""))
+        return DagFacts(dag.dag_id, (), line, findings=(Finding(one_line(error), line),))
     read = _without_caches(sorted(supervisor.cluster.variables))
     if settings.assets:
         facts = replace(facts, options=options_digest(facts))
@@ -176,17 +189,20 @@ def _record_lines(file: str) -> Lines:
     return lines
 
 
-def _with_ticks_compared(dag: DagFacts) -> DagFacts:
+def _with_ticks_compared(dag: DagFacts, has_notes: bool) -> DagFacts:
     if dag.timetable and dag.timetable.cron and (text := _other_tick(dag.timetable)):
-        return replace(dag, findings=(*dag.findings, Finding(text, dag.line, "", "other_ticks")))
+        serious = _other_tick(dag.timetable, by_clock=True) if has_notes else text
+        finding = Finding(serious or text, dag.line, "", "other_ticks" if serious else MINOR)
+        return replace(dag, findings=(*dag.findings, finding))
     return dag
 
 
 @cache
-def _other_tick(timetable: Timetable) -> str:
+def _other_tick(timetable: Timetable, *, by_clock: bool = False) -> str:
     theirs = CronTriggerTimetable(timetable.cron, timezone=timetable.tz)
 
     def next_of_airflow(after: int) -> int:
         return to_ms(theirs._get_next(pendulum.instance(to_datetime(after))))
 
-    return first_other_tick(timetable, next_of_airflow, SystemClock().now() // 60_000 * 60_000)
+    now = SystemClock().now() // 60_000 * 60_000
+    return first_other_tick(timetable, next_of_airflow, now, by_clock=by_clock)

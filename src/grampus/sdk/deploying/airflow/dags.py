@@ -39,6 +39,7 @@ from grampus.sdk.deploying.airflow.packages import (
     packages_of,
     pinning_advice,
 )
+from grampus.sdk.deploying.airflow.problems import blocking_problems
 from grampus.sdk.deploying.airflow.translation import (
     READING_TASK,
     Folder,
@@ -293,11 +294,11 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
     dags, library = Dags(files={file.path for file in files}), files[0].library
     for verdict in verdicts:
         path = project.root / verdict.file
-        dags.reports.append(report := _report(verdict, folder, display_path(str(path)), library))
+        dags.reports.append(_report(verdict, folder, display_path(str(path)), library))
         if verdict.workflow:
             dags.loaded.append(Loaded(verdict.workflow, bundle, path))
-        else:
-            dags.problems += [report.describe(x) for x in report.findings if not x.accepted]
+    dags.problems = blocking_problems(dags.reports)
+    project.notes += map(Problem, notes.minor_differences(verdicts))
     project.notes += map(Problem, notes.missing_variables(files, project.root))
     project.notes += map(Problem, notes.read_variables(verdicts))
     project.notes += map(Problem, notes.lost_emails(verdicts, folder))

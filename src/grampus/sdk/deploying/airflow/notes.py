@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from grampus.domain.airflow.facts import FileFacts
+from grampus.domain.airflow.tables import MINOR
 from grampus.sdk.checkout.file_rule import listed
 from grampus.sdk.deploying.airflow.translation import Folder, Verdict
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE
@@ -36,6 +37,16 @@ def read_variables(verdicts: list[Verdict]) -> Iterator[str]:
             f"{listed([dag.id for dag in dags])}: variables are read on import ({listed(names)})."
             " Tasks see new values, but if those change DAGs, tasks or schedules, deploy again"
         )
+
+
+def minor_differences(verdicts: list[Verdict]) -> Iterator[str]:
+    dags = defaultdict(set)
+    for each in verdicts:
+        for finding in each.findings:
+            if each.dag and each.workflow and finding.difference == MINOR:
+                dags[finding.text].add(each.dag.id)
+    for text, ids in dags.items():
+        yield f"{', '.join(sorted(ids))}: {text}"
 
 
 def dags_left_out(files: list[FileFacts], *, has_home: bool) -> Iterator[str]:

@@ -13,7 +13,8 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Settings, TaskFacts, name_of
-from grampus.domain.airflow.tables import judge, starts_late, with_advice
+from grampus.domain.airflow.minor_differences import judge_dag, judge_late_start, judge_task
+from grampus.domain.airflow.tables import NOTED, judge, starts_late, with_advice
 from grampus.domain.airflow.tasks import airflow_task, plain_name
 from grampus.domain.airflow.versions import is_emulated
 from grampus.domain.definition.labels import MAX_LABELS, is_label
@@ -60,8 +61,8 @@ class Folder:
         """Projects that were deployed before a difference got its name keep deploying."""
         if finding.difference == "other_settings" and self.workflow_name(dag) in self.workflows:
             return True
-        if finding.difference in ("reads_variables", "other_schedule"):
-            return True  # Runs check the first, and airflow.yaml asks for the second.
+        if finding.difference in (*NOTED, "other_schedule"):
+            return True  # airflow.yaml itself asks for the other schedule.
         if finding.difference == "mapped_branches" and self.workflow_name(dag) in self.workflows:
             return True
         if finding.difference == "no_email" and self.lists("no_effect", dag):
@@ -145,6 +146,8 @@ def _check_other_dags(verdicts: list[Verdict], folder: Folder) -> None:
         for verdict, task in users.pop(name, ()):
             text = f"it needs the DAG {task.other_dag}, which isn't deployed"
             if name in files:
+                if verdict.dag and folder.workflow_name(verdict.dag.id) not in deployed:
+                    continue  # Both have errors of their own, which are the ones to fix.
                 text = f"it needs the DAG {task.other_dag}, which is left out: see {files[name]}"
             verdict.findings.append(finding := Finding(text, task.line, task.id, "missing_dag"))
             if verdict.dag and verdict.workflow and not folder.accepts(finding, verdict.dag.id):
@@ -154,9 +157,11 @@ def _check_other_dags(verdicts: list[Verdict], folder: Folder) -> None:
 
 def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
     yield from dag.findings
-    if not dag.tasks:
+    if not dag.tasks and all(each.difference for each in dag.findings):
         yield Finding("it has no tasks: add one, or list its file in .airflowignore", dag.line)
-    yield from judge(dag.uses, dag.line)
+    # The emulation of Airflow 2 has the differences that it was released with.
+    is_frozen, airflow = not folder.settings.frees_slots, folder.settings.airflow
+    yield from judge(dag.uses, dag.line) if is_frozen else judge_dag(dag, airflow)
     if dag.is_rescheduled:
         yield Finding("airflow.yaml replaces its schedule", dag.line, "", "other_schedule")
     if dag.variables:
@@ -165,16 +170,16 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
             " but if those change its DAGs, tasks or schedule, you have to deploy again"
         )
         yield Finding(text, dag.line, "", "reads_variables")
-    # The emulation of Airflow 2 has the differences that it was released with.
-    absent = "deferred_keeps_slot" if folder.settings.frees_slots else "mapped_branches"
+    absent = "mapped_branches" if is_frozen else "deferred_keeps_slot"
     ids = {CALLBACKS_TASK: "the task that runs callbacks"}
     groups = {task.id: task.mapped_group or task.id for task in dag.tasks if task.expand}
     for task in dag.tasks:
-        found = judge(task.uses, task.line, task.id)
+        at = task.line, task.id
+        found = judge(task.uses, *at) if is_frozen else judge_task(task, dag, airflow)
         yield from (each for each in found if each.difference != absent)
         after_mapped = any(groups[id] != task.mapped_group for id in task.upstream if id in groups)
         if starts_late(task.rule, len(task.upstream), after_mapped):
-            yield from judge([task.rule], task.line, task.id)
+            yield from judge([task.rule], *at) if is_frozen else judge_late_start(task, dag)
         if (other := ids.setdefault(name_of(task.id), task.id)) != task.id:
             text = f"it and {other} would both be named {name_of(task.id)}: rename one"
             yield Finding(text, task.line, task.id)
@@ -228,6 +233,7 @@ def _workflow(path: str, dag: DagFacts, folder: Folder) -> Workflow:
         tags=tuple(filter(is_label, dag.tags))[:MAX_LABELS],
         owners=tuple(filter(is_label, dag.owners))[:MAX_LABELS],
         airflow_rules=folder.settings.airflow,
+        max_failed_runs=dag.max_failed_runs if settings.frees_slots else 0,
     )
 
 
