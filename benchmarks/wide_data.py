@@ -1,10 +1,12 @@
-"""Measures what large results cost the leader when they pass between two workers.
+"""Measures what large results cost when they pass between two workers.
 
-    python -m benchmarks.wide_data 09e5bd91 [--results 8] [--megabytes 250] [--only bucket]
+    python -m benchmarks.wide_data 63174165 [--results 8] [--megabytes 250] [--only bucket]
 
 Three servers and two workers use TLS on loopback. One worker makes the results, and the other reads
 them. This checkout and the given commit each run once with the servers' disks, and once with
 SeaweedFS as their bucket if `weed` is found. Processor time is counted until every copy is stored.
+It includes the nodes' movers, but not the tasks. A second run with a quarter of the results gives
+the latency of `kv put`. Its control is measured while the same bytes are copied and synced.
 """
 
 from __future__ import annotations
@@ -23,10 +25,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
+
+import psutil
 
 from benchmarks.kv_grampus import port_pairs
 from benchmarks.kv_port import Processes
-from benchmarks.node import cpu_seconds
 from benchmarks.node_cost import python_of
 from grampus import Client
 from grampus.config import load_config
@@ -35,7 +39,7 @@ from tests.acceptance import seaweed
 #: A spelling of the loopback address that makes the nodes use TLS.
 HOST = "127.1"
 SERVERS, GROUPS = 3, ("make", "read")
-TIMEOUT_S = 900.0
+TIMEOUT_S, CONTROL_S = 900.0, 10.0
 SOURCE = """\
 import os
 from grampus import task, workflow
@@ -63,9 +67,13 @@ class Figures:
     """All in seconds."""
 
     run: float
-    leader: float
-    busiest_follower: float
+    #: Processor time of all nodes, and of the servers' Raft processes.
+    nodes: float
+    raft: float
     put_p99: float
+    control_p99: float
+    #: One plain copy of the same bytes.
+    copy: float
 
 
 @contextmanager
@@ -105,11 +113,46 @@ def cluster(folder: Path, python: str, env: dict[str, str]) -> Iterator[tuple[Pr
         processes.stop()
 
 
-def put_until(client: Client, stop: threading.Event, latencies: list[float]) -> None:
-    while not stop.wait(0.1):
-        began = time.perf_counter()
-        client.kv.put("wide-data", "x")
-        latencies.append(time.perf_counter() - began)
+@contextmanager
+def putting(client: Client) -> Iterator[list[float]]:
+    """Puts a key twenty times a second, and yields the list of latencies."""
+    stop, latencies = threading.Event(), list[float]()
+
+    def put() -> None:
+        while not stop.wait(0.05):
+            began = time.perf_counter()
+            client.kv.put("wide-data", "x")
+            latencies.append(time.perf_counter() - began)
+
+    writer = threading.Thread(target=put)
+    writer.start()
+    try:
+        yield latencies
+    finally:
+        stop.set()
+        writer.join()
+
+
+def p99(latencies: list[float]) -> float:
+    return statistics.quantiles(latencies, n=100, method="inclusive")[98]
+
+
+class Usage(NamedTuple):
+    """Seconds of the clock, and processor seconds of all nodes and of the Raft processes."""
+
+    at: float
+    nodes: float
+    raft: float
+
+
+def usage(processes: Processes) -> Usage:
+    nodes = [psutil.Process(processes.pid(n)) for n in range(SERVERS + len(GROUPS))]
+    children = [child for node in nodes for child in node.children()]
+    movers = [each for each in children if "grampus.cluster.streams.mover" in each.cmdline()]
+    # The third and fourth times include the movers that have ended.
+    total = sum(sum(each.cpu_times()[:4]) for each in nodes + movers)
+    raft = sum(sum(each.cpu_times()[:2]) for each in nodes[:SERVERS])
+    return Usage(time.perf_counter(), total, raft)
 
 
 def run_wide(client: Client, results: int, megabytes: int) -> None:
@@ -143,24 +186,27 @@ def measure(python: str, has_bucket: bool, results: int, megabytes: int) -> Figu
             client.set_storage("s3://team/grampus")
         run_wide(client, 1, 2)  # Warms up the workers and the bucket's client.
         leader = client.cluster().leader
-        before = [cpu_seconds([processes.pid(n)]) for n in range(SERVERS)]
-        stop, latencies = threading.Event(), list[float]()
-        writer = threading.Thread(target=put_until, args=(client, stop, latencies))
-        writer.start()
-        began = time.perf_counter()
-        try:
-            run_wide(client, results, megabytes)
-            took = time.perf_counter() - began
-        finally:
-            stop.set()
-            writer.join()
+        before = usage(processes)
+        run_wide(client, results, megabytes)
+        took = time.perf_counter() - before.at
         if not has_bucket:
             wait_for_copies(folder, results * megabytes * 10**6)
-        spent = {f"n{n}": cpu_seconds([processes.pid(n)]) - before[n] for n in range(SERVERS)}
+        after, copies = usage(processes), list[float]()
+        with putting(client) as latencies:
+            run_wide(client, max(results // 4, 1), megabytes)
+        with putting(client) as control:
+            while sum(copies) < CONTROL_S:
+                copies.append(copy_seconds(results, megabytes))
         if leader is None or client.cluster().leader != leader:
             raise SystemExit("the leader has changed: measure again on a quiet machine")
-        p99 = statistics.quantiles(latencies, n=100, method="inclusive")[98]
-        return Figures(took, spent.pop(leader), max(spent.values()), p99)
+        return Figures(
+            run=took,
+            nodes=after.nodes - before.nodes,
+            raft=after.raft - before.raft,
+            put_p99=p99(latencies),
+            control_p99=p99(control),
+            copy=statistics.median(copies),
+        )
 
 
 def publish(python: str, url: str, folder: Path) -> None:
@@ -196,8 +242,7 @@ def main() -> None:
     parser.add_argument("--only", choices=("disks", "bucket"))
     given = parser.parse_args()
     size = given.results, given.megabytes
-    copy = copy_seconds(*size)
-    print(f"{given.results} results of {given.megabytes} MB; copying them once: {copy:.1f} s")
+    print(f"{given.results} results of {given.megabytes} MB")
     with tempfile.TemporaryDirectory() as folder:
         pythons = {given.commit: python_of(given.commit, Path(folder)), "this": sys.executable}
         for storage in [given.only] if given.only else ["disks", "bucket"]:
@@ -208,13 +253,16 @@ def main() -> None:
             for name, python in pythons.items():
                 each = found[name] = measure(python, storage == "bucket", *size)
                 print(
-                    f"{storage:6} {name:9} run {each.run:5.1f} s ({each.run / copy:.1f} x copying);"
-                    f" CPU: leader {each.leader:5.2f} s, busiest follower"
-                    f" {each.busiest_follower:5.2f} s; kv put p99 {each.put_p99 * 1e3:.0f} ms",
+                    f"{storage:6} {name:9} run {each.run:.1f} s (a copy: {each.copy:.1f} s);"
+                    f" CPU: nodes {each.nodes:.1f} s, Raft processes {each.raft:.1f} s; kv put p99"
+                    f" {each.put_p99 * 1e3:.0f} ms (beside a copy: {each.control_p99 * 1e3:.0f})",
                     flush=True,
                 )
-            ratio = found["this"].leader / found[given.commit].leader
-            print(f"{storage:6} the leader needs {ratio:.2f} of its time at {given.commit}")
+            new, old = found["this"], found[given.commit]
+            print(
+                f"{storage:6} ratios: run {new.run / old.run:.2f}, nodes"
+                f" {new.nodes / old.nodes:.2f}, Raft processes {new.raft / old.raft:.2f}"
+            )
 
 
 if __name__ == "__main__":

@@ -19,8 +19,9 @@ from tests.ports import free_ports
 class Site(Ground):
     """Everything below one folder; servers are known by name."""
 
-    def __init__(self, folder: Path, names: str = "abc") -> None:
+    def __init__(self, folder: Path, names: str = "abc", tls: bool = False) -> None:
         super().__init__(folder)
+        self.tls = tls
         # Its default port can be one that another test has taken.
         self.env["GRAMPUS_WORKBENCH"] = "0"
         self.ports = dict(zip(names, free_ports(len(names)), strict=True))
@@ -28,7 +29,8 @@ class Site(Ground):
         self.workers: dict[str, Node] = {}
 
     def address(self, name: str) -> str:
-        return f"127.0.0.1:{self.ports[name]}"
+        # The shorter spelling doesn't count as loopback, so the nodes use TLS.
+        return f"{'127.1' if self.tls else '127.0.0.1'}:{self.ports[name]}"
 
     def folder_of(self, name: str) -> Path:
         return self.folder / name
@@ -41,6 +43,8 @@ class Site(Ground):
             path for name in self.ports if (path := self.folder_of(name) / "token").exists()
         )
         flags = {"server": urls, "token_file": str(token)}
+        if self.tls:
+            flags |= {"server": urls.replace("http:", "https:"), "ca": f"{token.parent}/tls/ca.pem"}
         return Client(config=load_config(flags, environ=self.env), timeout=timeout, stale=stale)
 
     # -- processes
@@ -162,8 +166,8 @@ class Site(Ground):
 
 
 @contextmanager
-def site(folder: Path, names: str = "abc") -> Iterator[Site]:
-    made = Site(folder, names)
+def site(folder: Path, names: str = "abc", tls: bool = False) -> Iterator[Site]:
+    made = Site(folder, names, tls)
     try:
         yield made
     finally:

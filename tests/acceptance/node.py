@@ -175,7 +175,7 @@ class Node:
         return data.decode(errors="replace")
 
     def ready(
-        self, within: float = PATIENCE, pattern: str = r"ready (http://127\.0\.0\.1:(\d+))\n"
+        self, within: float = PATIENCE, pattern: str = r"ready (https?://127(?:\.0\.0)?\.1:(\d+))\n"
     ) -> Node:
         assert self.process.stdout is not None
         assert says_something(self.process.stdout, within), f"not ready: {self.said()}"

@@ -1,8 +1,11 @@
 """A data frame passes between two workers while the leader is killed."""
 
 import re
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.acceptance.cluster import site
@@ -36,13 +39,18 @@ def peak_mib(node):
     return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
 
 
+def movers_of(node):
+    children = psutil.Process(node.process.pid).children()
+    return [each for each in children if "streams.mover" in str(each.as_dict(["cmdline"]))]
+
+
 @pytest.mark.parametrize(
     "size",
     [40_000_000, pytest.param(2 * 10**9, marks=[pytest.mark.peers, pytest.mark.timeout(1200)])],
 )
 def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(tmp_path, size):
     rows = size // 80
-    with site(tmp_path) as three:
+    with site(tmp_path, tls=True) as three:
         three.grow()
         for name in ("maker", "user"):
             three.worker(name, "--group", name)
@@ -60,6 +68,7 @@ def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(tmp_path, siz
             assert total == rows * (rows - 1) // 2
             assert [len(client.task(run, name).attempts) for name in ("make", "add")] == [1, 1]
             assert client.result_info(run, "make").preview.shape == (rows, 10)
+            assert movers_of(three.workers["user"])
             # The killed server counts as a follower now, and a worker may try it first.
             for _ in range(2):
                 rows += 1
@@ -68,8 +77,41 @@ def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(tmp_path, siz
                 )
         for worker in three.workers.values():
             assert "went through the follower" in worker.said()
+            assert "moves in pieces" not in worker.said()
         nodes = three.servers | three.workers
         peaks = {name: peak_mib(node) for name, node in nodes.items() if name != leader}
         print(f"peak MiB: {peaks}; private MiB of the reading task: {private_kib >> 10}")
         assert max(peaks.values()) < 500
         assert private_kib < 200_000
+
+
+@pytest.mark.peers
+@pytest.mark.timeout(1800)
+def test_a_transfer_survives_the_death_of_each_party(tmp_path):
+    def is_under_way(name):
+        with suppress(FileNotFoundError):
+            files = (three.folder_of(name) / "blobs/incoming").iterdir()
+            return any(file.stat().st_size and file not in earlier for file in files)
+
+    with site(tmp_path, tls=True) as three:
+        three.grow()
+        for name in ("maker", "user"):
+            three.worker(name, "--group", name)
+        with three.client(timeout=60) as client:
+            client.apply(three.write("pair.py", FLOW))
+            for rows, victim in enumerate(["a", "b", "c", "maker", "user"], 1_000_000):
+                earlier = set(tmp_path.glob("*/blobs/incoming/*"))
+                run = client.submit("pair", {"rows": rows}).id
+                until(partial(is_under_way, "a" if victim == "maker" else victim), 300)
+                movers = movers_of((three.servers | three.workers)[victim])
+                three.kill(victim)
+                if victim in three.servers:
+                    three.launch(victim).ready()
+                else:
+                    three.worker(victim, "--group", victim)
+                assert client.wait(run, 600).state == "SUCCEEDED"
+                assert client.result(run, "add")[0] == rows * (rows - 1) // 2
+                assert len(client.task(run, "make").attempts) == 1
+                assert movers
+                assert not psutil.wait_procs(movers, 90)[1]
+            assert "slower path" not in str(client.cluster().advice)

@@ -31,4 +31,4 @@ async def test_only_what_the_server_lacks_is_sent(content, found, expected):
 
     blobs = SimpleNamespace(size=lambda _: len(content), read=lambda _, at, n: content[at : at + n])
     await upload_blob(blobs, "hash", request, 3)
-    assert sent[1:] == [PutBlob("hash", *piece, len(content)) for piece in expected]
+    assert sent[1:] == [PutBlob("hash", *piece, len(content), True) for piece in expected]

@@ -1,9 +1,10 @@
-"""Sends a blob to a server in pieces. Workers and servers both use it."""
+"""Sends a blob to a server as a stream or in pieces. Workers and servers both use it."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
+from grampus.cluster.streams.jobs import STREAM_BYTES
 from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.errors import ProtocolError, Refused
 from grampus.protocol import BlobPiece, HasBlob, Message, PutBlob
@@ -16,12 +17,21 @@ async def upload_blob(
     hash: str,
     request: Callable[[HasBlob | PutBlob], Awaitable[Message]],
     piece_bytes: int,
+    stream: Callable[[str], Awaitable[None]] | None = None,
 ) -> None:
     """Returns when the server has the blob. After an error, another call continues where this one
     stopped."""
-    found = await request(HasBlob(hash, resumes=True))
-    if not isinstance(found, BlobPiece):
-        raise ProtocolError(f"HasBlob got the unexpected response {found!r:.100}")
+
+    async def ask(streams: bool) -> BlobPiece:
+        found = await request(HasBlob(hash, resumes=True, streams=streams))
+        if not isinstance(found, BlobPiece):
+            raise ProtocolError(f"HasBlob got the unexpected response {found!r:.100}")
+        return found
+
+    found = await ask(streams=stream is not None and blobs.size(hash) > STREAM_BYTES)
+    if stream is not None and found.streams:
+        await stream(hash)
+        found = await ask(streams=False)
     if found.size >= 0:
         return
     size = await on_blob_thread(blobs.size, hash)
@@ -31,5 +41,5 @@ async def upload_blob(
     while not last:
         data = await on_blob_thread(blobs.read, hash, offset, piece_bytes)
         last = not data or offset + len(data) >= size
-        await request(PutBlob(hash, offset, data, last, size))
+        await request(PutBlob(hash, offset, data, last, size, knows_streams=True))
         offset += len(data)

@@ -82,6 +82,8 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     copies_logs: bool = False
     #: For a server: ids of the servers among which all of its logs had two copies the last time.
     log_holders: tuple[str, ...] = ()
+    #: For a server: why nodes have lately moved large blobs in pieces instead of streams.
+    detours: dict[str, str] = {}
     #: For a server: the URL of its API. For a worker, which has no port of its own: its machine's
     #: address on the network that leads to the servers.
     address: str | None = None

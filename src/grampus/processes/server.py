@@ -21,6 +21,7 @@ import msgspec
 from grampus.cluster.monitor import About, server_key
 from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.server import ClusterServer
+from grampus.cluster.streams.movers import Movers
 from grampus.config import Config
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
@@ -63,6 +64,7 @@ from grampus.server.bucket.transfers import Transfers
 from grampus.server.diagnostics.other_servers import OtherServers
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
+from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.server.maintenance.bucket_handover import BucketHandover
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
@@ -127,7 +129,7 @@ class ClusterNode:
         renewals = read_renewals(connections.loop_reader)
         self._token = follow_node_token(identity.api_token, renewals, replica)
         keep_stored(self._token, partial(write_token_file, config.data))
-        self._local_blobs = blobs = LocalBlobStore(config.data / "blobs")
+        blobs = LocalBlobStore(config.data / "blobs")
         self._blobs = BlobReplicator(blobs, replica, peers, connections.run_readers)
         reads = connections.run_readers
         self._disk_alert = DiskAlert(blobs, reads, Proposer(replica), clock, identity.me.name)
@@ -144,6 +146,9 @@ class ClusterNode:
             server=identity.me.name, cache_limit=config.bucket_cache,
             leads=lambda: replica.is_leader, clock_doubt=lambda: self._services.clock.doubt,
         )  # fmt: skip
+        self._peer_blobs = BlobHandler(blobs)
+        if encryption is not None:
+            self._enable_streams(Movers(blobs, encryption.nodes))
         tiered = self._bucket.blobs
         self._blob_repair = BlobRepair(blobs, reads, self._blobs, tiered.outside_bucket)
         self._keys = keys = ClusterServer(
@@ -239,6 +244,19 @@ class ClusterNode:
             peers, peer_options,
         )  # fmt: skip
 
+    def _enable_streams(self, movers: Movers) -> None:
+        streams = self._blobs.streams = BlobStreams(movers, self._replica, self._peers, self._group)
+        self._peer_blobs.streams = self._bucket.blob_handler.streams = streams.grants
+
+    def _problems(self) -> dict[str, object]:
+        """Returns what this server publishes about its copies of logs, and about its streams."""
+        problems = self._services.log_problems()
+        if (streams := self._blobs.streams) is not None:
+            now = asyncio.get_running_loop().time()
+            if detours := streams.grants.detours.recent(now):
+                return {**problems, "detours": detours}
+        return problems
+
     def _make_services(self) -> Sequence[LeaderService]:
         """Returns the services that run beside the scheduler while this server leads a cluster."""
         replica, ledger, clock = self._replica, self._ledger, self._services.clock
@@ -268,7 +286,7 @@ class ClusterNode:
                 duplicate_detector=DuplicateDetector(self._group),
                 vitals=peers.vitals,
             ),
-            BlobHandler(self._local_blobs),
+            self._peer_blobs,
             LeaderHandler(
                 services.status, services.logs, services.explainer, services.clock,
                 services.traffic, self._handover.answer, services.workers.visit,
@@ -290,12 +308,13 @@ class ClusterNode:
 
         Raises SnapshotInstalled when the server has to be opened again."""
         config, encryption, services = self._config, self._encryption, self._services
-        lifecycle = self._lifecycle
+        lifecycle, streams = self._lifecycle, self._blobs.streams
         listener = Server(
             Codec[Message](Message), self._node_port, self._node_port.greet, self._group,
             on_opened=self._node_port.on_opened, hello_limit=HELLO_FRAME,
             hello_timeout=HELLO_TIMEOUT, max_connections=max_connections(),
             tls=None if encryption is None else encryption.nodes,
+            accept_stream=None if streams is None else streams.grants.accept,
         )  # fmt: skip
         await listener.start(config.listen.host, config.listen.node_port)
         # These do not wait for the API: this server may lead before its modules are loaded. The
@@ -344,7 +363,7 @@ class ClusterNode:
             *([] if encryption is None else [encryption.run()]),
         )
         (registration,) = self._tasks.start(
-            lifecycle.keep_registered(self._blob_repair, services.log_problems, services.gateway_at)
+            lifecycle.keep_registered(self._blob_repair, self._problems, services.gateway_at)
         )
         try:
             await self._tasks.wait_for_failure()
@@ -363,6 +382,8 @@ class ClusterNode:
             self._keys.close()
             self._keep_alives.close()
             await api.stop()
+            if streams is not None:
+                streams.close()
             await listener.close()
             for task in (*early, *running):
                 task.cancel()
@@ -409,7 +430,9 @@ class ClusterNode:
         except msgspec.MsgspecError:
             return None  # any user may write this key
         copies_logs = about.copies_logs or self._services.is_log_repair_due(about.log_holders)
-        return MemberLoad(about.cpu, about.memory, about.lacks, about.refuses_logs, copies_logs)
+        return MemberLoad(
+            about.cpu, about.memory, about.lacks, about.refuses_logs, copies_logs, about.detours
+        )
 
     def _find_cause(self, error: Exception) -> Exception:
         """Returns the error that made the replica end, if `error` is only a consequence of it.

@@ -103,9 +103,11 @@ from grampus.protocol.transfers import (
     HasBlob,
     HasBlobs,
     LogChunk,
+    OpenStream,
     PutBlob,
     PutBlobs,
     ReadLog,
+    StreamGrant,
 )
 from grampus.protocol.version import (
     BULK_FRAME,
@@ -187,6 +189,7 @@ __all__ = [
     "NamedLogPart",
     "OpenBulk",
     "OpenPort",
+    "OpenStream",
     "PackagesPinned",
     "PinPackages",
     "PinScope",
@@ -219,6 +222,7 @@ __all__ = [
     "Standing",
     "StartCommand",
     "Stopping",
+    "StreamGrant",
     "Sync",
     "Synced",
     "TakeOver",
@@ -270,6 +274,8 @@ Message = (
     | PutBlob
     | BlobPiece
     | PutBlobs
+    | OpenStream
+    | StreamGrant
     | HasBlobs
     | BlobSizes
     | RaftMessages

@@ -63,6 +63,8 @@ class HasBlob(Struct, frozen=True, array_like=True, tag="has-blob"):
     resumes: bool = False
     #: Set by a worker that would upload the blob to the bucket itself.
     direct: Direct | None = None
+    #: True if the sender would upload the blob as a stream.
+    streams: bool = False
 
 
 class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
@@ -72,6 +74,8 @@ class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
     offset: int
     #: Set by a worker that would read the blob from the bucket itself.
     direct: Direct | None = None
+    #: True if the sender would fetch a large blob as a stream. None from earlier releases.
+    streams: bool | None = None
 
 
 class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):
@@ -84,6 +88,8 @@ class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):
     last: bool
     #: Size of the whole blob, for which the receiver books room; 0 if the sender does not say.
     size: int = 0
+    #: False from earlier releases.
+    knows_streams: bool = False
 
 
 class PutBlobs(Struct, frozen=True, array_like=True, tag="put-blobs"):
@@ -118,3 +124,27 @@ class BlobPiece(Struct, frozen=True, array_like=True, tag="blob-piece"):
     use_followers: bool = False
     #: Only for a request with `direct`. It takes the place of `data`.
     link: BucketLink | None = None
+    #: Only for a request with `streams`: the server answers OpenStream. There is no `data` then.
+    streams: bool = False
+
+
+class OpenStream(Struct, frozen=True, array_like=True, tag="open-stream"):
+    """Asks for a stream, and ends the sender's earlier one for this blob. Answered by
+    StreamGrant."""
+
+    hash: str
+    size: int
+    uploads: bool = False
+    #: If set, the sender wants no stream, but says why it uses pieces instead.
+    problem: str = ""
+
+
+class StreamGrant(Struct, frozen=True, array_like=True, tag="stream-grant"):
+    """Admits one connection. Without a ticket, there is nothing to stream, or not yet."""
+
+    ticket: bytes = b""
+    secret: bytes = b""
+    is_busy: bool = False
+
+    def __repr__(self) -> str:
+        return "StreamGrant(...)"

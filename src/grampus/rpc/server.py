@@ -22,6 +22,7 @@ from grampus.rpc.network_fairness import NetworkFairness
 from grampus.rpc.subject import Subject
 from grampus.rpc.wire.codec import Codec
 from grampus.rpc.wire.send_buffer import LINGER_S
+from grampus.rpc.wire.tickets import AcceptStream
 from grampus.rpc.wire.tls_handshakes import Handshakes
 
 if TYPE_CHECKING:
@@ -170,7 +171,9 @@ class Server(Generic[M]):
         max_unidentified: int = 64,
         tls: Tls | None = None,
         log_failed_handshakes: bool = True,
+        accept_stream: AcceptStream | None = None,
     ) -> None:
+        self._accept_stream = accept_stream
         self._codec = codec
         self._handler = handler
         self._tasks = tasks
@@ -225,7 +228,7 @@ class Server(Generic[M]):
         self._handshakes = Handshakes(
             sock, tls.server, self._connection, self._tasks,
             timeout=self._hello_timeout, linger=LINGER_S, max_handshakes=self._max_unidentified,
-            log_failures=self._log_failed_handshakes,
+            log_failures=self._log_failed_handshakes, accept_stream=self._accept_stream,
         )  # fmt: skip
         self._handshakes.start()
 

@@ -14,6 +14,7 @@ import ssl
 from grampus.errors import FolderError, Refused
 from grampus.rpc.certificates import BadCertificate, subject_of
 from grampus.rpc.subject import SERVER, Subject
+from grampus.rpc.tls_context import node_context
 from grampus.rpc.tls_folder import TlsFolder
 
 
@@ -75,8 +76,8 @@ class NodeTls(Tls):
         folder.check()
         self.folder = folder
         self.subject = folder.subject()
-        client = _context(ssl.PROTOCOL_TLS_CLIENT, folder.authority_certificate())
-        server = _context(ssl.PROTOCOL_TLS_SERVER, folder.authority_certificate())
+        client = node_context(ssl.PROTOCOL_TLS_CLIENT, folder.authority_certificate())
+        server = node_context(ssl.PROTOCOL_TLS_SERVER, folder.authority_certificate())
         # Clients would reject the certificate of a worker.
         serves = self.subject.role == SERVER
         super().__init__(client, server if serves else None, self.subject.cluster)
@@ -94,14 +95,14 @@ class NodeTls(Tls):
 
 def pinned_tls(authority: bytes) -> Tls:
     """Returns the TLS of a node without a certificate that knows the authority to trust (PEM)."""
-    return Tls(_context(ssl.PROTOCOL_TLS_CLIENT, authority), None, "")
+    return Tls(node_context(ssl.PROTOCOL_TLS_CLIENT, authority), None, "")
 
 
 def unverified_tls() -> Tls:
     """Returns TLS that trusts any server. It may only be used to request the certificate of the
     authority.
     """
-    context = _context(ssl.PROTOCOL_TLS_CLIENT, None)
+    context = node_context(ssl.PROTOCOL_TLS_CLIENT, None)
     context.verify_mode = ssl.CERT_NONE
     return Tls(context, None, "")
 
@@ -128,17 +129,3 @@ def _load_chain(context: ssl.SSLContext, folder: TlsFolder) -> None:
         context.load_cert_chain(folder.certificate, folder.key)
     except OSError as error:
         raise FolderError(f"the certificate in {folder.path} cannot be used: {error}") from error
-
-
-def _context(protocol: int, authority: bytes | None) -> ssl.SSLContext:
-    context = ssl.SSLContext(protocol)
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.options |= ssl.OP_NO_TICKET
-    if protocol == ssl.PROTOCOL_TLS_CLIENT:
-        context.check_hostname = False
-    else:
-        context.num_tickets = 0
-        context.verify_mode = ssl.CERT_OPTIONAL
-    if authority is not None:
-        context.load_verify_locations(cadata=authority.decode("ascii"))
-    return context

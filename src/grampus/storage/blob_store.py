@@ -28,7 +28,7 @@ from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import content_hash
 from grampus.storage.blob_checks import BlobChecks
 from grampus.storage.blob_threads import sync_together
-from grampus.storage.partial_blobs import PartialBlobs, out_of_order
+from grampus.storage.partial_blobs import PartialBlob, PartialBlobs, out_of_order
 from grampus.system.disk_space import free_and_reserve
 
 log = logging.getLogger("grampus.blobs")
@@ -38,6 +38,8 @@ _HASH = re.compile(r"[0-9a-f]{64}\Z")
 _PIECE = 1024 * 1024
 #: Maximum number of files that `put_many` has open.
 _OPEN_FILES = 64
+#: Keeps the file of a stream apart from that sender's pieces. No node's name has a colon.
+_STREAM = "stream:"
 
 
 class DiskFull(Refused, OSError):
@@ -362,7 +364,7 @@ class LocalBlobStore:
         if (size := max(size, offset + len(data))) > BLOB_LIMIT:
             raise InvalidInput([_too_large(size, BLOB_LIMIT)])
         if offset == 0:
-            self._book(hash, by, size)
+            self._book(hash, by, size, is_result=bool(by))
         if (partial := self._partial.find(hash, by)) is None:
             raise out_of_order(offset, 0)
         with partial.lock:
@@ -382,15 +384,37 @@ class LocalBlobStore:
                 if last and self._partial.find(hash, by) is partial:
                     self.discard_upload(hash, by)
 
-    def _book(self, hash: str, by: str, size: int) -> None:
+    def _book(self, hash: str, by: str, size: int, is_result: bool) -> PartialBlob:
         self.discard_idle_uploads()
         with self._lock:
             self.discard_upload(hash, by)
-            if by:
+            if is_result:
                 self.require_spare(size)
             else:
                 self.require_room(size + self._partial.booked_bytes())
-            self._partial.begin(hash, by, self._temporary(), size)
+            return self._partial.begin(hash, by, self._temporary(), size)
+
+    def book_stream(self, hash: str, by: str, size: int, is_result: bool = False) -> PartialBlob:
+        """Returns the file for a stream, with the bytes of earlier tries. Raises DiskFull, for a
+        task's result already if it would reach into the reserve."""
+        self.path(hash)
+        if not 0 <= size <= BLOB_LIMIT:
+            raise InvalidInput([_too_large(size, BLOB_LIMIT)])
+        partial = self._partial.find(hash, _STREAM + by)
+        if partial is None or partial.expected != size:
+            return self._book(hash, _STREAM + by, size, is_result)
+        partial.advance(0)
+        return partial
+
+    def complete_stream(self, hash: str, by: str, partial: PartialBlob) -> None:
+        """Stores the file of a stream, which its mover has checked and synced."""
+        try:
+            self._name_durably(partial.path, hash)
+        finally:
+            self.discard_stream(hash, by)
+
+    def discard_stream(self, hash: str, by: str) -> None:
+        self._partial.discard(hash, _STREAM + by)
 
     def received(self, hash: str, by: str = "") -> int:
         """Returns the offset at which a transfer continues. It doesn't block."""

@@ -41,6 +41,10 @@ class PartialBlob:
         self.size += len(new)
         self.active_at = time.monotonic()
 
+    def advance(self, size: int) -> None:
+        """Records the progress of a stream, whose mover writes and hashes the file."""
+        self.size, self.active_at = max(self.size, size), time.monotonic()
+
 
 class PartialBlobs:
     """The unfinished transfers of one store, by hash and sender. Any thread may use it."""
@@ -51,9 +55,10 @@ class PartialBlobs:
     def find(self, hash: str, by: str) -> PartialBlob | None:
         return self._open.get((hash, by))
 
-    def begin(self, hash: str, by: str, path: Path, expected: int) -> None:
+    def begin(self, hash: str, by: str, path: Path, expected: int) -> PartialBlob:
         path.touch(0o600)
-        self._open[hash, by] = PartialBlob(path, expected)
+        partial = self._open[hash, by] = PartialBlob(path, expected)
+        return partial
 
     def discard(self, hash: str, by: str) -> None:
         if partial := self._open.pop((hash, by), None):

@@ -19,6 +19,8 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from grampus.clock import SystemClock
+from grampus.cluster.streams.client import StreamClient
+from grampus.cluster.streams.movers import Movers
 from grampus.errors import Refused
 from grampus.protocol import Message, ReadLog, Reports
 from grampus.protocol.diagnostics import Describe
@@ -278,6 +280,10 @@ class Worker:
                     shortest_lease=lambda: self._core.attempts.shortest_lease(),
                 )
                 workspace.transfer.followers = self._link.followers
+                workspace.transfer.leader = self._link.bulk_address
+                if self._tls is not None:
+                    movers = Movers(workspace.transfer.blobs, self._tls)
+                    workspace.transfer.streams = StreamClient(movers)
                 self._loops = [reading] + [
                     tasks.create_task(loop)
                     for loop in (
@@ -304,7 +310,7 @@ class Worker:
                 ]
                 await self._stopped.wait()
                 self._close()
-                await workspace.transfer.direct.close()
+                await workspace.transfer.close()
         finally:
             self._close()
             self._tasks = None

@@ -321,6 +321,10 @@ class ServerLink:
             self._is_reregistering = False
             self._servers.set_leader(address)
 
+    def bulk_address(self) -> Address | None:
+        """Returns the server to which `request` sends."""
+        return self._bulk.home
+
     async def run_bulk(self) -> None:
         """Keeps a bulk connection open to the server of the registration, until cancelled."""
         await self._bulk.run()

@@ -30,6 +30,7 @@ from grampus.consensus.membership.status import (
     MemberLoad,
     advice_on_clock,
     advice_on_logs,
+    advice_on_streams,
     advice_on_version,
     disk_problem,
     member_statuses,
@@ -445,6 +446,7 @@ class MembershipController:
         held = held_back(replica.members, self.apply_versions, version)
         todo = self._more_advice() + advice(view)
         todo += advice_on_logs(rows, self._load)
+        todo += advice_on_streams(rows, self._load)
         todo += advice_on_clock(self._doubt() if replica.is_leader else "")
         return ClusterStatus(
             cluster=self._cluster,

@@ -28,6 +28,8 @@ class MemberLoad(Struct, frozen=True):
     refuses_logs: bool = False
     #: True if it may have the only copy of some logs, because a server was removed.
     copies_logs: bool = False
+    #: Why nodes have lately moved large blobs in pieces instead of streams, by node.
+    detours: dict[str, str] = {}
 
 
 class MemberStatus(Struct, frozen=True):
@@ -215,6 +217,25 @@ def advice_on_logs(
             " server before this sentence is gone."
         )
     return sentences
+
+
+def advice_on_streams(
+    rows: tuple[MemberStatus, ...], load: Callable[[str], MemberLoad | None]
+) -> list[str]:
+    """Returns a sentence for users if large blobs take the slow path."""
+    detours = [
+        f"{node} with {row.name} ({reason})"
+        for row in rows
+        if row.role != "lost" and (report := load(row.name)) is not None
+        for node, reason in report.detours.items()
+    ]
+    if not detours:
+        return []
+    return [
+        f"Large data takes a slower path, because these nodes can't stream: {', '.join(detours)}."
+        " Streams need this release on both sides, and any proxy in front of the node port must"
+        " pass plain TCP."
+    ]
 
 
 def advice_on_clock(doubt: str) -> list[str]:

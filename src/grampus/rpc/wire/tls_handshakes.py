@@ -27,6 +27,7 @@ from typing import Any
 from grampus.rpc.address import address
 from grampus.rpc.network_fairness import NetworkFairness
 from grampus.rpc.tls_errors import client_fault
+from grampus.rpc.wire.tickets import AcceptStream, read_ticket
 
 log = logging.getLogger("grampus.rpc")
 
@@ -59,7 +60,9 @@ class Handshakes:
         linger: float,
         max_handshakes: int,
         log_failures: bool = True,
+        accept_stream: AcceptStream | None = None,
     ) -> None:
+        self._accept_stream = accept_stream
         self._listener = listener
         self._context = context
         self._connection = connection
@@ -198,12 +201,16 @@ class Handshakes:
 
     async def _handshake(self, sock: socket.socket, peer: str) -> None:
         """Performs the handshake of one client and hands the connection over."""
+        deadline = self._loop.time() + self._timeout
         try:
+            if self._accept_stream is not None and (ticket := await self._read_ticket(sock)):
+                self._accept_stream(ticket, sock)
+                return
             transport, _ = await self._loop.connect_accepted_socket(
                 self._connection,
                 sock,
                 ssl=self._context,
-                ssl_handshake_timeout=self._timeout,
+                ssl_handshake_timeout=max(deadline - self._loop.time(), self._timeout / 2),
                 ssl_shutdown_timeout=self._linger,
             )
         except OSError as error:
@@ -213,6 +220,18 @@ class Handshakes:
                 )
         else:
             self._share_read_buffer(transport)
+
+    async def _read_ticket(self, sock: socket.socket) -> bytes | None:
+        """Fails as a handshake does: it closes the socket, and raises OSError."""
+        try:
+            async with asyncio.timeout(self._timeout):
+                return await read_ticket(sock)
+        except TimeoutError:
+            sock.close()
+            raise ConnectionAbortedError from None
+        except BaseException:
+            sock.close()
+            raise
 
     def _share_read_buffer(self, transport: asyncio.BaseTransport) -> None:
         """Makes a connection use the same read buffer as all others.

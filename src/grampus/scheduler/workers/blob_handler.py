@@ -13,10 +13,24 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from grampus.cluster.streams.detours import EARLIER_RELEASE
+from grampus.cluster.streams.grants import StreamGrants
+from grampus.cluster.streams.jobs import STREAM_BYTES
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.cluster.copying import StillCopying
 from grampus.errors import NotFound, Refused
-from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
+from grampus.protocol import (
+    BlobPiece,
+    BlobSizes,
+    GetBlob,
+    HasBlob,
+    HasBlobs,
+    OpenStream,
+    PutBlob,
+    PutBlobs,
+    StreamGrant,
+)
+from grampus.rpc.subject import WORKER
 from grampus.scheduler.workers.upload_limits import UploadLimits
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
@@ -26,6 +40,7 @@ PIECE_BYTES = 4 * 1024 * 1024
 #: How long one request replicates a blob, in seconds. The worker then asks again, and the transfers
 #: resume. It is less than a worker waits for an answer.
 REPLICATION_TURN_S = 45.0
+_DISK_FULL = "the leader's disk is almost full: free some space there"
 
 
 class BlobPeers(Protocol):
@@ -67,6 +82,8 @@ class BlobHandler:
         self._peers = peers
         self._bucket = bucket
         self._uploads = UploadLimits()
+        #: Set by the owner if the cluster has TLS.
+        self.streams: StreamGrants | None = None
 
     async def answer(
         self, message: HasBlob | GetBlob | PutBlob, worker: str = "", now: int = 0
@@ -78,12 +95,28 @@ class BlobHandler:
         store a blob, Refused when a worker has too many uploads, ServerUnreachable while a server
         that may have the blob cannot be asked."""
         found = await self._find(message, worker, now)
+        if self.streams is not None and worker and _lacks_streams(message, found):
+            at = asyncio.get_running_loop().time()
+            self.streams.detours.add(f"{WORKER}/{worker}", EARLIER_RELEASE, at)
         is_large_read = isinstance(message, GetBlob) and found.size > PIECE_BYTES
         begins_upload = isinstance(message, HasBlob) and found.received == 0 and found.size < 0
         if self._bucket is not None and (is_large_read or begins_upload):
             # With a bucket, only this server may have a copy, and a second one would cost more.
             return replace(found, use_followers=not await self._bucket.has_bucket())
         return found
+
+    async def open_stream(self, message: OpenStream, role: str, name: str) -> StreamGrant:
+        """Raises Refused if the disk has no room for the blob."""
+        if self.streams is None:
+            return StreamGrant()
+        is_result = role == WORKER and message.uploads
+        forwards = is_result and not (self._bucket and await self._bucket.has_bucket())
+        try:
+            return await self.streams.answer(message, role, name, forwards=forwards)
+        except DiskFull:
+            if role != WORKER:
+                raise
+            raise Refused(_DISK_FULL) from None
 
     async def _find(self, message: HasBlob | GetBlob | PutBlob, worker: str, now: int) -> BlobPiece:
         if worker and isinstance(message, PutBlob):
@@ -139,13 +172,18 @@ class BlobHandler:
             case HasBlob():
                 spare = self._blobs.spare_bytes() if message.wants_spare else -1
                 received = self._blobs.received(message.hash, worker) if message.resumes else -1
-                return BlobPiece(self._blobs.renew(message.hash), spare=spare, received=received)
+                size = self._blobs.renew(message.hash)
+                # An upload that has begun in pieces continues that way.
+                streams = bool(self.streams and message.streams) and size < 0 and received <= 0
+                return BlobPiece(size, spare=spare, received=received, streams=streams)
             case GetBlob():
                 size = self._blobs.intact_size(message.hash)
                 if size < 0:
                     return BlobPiece(-1)
                 if size > PIECE_BYTES:  # A cached copy must not be evicted between two pieces.
                     self._blobs.touch(message.hash)
+                if self.streams and message.streams and size > STREAM_BYTES and not message.offset:
+                    return BlobPiece(size, streams=True)
                 return BlobPiece(size, self._blobs.read(message.hash, message.offset, PIECE_BYTES))
             case PutBlob():
                 piece = message.hash, message.offset, message.data, message.last
@@ -157,6 +195,12 @@ class BlobHandler:
                     if not worker:
                         raise
                     self._blobs.discard_upload(message.hash, worker)
-                    text = "the leader's disk is almost full: free some space there"
-                    raise Refused(text) from None
+                    raise Refused(_DISK_FULL) from None
                 return BlobPiece(self._blobs.size(message.hash))
+
+
+def _lacks_streams(message: HasBlob | GetBlob | PutBlob, found: BlobPiece) -> bool:
+    """Returns True if a worker of an earlier release moves a large blob."""
+    if isinstance(message, PutBlob):
+        return message.size > STREAM_BYTES and not message.knows_streams
+    return isinstance(message, GetBlob) and found.size > STREAM_BYTES and message.streams is None

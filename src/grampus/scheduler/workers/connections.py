@@ -53,6 +53,7 @@ from grampus.protocol import (
     LogsStored,
     Message,
     OpenBulk,
+    OpenStream,
     Ping,
     PinPackages,
     Pong,
@@ -355,6 +356,8 @@ class WorkerConnections:
                 hello = connection.greeting
                 worker = hello.node if isinstance(hello, Hello) else ""
                 return await self._blob_handler.answer(message, worker, self._clock.ticks())
+            case OpenStream() if isinstance(hello := connection.greeting, Hello):
+                return await self._blob_handler.open_stream(message, hello.role, hello.node)
             case PinPackages() if self._pins and isinstance(connection.greeting, Hello):
                 return await self._pins.answer(connection.greeting.node, message)
             case PutLogs() if self._logs is not None:

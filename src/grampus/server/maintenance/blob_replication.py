@@ -36,6 +36,7 @@ from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.queries.workers.worker_sessions import present_workers
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message
 from grampus.server.maintenance.blob_sender import PIECE_TIMEOUT_S, BlobSender
+from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.server.maintenance.worker_search import WorkerSearch
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
@@ -79,6 +80,8 @@ class BlobReplicator:
         self._peers = peers
         #: For blobs that only workers have. Set by the owner.
         self.workers: WorkerSearch | None = None
+        #: Set by the owner if the cluster has TLS.
+        self.streams: BlobStreams | None = None
         #: By hash, while requests wait for them.
         self._searches: weakref.WeakValueDictionary[str, _Search] = weakref.WeakValueDictionary()
         #: The spare bytes of the other servers, and when to ask again, in seconds of the loop.
@@ -164,7 +167,7 @@ class BlobReplicator:
     ) -> bool:
         """Returns False if `send` fails."""
         try:
-            await send(BlobSender(self._blobs, self._peers, to))
+            await send(BlobSender(self._blobs, self._peers, to, self.streams))
             return True
         except (GrampusError, TimeoutError) as error:
             member = self._replica.members.find(to)
@@ -205,6 +208,8 @@ class BlobReplicator:
         if (search := self._searches.get(hash)) is None:
             self._searches[hash] = search = _Search()
         async with search.lock:
+            if self.streams is not None and self._blobs.size(hash) < 0:
+                await self.streams.grants.wait_for_arrival(hash)
             if await self._files.has(hash):
                 return None
             # A search that began after this request arrived answers it too. An earlier one may have
@@ -230,8 +235,9 @@ class BlobReplicator:
                 silent.append(member.name)
                 return False
             request = partial(self._peers.request, member.id, within=PIECE_TIMEOUT_S, bulk=True)
+            stream = None if self.streams is None else partial(self.streams.pull, member.id)
             try:
-                return await self._fetch_from(request, hash, transfer)
+                return await self._fetch_from(request, hash, transfer, stream)
             except (GrampusError, TimeoutError) as error:
                 silent.append(member.name)
                 log.info(
@@ -287,12 +293,19 @@ class BlobReplicator:
         request: Callable[[GetBlob], Awaitable[Message]],
         hash: str,
         transfer: asyncio.Lock,
+        stream: Callable[[str, int], Awaitable[None]] | None = None,
     ) -> bool:
         """Fetches a blob from one node. Returns False if that node does not have it. Several nodes
         may be asked at the same time: `transfer` is held by the one whose blob is stored."""
         offset = self._blobs.received(hash)
-        got = await request(GetBlob(hash, offset))
+        got = await request(GetBlob(hash, offset, streams=stream is not None))
         async with transfer:
+            if stream is not None and isinstance(got, BlobPiece) and got.streams:
+                if self._blobs.size(hash) < 0:
+                    await stream(hash, got.size)
+                if self._blobs.size(hash) >= 0:
+                    return True
+                got = await request(GetBlob(hash, offset))
             while isinstance(got, BlobPiece) and got.size >= 0:
                 last = offset + len(got.data) >= got.size
                 await on_blob_thread(

@@ -1,13 +1,15 @@
-"""Sends blobs to one other server: small ones in batches, large ones in pieces."""
+"""Sends blobs to one other server: small ones in batches, large ones as streams or in pieces."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 
 from grampus.cluster.blob_upload import upload_blob
 from grampus.consensus.peers.connections import Peers
 from grampus.errors import ProtocolError
 from grampus.protocol import BlobSizes, HasBlobs, Message, PutBlob, PutBlobs
+from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 
@@ -21,12 +23,15 @@ class BlobSender:
     """Its methods return when the server has the blobs on its disk. They raise GrampusError and
     TimeoutError."""
 
-    def __init__(self, blobs: LocalBlobStore, peers: Peers, to: int) -> None:
+    def __init__(
+        self, blobs: LocalBlobStore, peers: Peers, to: int, streams: BlobStreams | None = None
+    ) -> None:
+        self._stream = None if streams is None else partial(streams.push, to)
         self._blobs, self._peers, self._to = blobs, peers, to
 
     async def send(self, hash: str) -> None:
         """Sends a blob of the local store, unless the server has it."""
-        await upload_blob(self._blobs, hash, self._request, PIECE_BYTES)
+        await upload_blob(self._blobs, hash, self._request, PIECE_BYTES, self._stream)
 
     async def send_missing(self, sizes: Mapping[str, int]) -> None:
         """Sends those of these blobs of the local store that the server lacks."""

@@ -90,12 +90,12 @@ class ServerLifecycle:
     async def keep_registered(
         self,
         blob_repair: BlobRepair,
-        log_problems: Callable[[], dict[str, object]],
+        problems: Callable[[], dict[str, object]],
         gateway_at: Callable[[str], str | None],
     ) -> None:
         """Keeps this server in the list of servers that clients see, by an ephemeral key. It also
         publishes the number of missing blobs, whether this server leads, and problems with copies
-        of logs."""
+        of logs and with streams."""
         identity, clock, encryption = self._identity, SystemClock(), self._encryption
         me, replica = identity.me, self._replica
         scheme = "http" if encryption is None else "https"
@@ -108,7 +108,7 @@ class ServerLifecycle:
             clock, os.urandom, None if encryption is None else encryption.nodes,
             lambda: {
                 "lacks": blob_repair.missing, "leads": replica.term if replica.is_leader else 0,
-                "gateway": gateway_at(me.host), **log_problems(),
+                "gateway": gateway_at(me.host), **problems(),
             },
         )  # fmt: skip
 

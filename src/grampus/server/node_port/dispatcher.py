@@ -32,6 +32,7 @@ from grampus.protocol import (
     Hello,
     KeysRequest,
     Message,
+    OpenStream,
     Ping,
     PutBlob,
     PutBlobs,
@@ -304,6 +305,9 @@ class _ServerHandler:
         if isinstance(message, HasBlob | GetBlob | PutBlob):
             self._check_member(hello)
             return await self._blobs.answer(message)
+        if isinstance(message, OpenStream):
+            self._check_member(hello)
+            return await self._blobs.open_stream(message, SERVER, hello.node)
         if isinstance(message, HasBlobs | PutBlobs):
             self._check_member(hello)
             return await self._blobs.answer_batch(message)

@@ -40,7 +40,9 @@ class Followers:
         #: Until when each is avoided, in seconds of the event loop.
         self._avoided: dict[Address, float] = {}
 
-    async def transfer(self, hash: str, work: Callable[[_Request], Awaitable[None]]) -> bool:
+    async def transfer(
+        self, hash: str, work: Callable[[_Request, Address], Awaitable[None]]
+    ) -> bool:
         """Runs `work` against a follower. Returns False if there is none, or if it fails.
 
         Raises StillCopying and DiskFull, because the leader would do no better."""
@@ -53,7 +55,7 @@ class Followers:
         try:
             connection = await self._connect(address)
             try:
-                await work(partial(_request, connection))
+                await work(partial(_request, connection), address)
             finally:
                 connection.close("the transfer has ended")
         except (StillCopying, DiskFull):

@@ -1,4 +1,4 @@
-"""Transfers blobs in pieces between the store of the worker and that of a server.
+"""Transfers blobs between the worker's store and a server's, as streams or in pieces.
 
 If both use the same folder (`grampus up`), every blob is already present and nothing is sent.
 """
@@ -6,17 +6,20 @@ If both use the same folder (`grampus up`), every blob is already present and no
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from functools import partial
+from weakref import WeakValueDictionary
 
 from grampus.cluster.blob_upload import upload_blob
+from grampus.cluster.streams.client import Remote, StreamClient
 from grampus.domain.run import BLOB_LIMIT
-from grampus.errors import NotFound, ProtocolError
-from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, PutBlob
+from grampus.errors import NotFound, ProtocolError, ServerUnreachable
+from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, OpenStream, PutBlob
 from grampus.protocol.direct import Direct
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.worker.link.followers import Followers
+from grampus.worker.server_selection import Address
 from grampus.worker.staging.blob_cleanup import BlobCleanup
 from grampus.worker.staging.direct_transfer import DirectTransfer
 
@@ -38,7 +41,9 @@ class BlobTransfer:
     def __init__(self, blobs: LocalBlobStore, request: SendRequest) -> None:
         self._blobs = blobs
         self._request = request
-        self._locks: dict[str, asyncio.Lock] = {}
+        #: By hash, while somebody holds them or waits for them.
+        self._fetching = WeakValueDictionary[str, asyncio.Lock]()
+        self._uploading = WeakValueDictionary[str, asyncio.Lock]()
         self._upload_slots = asyncio.Semaphore(MAX_UPLOADS)
         self._watchers: list[tuple[str, Callable[[int], None]]] = []
         self.direct = DirectTransfer(blobs, partial(_piece, request))
@@ -46,6 +51,10 @@ class BlobTransfer:
         self.cleanup: BlobCleanup | None = None
         #: Set once the worker has a link to the servers.
         self.followers: Followers | None = None
+        #: Returns the address at which `request` arrives. It is set together with `followers`.
+        self.leader: Callable[[], Address | None] = lambda: None
+        #: Set if the cluster has TLS.
+        self.streams: StreamClient | None = None
 
     @property
     def blobs(self) -> LocalBlobStore:
@@ -88,50 +97,82 @@ class BlobTransfer:
     async def fetch(self, hash: str) -> None:
         """Fetches a blob into the worker's store unless it is there. Raises NotFound if the server
         does not have it."""
-        async with self._locks.setdefault(hash, asyncio.Lock()):
+        async with self._fetching.setdefault(hash, asyncio.Lock()):
             if not self.has(hash) and await asyncio.to_thread(self._blobs.intact_size, hash) < 0:
                 await self._fetch(hash)
-        self._locks.pop(hash, None)
 
     async def _fetch(self, hash: str) -> None:
-        first = await self._fetch_piece(hash, self._request, self.direct.request())
+        first = await self._fetch_piece(hash, self._request, self.direct.request(), streams=True)
         fetch_rest = partial(self._fetch_rest, hash, first.size)
         if first.use_followers and self.followers is not None and not self.has(hash):
             await self.followers.transfer(hash, fetch_rest)
-        await fetch_rest(self._request)
+        await fetch_rest(*self._to_leader())
 
-    async def _fetch_rest(self, hash: str, size: int, request: SendRequest) -> None:
+    def _to_leader(self) -> tuple[SendRequest, Address | None]:
+        """Returns a way to send requests to the present leader, and its address."""
+        leader = self.leader()
+
+        async def request(message: Message, timeout_s: float) -> Message:
+            # The next leader's grant would be useless at this address.
+            if isinstance(message, OpenStream) and self.leader() != leader:
+                raise ServerUnreachable("the leader has changed")
+            return await self._request(message, timeout_s)
+
+        return request, leader
+
+    async def _fetch_rest(
+        self, hash: str, size: int, request: SendRequest, server: Address | None
+    ) -> None:
+        may_stream = server is not None
         while self._blobs.size(hash) < 0:
-            if (await self._fetch_piece(hash, request)).size != size:
+            piece = await self._fetch_piece(hash, request, streams=may_stream)
+            if piece.size != size:
                 raise ProtocolError(f"the size of the blob {hash} has changed")
+            if piece.streams and self.streams is not None and server is not None:
+                on_progress = partial(self._on_progress, hash, size)
+                async with self._making_room(size):
+                    await self.streams.pull(_remote(server, request), hash, size, on_progress)
+            may_stream = False
 
     async def _fetch_piece(
-        self, hash: str, request: SendRequest, direct: Direct | None = None
+        self, hash: str, request: SendRequest, direct: Direct | None = None, streams: bool = False
     ) -> BlobPiece:
         """Fetches and stores the next piece. The last one completes the blob, and so does a link to
-        the bucket."""
+        the bucket. With `streams`, the server may offer a stream instead."""
+        streams = streams and self.streams is not None
         offset = self._blobs.received(hash)
-        piece = await _piece(request, GetBlob(hash, offset, direct))
+        piece = await _piece(request, GetBlob(hash, offset, direct, streams))
         size = piece.size
         if size < 0:
             raise NotFound(f"the server does not have the blob {hash}")
         if size > BLOB_LIMIT:
             raise ProtocolError(f"the blob {hash} is too large")
+        if piece.streams and streams:
+            return piece
         if piece.link is None:
             await self._store(hash, offset, piece.data, size)
         elif not await self.direct.fetch(hash, size, piece.link, partial(self._store, hash)):
-            return await self._fetch_piece(hash, request, self.direct.refusal())
+            return await self._fetch_piece(hash, request, self.direct.refusal(), streams)
         return piece
 
     async def _store(self, hash: str, offset: int, data: bytes, size: int) -> None:
         if not data and offset < size:
             raise ProtocolError(f"the blob {hash} is shorter than its size")
         last = offset + len(data) >= size
-        try:
+        async with self._making_room(size):
             await asyncio.to_thread(self._blobs.append, hash, offset, data, last, size=size)
+        self._on_progress(hash, size)
+
+    @asynccontextmanager
+    async def _making_room(self, size: int) -> AsyncIterator[None]:
+        """If the disk turns out to be full, makes room for the next try."""
+        try:
+            yield
         except DiskFull:
             await self.make_room(size)
             raise
+
+    def _on_progress(self, hash: str, size: int) -> None:
         for watched, on_progress in self._watchers:
             if watched == hash:
                 on_progress(size)
@@ -141,7 +182,7 @@ class BlobTransfer:
         the call may then be repeated."""
         async with self._upload_slots:
             if not (await self.direct.upload(hash) or await self._upload_to_follower(hash)):
-                await self._upload(hash, self._request)
+                await self._upload(hash, *self._to_leader())
 
     async def _upload_to_follower(self, hash: str) -> bool:
         """Returns False if the blob has to go to the leader instead."""
@@ -154,14 +195,27 @@ class BlobTransfer:
             hash, partial(self._upload, hash)
         )
 
-    async def _upload(self, hash: str, request: SendRequest) -> None:
-        await upload_blob(self._blobs, hash, partial(_piece, request), PIECE_BYTES)
+    async def _upload(self, hash: str, request: SendRequest, server: Address | None) -> None:
+        stream = None
+        if self.streams is not None and server is not None:
+            stream = partial(self.streams.push, _remote(server, request))
+        async with self._uploading.setdefault(hash, asyncio.Lock()):
+            await upload_blob(self._blobs, hash, partial(_piece, request), PIECE_BYTES, stream)
 
     async def is_stored(self, hash: str) -> bool:
         """Returns True if the servers have a blob as durably as after an upload."""
         if await self.direct.is_uploaded(hash):
             return True
         return (await _piece(self._request, HasBlob(hash))).size >= 0
+
+    async def close(self) -> None:
+        if self.streams is not None:
+            self.streams.movers.close()
+        await self.direct.close()
+
+
+def _remote(server: Address, request: SendRequest) -> Remote:
+    return Remote(server, lambda message: request(message, RESPONSE_TIMEOUT_S))
 
 
 async def _piece(request: SendRequest, message: HasBlob | GetBlob | PutBlob) -> BlobPiece:

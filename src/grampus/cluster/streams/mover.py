@@ -1,0 +1,40 @@
+"""The process that moves a node's streams, one at a time. Its stdin is a socket to the node, and it
+ends when that is closed."""
+
+from __future__ import annotations
+
+import os
+import socket
+from contextlib import suppress
+
+import msgspec
+
+from grampus.cluster.streams.jobs import MESSAGE_BYTES, Credentials, Job, Report
+from grampus.cluster.streams.stream_end import StreamEnd
+
+
+def serve(node: socket.socket) -> None:
+    def send(report: Report) -> None:
+        node.send(msgspec.msgpack.encode(report))
+
+    while True:
+        message, descriptors, _, _ = socket.recv_fds(node, MESSAGE_BYTES, 2)
+        if not message:
+            return
+        job, credentials = msgspec.msgpack.decode(message, type=tuple[Job, Credentials])
+        with socket.socket(fileno=descriptors[0]) as connection:
+            final = StreamEnd(job, descriptors[1], send).run(connection, credentials)
+        os.close(descriptors[1])
+        send(final)
+
+
+def main() -> None:
+    with suppress(OSError):
+        # It gets its share of the processor, but never interrupts the node when data arrives.
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    with suppress(ConnectionError):
+        serve(socket.socket(fileno=0))
+
+
+if __name__ == "__main__":
+    main()
