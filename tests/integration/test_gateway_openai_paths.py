@@ -4,6 +4,8 @@ import json
 
 from grampus.domain.workflow import Scaling
 from grampus.gateway.connections import kept_body
+from grampus.gateway.core.openai_paths import Serving, route_openai
+from grampus.gateway.core.request import Headers, Request
 from grampus.ledger.services.queries.views import ScaledService
 from tests.integration.gateway_ground import Service, bearer, gateway, raw, read_message
 from tests.integration.test_gateway_own_tokens import ANNA, PERSONAL, REVOKED
@@ -92,3 +94,12 @@ async def test_the_version_that_an_answer_names_can_be_asked_for():
         asleep = ScaledService("etl_b", Scaling(min=0, max=1), 0, ready_within=1, model_text="m@1")
         ground.router.replace([old.view()], {"etl_b": asleep})
         assert [await status(name, TWO_TOKENS) for name in ("m@1", "m@2", "")] == [503, 404, 404]
+
+
+def test_a_routed_request_has_only_the_token_for_its_service():
+    pairs = [(b"AUTHORIZATION", b"Bearer a,b"), (b"Cookie", b"login=1"), (b"Host", b"h")]
+    request = Request(b"POST", b"/v1/rerank", Headers(pairs, is_old=False, keeps_alive=True), 0)
+    route = route_openai(request, {"a": "a"}.get, [], lambda _: [Serving("a", 2)]).route
+    added = [(b"Authorization", b"Bearer a"), (b"Grampus-Revision", b"2")]
+    assert route(body("m@1")).headers.pairs == [pairs[-1], *added]
+    assert b"no service 'b'" in route(body("b")).data
