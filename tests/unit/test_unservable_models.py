@@ -41,6 +41,7 @@ def test_only_a_fault_of_the_model_is_reported_at_once_and_not_repeated(error, l
     book.apply(text=BROKEN, replicas=1)
     assert fail(book, error) == (HOUR if lasts else 1000)
     assert [str(error) in text for _, text in told(book.ledger)] == [True] * lasts
+    assert ("service restart web" in book.service().note) == lasts
     book.do(RestartService(book.at, "web", "ann"))
     book.settle()
     assert book.live
@@ -52,7 +53,7 @@ def test_a_canary_is_rejected_at_its_first_start():
     book.settle()
     book.apply(text=BROKEN, update=StepwiseUpdate(steps=(10, 100)))
     fail(book, version=2)
-    assert "no such architecture" in book.service().rejected
+    assert book.service().rejected.endswith("no such architecture")
 
 
 def test_a_version_that_has_served_keeps_trying_as_do_all_under_older_rules():

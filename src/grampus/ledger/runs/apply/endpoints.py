@@ -117,10 +117,12 @@ def end_endpoint(
             "UPDATE task_run SET failures = (failures / ?1 + 1) * ?1 WHERE run = ?2 AND idx = ?3",
             (_SERIES, row.id, index),
         )
+        is_canary = tx.db.value("SELECT step FROM service WHERE name = ?", (row.workflow,))
+        advice = "" if is_canary else f" (to try again: grampus service restart {row.workflow})"
         make_ready(
             tx, at, row, graph, index, TaskState.RUNNING, attempt=attempt + 1,
             due=at + _UNSERVABLE_DELAY_MS, state=TaskState.RETRYING,
-            reason=f"its model can't be served: {command.error}",
+            reason=f"its model can't be served: {command.error}{advice}",
         )  # fmt: skip
         return True
     crashes = tx.db.value(
