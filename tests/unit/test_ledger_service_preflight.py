@@ -1,5 +1,6 @@
 """A new version is held back until it has been tried, and embedding models never mix."""
 
+import msgspec
 import pytest
 
 from grampus.domain.service import finish_command
@@ -236,3 +237,14 @@ def test_changing_the_recording_changes_nothing_else(state):
         for is_new in (True, False):
             assert book.serve(alias="prod")[1] == is_new
             assert look() == before
+
+
+def test_the_end_of_a_probation_names_the_live_version_during_a_rollout():
+    book = Book(StepwiseUpdate(steps=(100,)))
+    book.set(2)
+    book.do(book.verdict("admit"))
+    book.settle()
+    book.set(3)
+    book.do(EndProbation(book.at, "web", 2, True, "why"))
+    data = book.ledger.database.value("SELECT data FROM service_event ORDER BY revision DESC")
+    assert msgspec.json.decode(data).items() >= {("change", "probation-passed"), ("version", 2)}
