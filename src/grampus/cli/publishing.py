@@ -126,6 +126,8 @@ def _print_service(
     if applied.created:
         was = "" if before is None else f" (revision {before.live or before.version} before)"
         verb = "starts" if before is None else "is being updated"
+        if before is not None and before.rejected and client.service(name).info().rejected:
+            verb, was = "is applied, but rejected", ""
         note(f"service {name} {_revision(client, applied)} {verb}{was}{scaled}")
     elif before is not None and before.rejected and not client.service(name).info().rejected:
         rejected = revision_text(before.version, before.model)
