@@ -473,7 +473,7 @@ def test_the_callback_of_a_dag_gets_the_task_that_ended_it(monkeypatch, run_stat
 def with_prior_xcoms(monkeypatch, *runs, version="3.3.2", limit=9):
     """Each run has pushed its id, except for `empty`."""
     names = imported("supervisor").prior_runs.__globals__
-    monkeypatch.setitem(names, "version", lambda: version)
+    monkeypatch.setitem(names, "version", lambda package: version)
     monkeypatch.setitem(names, "MAX_RUNS", limit)
     asking = supervisor(*(replace(each, number=-n) for n, each in enumerate(runs)))
     asking.cluster.xcoms = lambda task, id: {} if id == "empty" else {-1: {"k": id}}

@@ -51,7 +51,7 @@ def judge_late_start(task: TaskFacts, dag: DagFacts) -> Iterator[Finding]:
     tasks = {each.id: each for each in dag.tasks}
     above = [_ancestors(id, tasks) for id in task.upstream]
     # A task that precedes all of them holds back Airflow too.
-    racing = set(task.upstream).union(set.union(*above) - set.intersection(*above))
+    racing = set(task.upstream).union(*above) - above[0].intersection(*above)
     if task.rule == "always" or dag.timeout or any(_waits(tasks[id]) for id in racing):
         yield from judge([task.rule], task.line, task.id)
     else:

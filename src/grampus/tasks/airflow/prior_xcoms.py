@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from datetime import datetime
+from importlib.metadata import version
 
-from grampus.tasks.airflow.library import version
 from grampus.tasks.airflow.other_runs import DagRun, Runs
 from grampus.tasks.failure import TaskFailure
 
@@ -44,4 +44,4 @@ def _date_of(run: DagRun) -> datetime:
 
 
 def _finds_run_in_any_dag() -> bool:
-    return tuple(map(int, re.findall(r"\d+", version()))) < (3, 2, 2)
+    return tuple(map(int, re.findall(r"\d+", version("apache-airflow-core")))) < (3, 2, 2)
