@@ -205,8 +205,8 @@ class ClientConnection(asyncio.Protocol):
         the bytes after it."""
         body, rest = data[: self._same_left], data[self._same_left :]
         self._same_left -= len(body)
-        if body:
-            self.on_body(body)
+        if body and self._receiving is not None:
+            self._receiving.on_body(body)
         if not self._same_left:
             self.on_message_complete()
         return rest

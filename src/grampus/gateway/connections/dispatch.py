@@ -285,13 +285,12 @@ class Dispatch(Accounting):
             self.client.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         self.client.block(False)
 
-    def _move(self, look: Callable[[], None] | None = None) -> None:
+    def _move(self, look: Callable[[], None]) -> None:
         """Frees its place. It gets to `look` for a new one before the waiting requests do."""
         place, self._place = self._place, None
         if place is not None:
             place.taken -= 1
-        if look is not None:
-            look()
+        look()
         if place is not None:
             place.offer_room()
 
@@ -419,8 +418,11 @@ class Dispatch(Accounting):
         if self._entry is not None:
             self._entry.leave()
             self._entry = None
-        if self._place is not None:
-            self._move()
+        if (place := self._place) is not None:
+            self._place = None
+            place.taken -= 1
+            if place.queue.waiting:
+                place.offer_room()
         if self._body is not None:
             self._forget_body()
         if self._timer is not None:

@@ -90,7 +90,7 @@ class Plan(Generic[Connection]):
         does, and a model server answers a GET without computing."""
         if self.moved is not None:
             return self.busy is not None
-        is_quick = replica.is_model_server and request.may_repeat
+        is_quick = request.method != b"POST" and replica.is_model_server and request.may_repeat
         return not (request.headers.upgrade or is_quick)
 
     def find_room(

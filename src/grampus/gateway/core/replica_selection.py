@@ -41,12 +41,14 @@ class Replica(Generic[Connection]):
 
     __slots__ = (
         "added", "avoided_until", "busy_until", "connecting", "has_announced", "heard", "idle",
-        "is_cut_off", "is_gone", "is_model_server", "is_silent", "leaving_limit", "limit",
-        "needs_watch", "open", "queue", "taken", "tally", "tunnels", "used", "view",
+        "is_cut_off", "is_gone", "is_model_server", "is_next", "is_silent", "leaving_limit",
+        "limit", "needs_watch", "open", "queue", "taken", "tally", "tunnels", "used", "view",
     )  # fmt: skip
 
     def __init__(self, view: EndpointView) -> None:
         self.view = view
+        #: True if it runs the next version of an update in steps.
+        self.is_next = view.share is not None
         #: Counts its requests, together with those of all replicas of this version.
         self.tally = Tally()
         #: Header lines that are added to each request for it.
@@ -82,11 +84,6 @@ class Replica(Generic[Connection]):
         #: Until this time in s the others are preferred, because it has refused a connection.
         self.avoided_until = 0.0
 
-    @property
-    def is_next(self) -> bool:
-        """True if it runs the next version of an update in steps."""
-        return self.view.share is not None
-
     def has_room(self) -> bool:
         return not self.limit or self.taken < self.limit
 
@@ -110,7 +107,7 @@ class Replica(Generic[Connection]):
     def set_view(self, view: EndpointView) -> None:
         if view.concurrency != self.view.concurrency:
             self.limit = view.concurrency or int(view.is_model_server)
-        self.view = view
+        self.view, self.is_next = view, view.share is not None
 
     def is_doubtful(self, now: float) -> bool:
         """Returns True if other replicas should be tried first."""
