@@ -7,6 +7,7 @@ import pytest
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Settings, TaskFacts, Timetable
 from grampus.domain.airflow.imported_dags import with_findings
 from grampus.domain.airflow.tables import likely_failures
+from grampus.domain.workflow import Length
 from grampus.sdk.deploying.airflow.translation import Folder, translate
 from tests.unit.test_airflow_translation import dag, verdicts
 
@@ -88,3 +89,8 @@ def test_a_finding_belongs_to_the_dag_around_it():
     dags = DagFacts("a", (), 2), DagFacts("b", (TaskFacts("t", 5),), 9)
     found = with_findings(dags, tree, likely_failures)
     assert [[x.line for x in each.findings] for each in found] == [[1, 3], [1, 5]]
+
+
+def test_a_late_start_after_one_mapped_task():
+    mapped = TaskFacts("a", expand=Length("number", number=2))
+    assert differences([mapped, TaskFacts("b", upstream=("a",), rule="one_done")]) == "minor"

@@ -92,3 +92,13 @@ def test_a_stopped_run_names_only_the_cleanup_that_will_run(role):
         dag.now += HOUR
         dag.do(c.ExpireRun, dag.scheduler.epoch, "r")
     assert dag.run.cleaning == (role,)
+
+
+def test_a_failure_does_not_claim_a_pause_that_somebody_has_asked_for():
+    dag = Failing()
+    dag.submit("a", 1)
+    dag.submit("b", 2)
+    dag.do(c.PauseWorkflow, "w", True)
+    dag.finish("a")
+    dag.finish("b")
+    assert not dag.db.one("SELECT 1 FROM run_warning")
