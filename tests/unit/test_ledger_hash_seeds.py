@@ -27,6 +27,7 @@ UNRELEASED = [
     "unit/test_ledger_homes.py",
     "unit/test_ledger_links.py",
     "unit/test_ledger_lock_keys.py",
+    "unit/test_ledger_packages.py::test_each_group_has_its_own_pins",
     "unit/test_ledger_run_warnings.py",
     "unit/test_ledger_service_addresses.py",
     "unit/test_ledger_service_preflight.py",

@@ -15,6 +15,7 @@ from grampus.ledger.deployments.commands import Deployment, deploy_commands
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs import commands as c
+from grampus.ledger.versions import newest
 from grampus.protocol import PinPackages, Report
 from grampus.scheduler.workers.package_pins import PackagePins, read_scope
 from tests.unit.runs_book import Book, refused
@@ -158,8 +159,8 @@ def test_a_huge_resolution_fits_into_a_command():
 class Project:
     """Deploys workflows, and asks for their pins as a worker does."""
 
-    def __init__(self):
-        self.book = Book()
+    def __init__(self, version=None):
+        self.book = Book(version=version or newest())
 
     async def propose(self, command):
         return [self.book.do(command)]
@@ -167,8 +168,8 @@ class Project:
     async def read_barrier(self):
         pass
 
-    def deploy(self, name, source="shop", task=TASK, bundle=None):
-        definition = c.pack_definition(Workflow(name, (task,), bundle=bundle).content())
+    def deploy(self, name, source="shop", task=TASK, bundle=None, more=()):
+        definition = c.pack_definition(Workflow(name, (task, *more), bundle=bundle).content())
         deployment = Deployment(
             source=source, checkout=Checkout(), members=[c.ApplyWorkflow(1, name, definition)],
             files=["a.yaml"],
@@ -243,3 +244,49 @@ def test_a_version_without_a_run_keeps_the_pins_of_a_deleted_trial(book):
     book.do(c.CancelRun(7, "trial", "ann"), c.DeleteRun(8, "trial"))
     book.do(c.SubmitRun(9, "first", "new", version, b"{}", "x", 0, 9))
     assert pinned(book, "first") == {"x86": "2"}
+
+
+ON_GPU = Task("b", Shell("true"), requires=("whale",), group="gpu")
+
+
+def record_on_gpu(book, run, version):
+    book.do(c.OpenWorkerSession(0, "w2", "i2", "m2", "b", True, "gpu", 4))
+    return book.do(RecordPins(5, "w2", run, 1, "key", "x86", "", (Pin("whale", version),)))
+
+
+def versions_by_task(book, run):
+    lists = list_resolutions(book.queries, "w", 1, run)
+    return {x: [r.pins[0].version for r in each.resolutions] for each in lists for x in each.tasks}
+
+
+def test_each_group_has_its_own_pins():
+    book = Book(TASK, ON_GPU)
+    book.submit("r1")
+    record(book, "r1", "2.0+cpu")
+    assert read_scope(book.queries, "r1", 1).digests == {}
+    assert record_on_gpu(book, "r1", "2.0+cu128") is True
+    assert versions_by_task(book, "r1") == {"a": ["2.0+cpu"], "b": ["2.0+cu128"]}
+
+
+def test_pins_from_before_stay_in_force_for_all_groups_until_a_refresh():
+    book = Book(TASK, ON_GPU, version=10)
+    book.submit("r1")
+    record(book, "r1", "1")
+    assert versions_by_task(book, "r1") == {"a": ["1"], "b": ["1"]}
+    book.do(RaiseVersion(11, 11))
+    assert record_on_gpu(book, "r1", "2") is False
+    assert versions_by_task(book, "r1") == {"a": ["1"], "b": ["1"]}
+    book.do(RefreshPackages(12, "w", "ann"))
+    book.submit("r2")
+    record(book, "r2", "3")
+    assert versions_by_task(book, "r2") == {"a": ["3"], "b": []}
+
+
+@pytest.mark.parametrize(("version", "expected"), [(10, None), (11, "1")])
+def test_a_project_shares_only_pins_that_are_known_to_come_from_the_same_group(version, expected):
+    project = Project(version)
+    project.deploy("both", more=(ON_GPU,))
+    record(project.book, "both", "1")
+    project.book.do(RaiseVersion(11, 11))
+    project.deploy("weekly")
+    assert project.ask("weekly") == expected

@@ -7,9 +7,9 @@ from itertools import pairwise
 import msgspec
 
 from grampus.domain.definition.pins import digest_of
-from grampus.ledger.apply_versions import PACKAGE_VERSION
+from grampus.ledger.apply_versions import GROUP_PINS_VERSION, PACKAGE_VERSION
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
-from grampus.ledger.packages.queries import read_generation
+from grampus.ledger.packages.queries import ListKey, read_generation, read_pins
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.runs import keep_package_lists, old_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -32,17 +32,22 @@ def record_pins(tx: RunTransaction, command: RecordPins) -> bool | Refusal:
     sql = "SELECT 1 FROM session WHERE name = ? AND grp = ? AND ended IS NULL"
     if tx.db.one(sql, (command.worker, group)) is None:
         return Refusal("conflict", f"only a worker of the group {group} can pin these packages")
-    digest = digest_of(command.pins)
-    added = tx.db.one(
-        "INSERT OR IGNORE INTO package_resolution VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) RETURNING 1",
-        (
-            run.workflow, read_generation(tx.db, run.workflow, run.id),
-            graph.package_lists[command.index], command.requirements, command.platform, digest,
-            command.model, command.worker, command.at,
-        ),
-    )  # fmt: skip
-    if added is None:
+    key = ListKey(
+        run.workflow,
+        read_generation(tx.db, run.workflow, run.id),
+        graph.package_lists[command.index],
+        group if tx.version >= GROUP_PINS_VERSION else None,
+    )
+    if read_pins(tx.db, key, command.requirements, command.platform) is not None:
         return False
+    digest = digest_of(command.pins)
+    row: list[str | int] = [
+        key.workflow, key.generation, key.list, command.requirements, command.platform, digest,
+        command.model, command.worker, command.at,
+    ]  # fmt: skip
+    if key.group is not None:
+        row.append(key.group)
+    tx.db.execute(f"INSERT INTO package_resolution VALUES ({', '.join('?' * len(row))})", row)
     pins = msgspec.msgpack.encode(command.pins)
     tx.db.execute("INSERT OR IGNORE INTO package_set VALUES (?, ?)", (digest, pins))
     keep_package_lists(tx, run.workflow, run.version)  # The run may be older than version 10.

@@ -7,12 +7,13 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from grampus.domain.definition.pins import Pins, decode_pins
+from grampus.ledger.apply_versions import GROUP_PINS_VERSION
+from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
 #: How many resolutions of one list are shown, or named in an assignment. These are the newest.
 MAX_LISTED = 50
-_OF_LIST = "workflow = ? AND generation = ? AND list = ?"
 _NEWEST = f"ORDER BY at DESC, requirements, platform LIMIT {MAX_LISTED}"
 #: The current pins of the project's workflows, and of trial runs of its files. Workflows that have
 #: never been refreshed come first, so that trying an upgrade in one doesn't spread to others.
@@ -26,7 +27,8 @@ WITH related (workflow, version) AS (
     JOIN workflow_version other USING (bundle)
     WHERE own.name = ?1 AND own.version = ?2 AND NOT own.trial AND other.trial
 )
-SELECT workflow, version, generation FROM related CROSS JOIN package_resolution r USING (workflow)
+SELECT DISTINCT workflow, version, generation
+FROM related CROSS JOIN package_resolution r USING (workflow)
 WHERE list = ?3 AND requirements = ?4 AND platform = ?5 AND generation = (
     SELECT coalesce(max(generation), 0) FROM package_refresh WHERE workflow = r.workflow
 )
@@ -40,6 +42,8 @@ class ListKey(NamedTuple):
     workflow: str
     generation: int
     list: str
+    #: The tasks' worker group. It is None before GROUP_PINS_VERSION, when all groups share pins.
+    group: str | None = None
 
 
 class ResolutionView(Struct, frozen=True):
@@ -55,6 +59,17 @@ class ListView(Struct, frozen=True):
     resolutions: list[ResolutionView]
 
 
+def group_of(queries: RunQueries, graph: Graph, index: int) -> str | None:
+    """Returns `ListKey.group` for a task."""
+    return graph.task(index).group if queries.has_version(GROUP_PINS_VERSION) else None
+
+
+def _of_list(key: ListKey) -> str:
+    """Returns the condition for a list's rows. Its parameters are the fields of the key."""
+    of_group = "? IS NULL" if key.group is None else "grp IN ('', ?)"
+    return f"workflow = ? AND generation = ? AND list = ? AND {of_group}"
+
+
 def read_generation(db: Database, workflow: str, run: str | None = None) -> int:
     """Returns the generation of a run, or the one that a new run would get."""
     generation: int = db.value(
@@ -68,13 +83,13 @@ def read_generation(db: Database, workflow: str, run: str | None = None) -> int:
 def read_digests(db: Database, key: ListKey) -> dict[str, str]:
     """Returns `PinScope.digests`."""
     sql = "SELECT requirements || '/' || platform, digest FROM package_resolution"
-    return dict(db.query(f"{sql} WHERE {_OF_LIST} {_NEWEST}", key))
+    return dict(db.query(f"{sql} WHERE {_of_list(key)} {_NEWEST}", key))
 
 
 def read_pins(db: Database, key: ListKey, requirements: str, platform: str) -> Pins | None:
     data = db.value(
         "SELECT pins FROM package_resolution JOIN package_set USING (digest)"
-        f" WHERE {_OF_LIST} AND requirements = ? AND platform = ?",
+        f" WHERE {_of_list(key)} AND requirements = ? AND platform = ?",
         (*key, requirements, platform),
     )
     return None if data is None else decode_pins(data)
@@ -88,14 +103,23 @@ def read_project_pins(
     if key.generation or read_pins(db, key, requirements, platform) is not None:
         return None
     version = db.value("SELECT version FROM run WHERE id = ?", (run,))
-    groups = _groups(queries, key, version)
+    groups = _groups(queries, key, version) if key.group is None else {key.group}
     rows = db.query(_OF_PROJECT, (key.workflow, version, key.list, requirements, platform))
     for workflow, other_version, generation in rows:
-        other = ListKey(workflow, generation, key.list)
-        # Only the workers that may run a workflow get a say in its packages.
-        if (found := _groups(queries, other, other_version)) and found <= groups:
-            return read_pins(db, other, requirements, platform)
+        other = ListKey(workflow, generation, key.list, key.group)
+        pins = read_pins(db, other, requirements, platform)
+        if pins is None or not (found := _groups(queries, other, other_version)):
+            continue
+        # Only the workers that may run a task get a say in its packages.
+        if found <= groups or not _is_for_all_groups(db, other, requirements, platform):
+            return pins
     return None
+
+
+def _is_for_all_groups(db: Database, key: ListKey, requirements: str, platform: str) -> bool:
+    if key.group is None:
+        return True
+    return read_pins(db, key._replace(group=""), requirements, platform) is not None
 
 
 def _groups(queries: RunQueries, key: ListKey, version: int) -> set[str]:
@@ -123,10 +147,11 @@ def list_resolutions(
     if graph is None:
         return []
     generation = read_generation(db, workflow, run)
-    lists: dict[str, ListView] = {}
-    for index, key in graph.package_lists.items():
+    lists: dict[ListKey, ListView] = {}
+    for index, name in graph.package_lists.items():
+        key = ListKey(workflow, generation, name, group_of(queries, graph, index))
         if key not in lists:
-            lists[key] = ListView([], _read_resolutions(db, ListKey(workflow, generation, key)))
+            lists[key] = ListView([], _read_resolutions(db, key))
         lists[key].tasks.append(graph.tasks[index].name)
     return list(lists.values())
 
@@ -134,7 +159,7 @@ def list_resolutions(
 def _read_resolutions(db: Database, key: ListKey) -> list[ResolutionView]:
     rows = db.query(
         "SELECT platform, model, worker, at, pins FROM package_resolution"
-        f" JOIN package_set USING (digest) WHERE {_OF_LIST} {_NEWEST}",
+        f" JOIN package_set USING (digest) WHERE {_of_list(key)} {_NEWEST}",
         key,
     )
     return [

@@ -13,6 +13,7 @@ from grampus.ledger.apply_versions import PACKAGE_VERSION
 from grampus.ledger.packages.commands import RecordPins
 from grampus.ledger.packages.queries import (
     ListKey,
+    group_of,
     read_digests,
     read_generation,
     read_pins,
@@ -41,7 +42,8 @@ def _list_key(queries: RunQueries, run: str, index: int) -> ListKey | None:
     graph = queries.graph(workflow, version)
     if graph is None or (key := graph.package_lists.get(task_index(index))) is None:
         return None
-    return ListKey(workflow, read_generation(queries.database, workflow, run), key)
+    generation = read_generation(queries.database, workflow, run)
+    return ListKey(workflow, generation, key, group_of(queries, graph, task_index(index)))
 
 
 class PackagePins:
