@@ -38,6 +38,7 @@ servers:
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  runtimeClassName: ""
   volumes: []
   volumeMounts: []
   # Settings, such as GRAMPUS_RETENTION: 90d. To read a value from a Secret, write
@@ -68,6 +69,8 @@ workerDefaults:
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  # Some clusters, such as k3s, give GPUs only to pods with `nvidia` here.
+  runtimeClassName: ""
   # Written like servers.env. Tasks get these variables too, except for GRAMPUS_*. A group's `env`
   # adds to this one.
   env: {}

@@ -60,6 +60,9 @@ tolerations: {{ toJson (.part.tolerations | default list) }}
 {{- with .part.affinity }}
 affinity: {{ toJson . }}
 {{- end }}
+{{- with .part.runtimeClassName }}
+runtimeClassName: {{ quote . }}
+{{- end }}
 {{- with .part.priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}
