@@ -73,6 +73,7 @@ class _Connection(sqlite3.Connection):
 class Database:
     def __init__(self, path: Path, revision: str = "", known: Collection[str] = ()) -> None:
         """The file must have MLflow's tables. `known` has `revision` and all that led to it."""
+        self.path = path.absolute()
         self._revision, self._known = revision, {"", *known}
         self.sql = sql = sqlite3.connect(path, isolation_level=None, factory=_Connection)
         for setting in ("journal_mode = WAL", "synchronous = NORMAL", "cache_size = -65536"):

@@ -35,6 +35,8 @@ class Engine:
     def reply(self, message: Message) -> Reply:
         db, reply = self._db, Reply()
         match message:
+            case messages.Locate():
+                reply.body = os.fsencode(db.path)
             case messages.Clear():
                 db.clear()
             case messages.Apply():

@@ -21,7 +21,7 @@ EMPTY, TORN = (0, ""), (-1, "")
 
 
 class Locate(Struct, tag=True):
-    """Asks for the position."""
+    """Asks for the position. The body of the reply is the path of the database."""
 
 
 class Clear(Struct, tag=True):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import importlib.metadata
 import logging
+import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -80,6 +81,10 @@ class Journal:
         self._position = EMPTY
         self._lock = asyncio.Lock()
         self._waiting = 0
+        #: The copy. It is known from the first turn on.
+        self.file = folder
+        #: Held while a list of experiments is read, which takes a thread.
+        self.listing = asyncio.Lock()
         #: Names the version of MLflow with which the copy has caught up once.
         self._built_file = folder / "built-by"
         self.is_rebuilding = False
@@ -141,7 +146,7 @@ class Journal:
         try:
             if not self.process.is_running:
                 await self.process.start()
-                await self.ask(messages.Locate())
+                self.file = Path(os.fsdecode((await self.ask(messages.Locate())).body))
             await self.backend.barrier()
             await self._catch_up()
             yield

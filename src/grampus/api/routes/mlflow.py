@@ -15,6 +15,7 @@ from grampus.api.experiments.artifact_pages import list_files
 from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.inputs import note_declared, note_download
 from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
+from grampus.api.experiments.listing import list_experiments
 from grampus.api.experiments.registration import describe_model, registry_command, with_original
 from grampus.api.experiments.search_limits import check_search
 from grampus.api.experiments.source_tags import with_source_tags
@@ -60,7 +61,7 @@ _RUN_VIEW = f"{VIEW_ROUTE}run"
 #: These must find the tasks that have ended, with their outcomes.
 _SEARCHES = (
     "/runs/search", "/experiments/search", "/experiments/get-by-name",
-    f"{VIEW_ROUTE}experiments", f"{VIEW_ROUTE}table", _RUN_VIEW,
+    f"{VIEW_ROUTE}table", _RUN_VIEW,
 )  # fmt: skip
 _ERRORS: tuple[tuple[type[GrampusError], int, str], ...] = (
     (NotFound, 404, "RESOURCE_DOES_NOT_EXIST"),
@@ -112,6 +113,11 @@ async def call_mlflow(request: Request, path: str) -> Response:
         # The console's search box must not start MLflow on a cluster that has never used it.
         if path == f"{VIEW_ROUTE}names" and not await _has_experiments(journal):
             return JSONResponse([])
+        if path == f"{VIEW_ROUTE}experiments" and request.method == "GET":
+            await _read_fields(request, path)
+            await include_ended_tasks(journal)
+            listed = await list_experiments(journal, caller_of(request))
+            return Response(listed, media_type="application/json")
         reply = await _call(journal, request, path)
     except GrampusError as error:
         status, code = next(each[1:] for each in _ERRORS if isinstance(error, each[0]))

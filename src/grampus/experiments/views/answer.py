@@ -22,7 +22,7 @@ MAX_CURVES = 500
 def answer_view(db: Database, store: Any, call: Call) -> Reply:
     """`store` is MLflow's. Raises MlflowException."""
     query = dict(parse_qsl(call.query))
-    visible = listing.visible_experiments(db, lambda name: call.caller.may(Role.VIEWER, name))
+    visible = listing.visible_experiments(db.sql, lambda name: call.caller.may(Role.VIEWER, name))
 
     def require(field: str, lookup: str) -> str:
         id = query.get(field, "")
@@ -49,7 +49,6 @@ def answer_view(db: Database, store: Any, call: Call) -> Reply:
 
     views: dict[str, Callable[[], object]] = {
         "names": lambda: [{"id": str(id), "name": name} for id, name in visible.items()],
-        "experiments": lambda: listing.summarize(db, visible),
         "table": the_table,
         "curves": the_curves,
         "run": lambda: run.read_run(db, the_run(), visible, call),

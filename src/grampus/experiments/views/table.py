@@ -11,8 +11,9 @@ from mlflow.store.tracking.sqlalchemy_store import _get_sqlalchemy_filter_clause
 from mlflow.utils.search_utils import SearchUtils
 from msgspec import Struct
 
-from grampus.domain.tracking.mlflow_address import RESUMED_TAG, TASK_USER
+from grampus.domain.tracking.mlflow_address import RESUMED_TAG
 from grampus.experiments.database import Database
+from grampus.experiments.views.listing import USER
 
 #: A table takes no more runs once it has this size.
 MAX_BYTES = 40_000_000
@@ -20,8 +21,6 @@ PAGE = 500
 PARENT_TAG = "mlflow.parentRunId"
 #: A number, or "NaN", which JSON lacks.
 Value = float | str
-#: The user of a run, or NULL. `MlflowClient.create_run` sends "unknown".
-USER = f"nullif(nullif(user_id, '{TASK_USER}'), 'unknown')"
 #: Each query takes the IDs of runs as a JSON list.
 _FROM = "FROM json_each(?) ids CROSS JOIN {} t ON run_uuid = ids.value"
 _RUNS = f"SELECT run_uuid, name, status, {USER}, start_time, end_time {_FROM.format('runs')}"

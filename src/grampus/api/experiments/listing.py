@@ -1,0 +1,47 @@
+"""Lists the experiments from a snapshot of MLflow's copy, so that logging doesn't wait for it."""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import msgspec
+
+from grampus.api.experiments.journal import WAIT_S, Journal
+from grampus.domain.access.caller import Caller
+from grampus.domain.access.roles import Role
+from grampus.errors import Overloaded
+from grampus.experiments.views.listing import summarize, visible_experiments
+
+
+async def list_experiments(journal: Journal, caller: Caller) -> bytes:
+    """Returns the summaries as JSON."""
+    try:
+        async with asyncio.timeout(WAIT_S):
+            await journal.listing.acquire()
+    except TimeoutError:
+        raise Overloaded("too many lists of experiments are being read: try again") from None
+    try:
+        async with journal.turn():
+            snapshot = await asyncio.to_thread(_open_snapshot, journal.file)
+        return await asyncio.to_thread(_read, snapshot, caller)
+    except sqlite3.DatabaseError as error:
+        raise Overloaded(f"this server can't read its copy of the experiments: {error}") from None
+    finally:
+        journal.listing.release()
+
+
+def _open_snapshot(file: Path) -> sqlite3.Connection:
+    snapshot = sqlite3.connect(f"{file.as_uri()}?mode=ro", uri=True, check_same_thread=False)
+    snapshot.execute("PRAGMA cache_size = -32768")
+    snapshot.execute("BEGIN")
+    snapshot.execute("SELECT 1 FROM experiments LIMIT 1").fetchall()  # It begins with a read.
+    return snapshot
+
+
+def _read(snapshot: sqlite3.Connection, caller: Caller) -> bytes:
+    with closing(snapshot):
+        visible = visible_experiments(snapshot, lambda name: caller.may(Role.VIEWER, name))
+        return msgspec.json.encode(summarize(snapshot, visible))
