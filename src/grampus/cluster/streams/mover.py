@@ -30,7 +30,7 @@ def serve(node: socket.socket) -> None:
 
 def main() -> None:
     with suppress(OSError):
-        # It gets its share of the processor, but never interrupts the node when data arrives.
+        # It then doesn't interrupt the node each time that data arrives.
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     with suppress(ConnectionError):
         serve(socket.socket(fileno=0))

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,6 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.cluster.streams.jobs import MESSAGE_BYTES, Credentials, Job, Report
+from grampus.rpc.subject import SERVER
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.partial_blobs import PartialBlob
@@ -27,10 +29,12 @@ if TYPE_CHECKING:
 IDLE_S = 60.0
 #: A mover is killed after this many times `Job.stall_s` without a report. Its disk may hang.
 SILENCE_FACTOR = 3
+#: If the processor is scarce, Raft comes first. A worker's movers rank with its tasks instead.
+SERVER_NICENESS = 10
 
 
 class _Mover:
-    def __init__(self) -> None:
+    def __init__(self, niceness: int) -> None:
         self.channel, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         command = [sys.executable, "-P", "-m", "grampus.cluster.streams.mover"]
         try:
@@ -44,6 +48,9 @@ class _Mover:
         finally:
             theirs.close()
         self.channel.setblocking(False)
+        with suppress(OSError):
+            own = os.getpriority(os.PRIO_PROCESS, 0)
+            os.setpriority(os.PRIO_PROCESS, self.process.pid, own + niceness)
 
     async def next_report(self, within: float) -> Report:
         try:
@@ -70,6 +77,7 @@ class Movers:
         self._credentials = Credentials(
             str(folder.ca), str(folder.certificate), str(folder.key), tls.subject.cluster
         )
+        self._niceness = SERVER_NICENESS if tls.subject.role == SERVER else 0
         self._idle: dict[_Mover, asyncio.TimerHandle] = {}
 
     async def send(self, job: Job, connection: socket.socket, path: Path) -> Report:
@@ -135,7 +143,7 @@ class Movers:
             if mover.process.poll() is None:
                 return mover
             mover.kill()
-        return _Mover()
+        return _Mover(self._niceness)
 
     def _end(self, mover: _Mover) -> None:
         self._idle.pop(mover).cancel()
