@@ -56,7 +56,10 @@ tasks:
 
 
 def write_project(root: Path, size: int) -> None:
-    files = {"grampus.yaml": "project: bench\n", "shared/__init__.py": ""}
+    files = {
+        "grampus.yaml": "project: bench\nformat: 2\nworkflows: [workflows]\n",
+        "shared/__init__.py": "",
+    }
     more = "".join(f"\n\ndef other_{n}(rows):\n    return rows + {n}\n" for n in range(20))
     for part in range(10):
         files[f"shared/part_{part}.py"] = f"def scale(rows):\n    return rows * {part}\n{more}"
@@ -100,7 +103,7 @@ def main(arguments: Sequence[str] = ()) -> None:
             times["unchanged"] = sorted(same)[ROUNDS // 2]
             with (root / "workflows/team_0/flow_0.py").open("a") as file:
                 file.write("# changed\n")
-            times["one changed"] = deploy(node, root, f"{size - 1} unchanged")
+            times["one changed"] = deploy(node, root, "with changed files")
         for name, (took, client, server) in times.items():
             print(f"{size:9}  {name:12}{took:8.2f}{client:14.2f}{server:7.2f}", flush=True)
         unchanged.append(times["unchanged"][0])

@@ -171,8 +171,9 @@ def _with_whole_project(
     files = whole.files_for(path)
     is_service = read.workflow.service is not None
     if is_service and read.include:
-        files = sorted(set(files).intersection(whole.files_to_install(read.workflow)))
-    needed = WholeFiles(whole, [*files, path], location, read.task_places)
+        files = files.intersection(whole.files_to_install(read.workflow))
+    needed = WholeFiles(whole, files, location, read.task_places)
+    needed.files[path] = None
     needed.defined_names = project.defined_names
     if is_service and not read.include:
         needed.add_note("", "any change in the project restarts it: list its files in `include`")
@@ -181,10 +182,10 @@ def _with_whole_project(
     add_named_files(needed, read.workflow, ())
     if path.suffix == ".py":
         needed.check_import(read.workflow, read.reads or [path])
-    bundle, wrong = whole.pack(frozenset(needed.files))
+    bundle, wrong = whole.pack(needed.sent())
     folders = [*read.roots, location.root, *project.module_roots, *location.extra_roots]
     workflow = with_import_path(read.workflow, project.root, folders)
-    notes = [*read.all_notes(needed), *whole.notes(needed.files)]
+    notes = [*read.all_notes(needed), *whole.notes(needed.sent())]
     read = msgspec.structs.replace(read, workflow=workflow)
     loaded = _loaded(read, bundle, path, notes, whole.digests)
     return loaded, [*read.file_problems(needed), *wrong]

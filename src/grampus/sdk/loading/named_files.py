@@ -174,7 +174,7 @@ def _check_scripts(sources: SourceFiles, workflow: Workflow, defaults: Mapping[s
     """Adds a problem for each script in the bundle that shells would not run as it is meant, such
     as one with line ends of Windows."""
     read = lru_cache(maxsize=4)(Path.read_bytes)
-    packed = {*sources.files, *(path for _, path in sources.packages)}
+    packed = sources.sent()
     for task in workflow.tasks if packed else ():
         if not isinstance(task.action, Shell):
             continue

@@ -88,6 +88,10 @@ class SourceFiles:
         """Returns the file or folder that tasks find under the relative path `name`."""
         return self.folder / name
 
+    def sent(self) -> frozenset[Path]:
+        """Returns all files that have been collected so far."""
+        return frozenset([*self.files, *(path for _, path in self.packages)])
+
     def can_send(self, name: str) -> bool:
         """Returns True if the file or folder `name` exists, and is inside of the folder."""
         path = os.path.join(self.folder, name)

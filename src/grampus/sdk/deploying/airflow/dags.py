@@ -248,7 +248,9 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
     config = read_config(file, root, project.notes)
     dags, plugins = folders_of(file, config, root, project.notes)
     whole = project.whole or WholeProject(project.rule, project.file)
-    paths = dict.fromkeys([*whole.files_for(root / dags), *whole.matches(".airflowignore")])
+    paths = dict.fromkeys(
+        [*sorted(whole.files_for(root / dags), key=str), *whole.matches(".airflowignore")]
+    )
     paths[root / AIRFLOW_FILE] = None
     bundle, problems = whole.pack(frozenset(paths), tuple(packages.files.items()))
     if problems or bundle is None:

@@ -53,8 +53,11 @@ class WholeProject:
         self.pack = cache(self._pack)
         self.digests = cache(Digests)
         self.packages = LockedPackages(self.root)
-        self._without = cache(self._files_without)
+        self._of_parts = cache(self._files_of_parts)
         self.matches = cache(self._matches)
+        # Most workflows share one set of files, so nothing may go through it for each of them.
+        self.folders_of = cache(_folders_of)
+        self.notes = cache(lambda sent: list(self._notes(sent)))
 
     @cached_property
     def _selection(self) -> Selection:
@@ -76,13 +79,17 @@ class WholeProject:
         """The folders that each pattern of `parts` matches."""
         return {each: part_folders(self.root, each) for each in self._file.parts}
 
-    def files_for(self, source: Path) -> list[Path]:
+    def files_for(self, source: Path) -> frozenset[Path]:
         """Returns the files for the workflows of `source`: all but those of other parts."""
-        parts = (part for found in self._parts.values() for part in found)
-        return self._without(tuple(f"{x}{os.sep}" for x in parts if not source.is_relative_to(x)))
+        return self._of_parts(self._part_folders.intersection([source, *source.parents]))
 
-    def _files_without(self, folders: tuple[str, ...]) -> list[Path]:
-        return [path for path in self.files if not str(path).startswith(folders)]
+    @cached_property
+    def _part_folders(self) -> frozenset[Path]:
+        return frozenset(part for found in self._parts.values() for part in found)
+
+    def _files_of_parts(self, own: frozenset[Path]) -> frozenset[Path]:
+        others = tuple(f"{part}{os.sep}" for part in self._part_folders - own)
+        return frozenset(path for path in self.files if not str(path).startswith(others))
 
     def files_to_install(self, workflow: Workflow) -> list[Path]:
         """Returns the files that workers need to install a workflow's `requires`."""
@@ -167,7 +174,7 @@ class WholeProject:
             return []
         return [relative_name(x, self.root) for x in self.files if not self.rule.is_tracked(x)]
 
-    def notes(self, sent: dict[Path, None]) -> Iterator[Problem]:
+    def _notes(self, sent: frozenset[Path]) -> Iterator[Problem]:
         """Yields how the files that are sent differ from those in git, and other warnings."""
         if wanted := unmet_pin(self.root):
             yield Problem(f"this is Python {THIS_PYTHON}, but {wanted}: {USE_UV}", self._at)
@@ -176,6 +183,11 @@ class WholeProject:
         if withheld := [name for name in self._selection.withheld if self.root / name not in sent]:
             text = f"these hidden files are sent only if `include` names them: {listed(withheld)}"
             yield Problem(text, self._at)
+
+
+def _folders_of(files: frozenset[Path]) -> set[Path]:
+    parents = {file.parent for file in files}
+    return parents.union(*(folder.parents for folder in parents))
 
 
 def _amount(files: int, size: int) -> str:
@@ -190,21 +202,26 @@ class WholeFiles(SourceFiles):
     def __init__(
         self,
         project: WholeProject,
-        files: Iterable[Path],
+        files: frozenset[Path],
         location: ModuleLocation,
         places: Locations,
     ) -> None:
         super().__init__(project.root, location, places)
         self._project = project
-        self.files = dict.fromkeys(files)
+        self._shared = files
+
+    def sent(self) -> frozenset[Path]:
+        """Returns the project's files, together with those that were added to `files`."""
+        more = [path for path in self.files if path not in self._shared]
+        return self._shared.union(more) if more else self._shared
 
     def can_send(self, name: str) -> bool:
         path = Path(os.path.normpath(self.folder / name))
         if not path.is_relative_to(self.folder):
             return False
         if os.path.isdir(path):
-            return any(str(file).startswith(f"{path}{os.sep}") for file in self.files)
-        return path in self.files
+            return path in self._project.folders_of(self.sent())
+        return path in self._shared or path in self.files
 
     def split_command(self, command: str) -> list[tuple[str, str]]:
         return list(parts_by_folder(command))
@@ -238,7 +255,7 @@ class WholeFiles(SourceFiles):
         """Reports how the import of a workflow's file, which has read `reads`, would differ on a
         worker."""
         is_imported_again = any(isinstance(task.action, Python) for task in workflow.tasks)
-        for name in unsent_files(self.folder, reads, self.files):
+        for name in unsent_files(self.folder, reads, self.sent()):
             text = f"importing this file reads {name}, which isn't sent to workers"
             if is_hidden(name) or not is_imported_again:
                 # Files such as `.env` are usually meant to be optional.

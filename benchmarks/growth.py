@@ -1,0 +1,93 @@
+"""Measures how the processor time grows with ten times the work: loading a project in format 2, and
+listing an experiment. With a commit, it also compares `grampus submit -- true` with that one.
+
+    python -m benchmarks.growth [63174165]
+
+The experiment is in tables with the columns and indexes of MLflow's that the list uses.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import sqlite3
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import uuid
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+
+from benchmarks.deploy import write_project
+from benchmarks.node import COMPILED, running
+from benchmarks.node_cost import python_of
+from grampus.experiments.views.listing import summarize
+from grampus.sdk.deploying.reading import load_project, open_project
+
+TABLES = """
+CREATE TABLE runs (
+    run_uuid TEXT PRIMARY KEY, experiment_id, status, lifecycle_stage, user_id, start_time
+);
+CREATE TABLE latest_metrics (key, value, is_nan, run_uuid TEXT, PRIMARY KEY (key, run_uuid));
+CREATE INDEX by_run ON latest_metrics (run_uuid);
+"""
+
+
+def cpu_time(work: Callable[[], object]) -> float:
+    times = []
+    for _ in range(3):
+        began = time.process_time()
+        work()
+        times.append(time.process_time() - began)
+    return statistics.median(times)
+
+
+def load(workflows: int, folder: Path) -> float:
+    for n in range(4 * workflows):
+        (folder / f"sql/{n // 50}").mkdir(parents=True, exist_ok=True)
+        (folder / f"sql/{n // 50}/{n}.sql").write_text(f"SELECT {n}")
+    write_project(folder, workflows)
+    return cpu_time(lambda: load_project(open_project(folder)))
+
+
+def list_experiment(runs: int, folder: Path) -> float:
+    with closing(sqlite3.connect(folder / "copy.db")) as sql:
+        sql.executescript("PRAGMA cache_size = -32768;" + TABLES)
+        for n in range(runs):
+            id = uuid.uuid4().hex
+            sql.execute("INSERT INTO runs VALUES (?, 1, 'FINISHED', 'active', 'ann', ?)", (id, n))
+            metrics = [(name, n / 7, id) for name in "abcdefghij"]
+            sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, 0, ?)", metrics)
+        sql.commit()
+        return cpu_time(lambda: summarize(sql, {1: "sweep"}))
+
+
+def compare_submit(commit: str) -> None:
+    with tempfile.TemporaryDirectory() as folder, running() as node:
+        pythons = {commit: python_of(commit, Path(folder)), "this": sys.executable}
+        (job := Path(folder, "job")).mkdir()
+        env = {**os.environ, **COMPILED, "GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": node.token}
+        times: dict[str, list[float]] = {name: [] for name in pythons}
+        for name in [*pythons] * 7:
+            command = [pythons[name], "-m", "grampus.cli.main", "submit", "--", "true"]
+            before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+            subprocess.run(command, env=env, cwd=job, capture_output=True, check=True)
+            times[name].append(sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before)
+    old, new = map(statistics.median, times.values())
+    print(f"submit: {new:.2f} s, which is {new / old:.2f} of {commit}")
+
+
+def main() -> None:
+    for unit, size, measure in (("workflows", 80, load), ("runs", 5000, list_experiment)):
+        with tempfile.TemporaryDirectory() as one, tempfile.TemporaryDirectory() as other:
+            small, large = measure(size, Path(one)), measure(10 * size, Path(other))
+        print(f"{size} {unit}: {small:.2f} s; ten times as many: {large / small:.1f} times as long")
+    for commit in sys.argv[1:]:
+        compare_submit(commit)
+
+
+if __name__ == "__main__":
+    main()
