@@ -70,6 +70,20 @@ def test_asking_a_server_loads_no_more_than_that_needs(nowhere: str) -> None:
     assert loaded.isdisjoint({*HEAVY, "click", "pygments", "rich"} - {"grampus.sdk"})
 
 
+def test_submit_loads_no_more_than_it_needs(nowhere: str) -> None:
+    program = """if True:
+        import atexit, sys
+        from grampus.cli.main import main
+        atexit.register(lambda: print(*sys.modules, file=sys.stderr))
+        main(["--server", sys.argv[1], "submit", "--name", "a", "--no-folder", "--", "true"])
+    """
+    done = subprocess.run([sys.executable, "-c", program, nowhere], capture_output=True, text=True)
+    assert done.returncode == 125, done.stderr
+    loaded = set(done.stderr.splitlines()[-1].split())
+    assert "grampus.sdk.loading.yaml.file" in loaded
+    assert not loaded & {*HEAVY, "cloudpickle", "grampus.sdk.declare"} - {"grampus.sdk", "yaml"}
+
+
 def _commands_of(text: str) -> str:
     return "".join(re.split("\n(?:Commands|Get started):\n", text)[1:])
 

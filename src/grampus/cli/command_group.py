@@ -253,18 +253,25 @@ def _without_pydantic(parameter: Any) -> Any:
     From version 0.29 on, typer converts every value with pydantic, defaults included. Importing
     pydantic takes longer than most commands run. Values of other types are still converted."""
     descriptor = getattr(parameter, "type_descriptor", None)
-    if descriptor is None or "process_value" in vars(parameter) or parameter.nargs != 1:
+    if descriptor is None or "process_value" in vars(parameter):
         return parameter
     convert, kind = parameter.process_value, descriptor.annotation
 
     def process(ctx: Any, value: Any) -> Any:
-        is_default = value is parameter.default and not parameter.required
-        if not is_default and not (kind is str and isinstance(value, str)):
+        if parameter.nargs != 1:
+            if kind != list[str] or not value or not all(isinstance(each, str) for each in value):
+                return convert(ctx, value)
+            value = list(value)
+        elif not _is_default(parameter, value) and not (kind is str and isinstance(value, str)):
             return convert(ctx, value)
         return value if parameter.callback is None else parameter.callback(ctx, parameter, value)
 
     parameter.process_value = process
     return parameter
+
+
+def _is_default(parameter: Any, value: Any) -> bool:
+    return value is parameter.default and not parameter.required
 
 
 def _argument_name(parameter: Any) -> str:

@@ -12,11 +12,13 @@ One of the two is always skipped, and therefore also `publish`: the run would su
 from __future__ import annotations
 
 from itertools import combinations
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from grampus.domain.flow.rules import FlowRules
-from grampus.domain.templates.facts import Fact, facts_of
 from grampus.domain.templates.references import TemplateError
+
+if TYPE_CHECKING:
+    from grampus.domain.templates.facts import Fact
 
 #: Maximum number of facts that are considered for a task. Contradictions with further facts are not
 #: found.
@@ -69,6 +71,8 @@ def _facts(rules: FlowRules, index: int, known: dict[int, tuple[Fact, ...]]) -> 
     when = rules.tasks[index].when
     if when is not None:
         try:
+            from grampus.domain.templates.facts import facts_of  # Jinja is slow to import.
+
             facts |= {fact: index for fact in facts_of(when) if fact not in facts}
         except TemplateError:
             pass  # other checks report the invalid expression

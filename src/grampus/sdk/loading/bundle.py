@@ -17,8 +17,8 @@ from pathlib import Path
 from grampus.errors import Problem
 from grampus.sdk.checkout.file_rule import FILES_LIMIT, SKIPPED, is_environment
 from grampus.sdk.loading.unix_files import UnixFiles
-from grampus.sdk.tracing.trace import display_path
 from grampus.system.portable import relative_name
+from grampus.system.text_files import display_path
 
 #: Size limit in bytes of a bundle whose files are inferred from source code.
 BUNDLE_LIMIT = 16 * 1024 * 1024

@@ -23,7 +23,7 @@ from grampus.domain.workflow import (
     Workflow,
 )
 from grampus.errors import InvalidInput, Refused
-from grampus.sdk.loading.load import Loaded
+from grampus.sdk.loading.loaded import Loaded
 from grampus.tasks.notebook.param_names import read_params
 
 #: Name of its only task.

@@ -16,7 +16,6 @@ from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import AnyRun, run_segment, segment
 from grampus.sdk.http.streams import follow_events, follow_logs
 from grampus.sdk.operations.runs import RunOperations
-from grampus.tasks.value import notebook_result
 
 _AS_BYTES = {"Accept": "application/octet-stream"}
 
@@ -44,6 +43,8 @@ class OutputOperations(RunOperations):
             return self._unpickle(run, task, found.size)
         data = self.result_bytes(run, task)
         if found.encoding == "notebook":
+            from grampus.tasks.value import notebook_result
+
             return notebook_result(data)
         return msgspec.json.decode(data)
 

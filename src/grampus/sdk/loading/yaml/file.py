@@ -15,11 +15,13 @@ from msgspec import Struct
 from grampus.domain.datasets.options import DATASET_OPTIONS, override
 from grampus.domain.scalars.lookalikes import lookalike
 from grampus.domain.scalars.suggestions import few_suggestions
+from grampus.domain.strict_rules import with_strict_rules
 from grampus.domain.task_options import TASK_OPTIONS
 from grampus.domain.validation.datasets import KINDS_WITH_DATASETS
 from grampus.domain.validation.locations import with_location
 from grampus.domain.validation.resources import KINDS_WITH, needs_own_process
 from grampus.domain.validation.size import json_size, too_large
+from grampus.domain.validation.workflow import finish
 from grampus.domain.workflow import (
     CONTENT_LIMIT,
     Action,
@@ -33,7 +35,6 @@ from grampus.domain.workflow import (
     Workflow,
 )
 from grampus.errors import MAX_PROBLEMS, Problem
-from grampus.sdk.flow import finish
 from grampus.sdk.loading.param_fields import read_param
 from grampus.sdk.loading.yaml.actions import KINDS, read_action
 from grampus.sdk.loading.yaml.nodes import Document, read_documents
@@ -207,7 +208,7 @@ def _read(document: Document, is_large: bool) -> tuple[Declared | None, list[Pro
     if not _is_service(given):
         workflow = with_written_numbers(reader, workflow, folder)
     follows = reader.consequence_filter()
-    workflow, found = finish(workflow, document.places)
+    workflow, found = finish(workflow, document.places, with_strict_rules)
     if workflow.service is None and "tasks" not in document.value:
         found = [problem for problem in found if problem.field != "tasks"]
     found = [problem for problem in found if not follows(problem)]
