@@ -8,7 +8,7 @@ from unittest.mock import patch
 import httptools
 
 from grampus.gateway.connections import client_connection
-from grampus.gateway.core.answer_head import is_plain_answer, make_answer_head
+from grampus.gateway.core.answer_head import make_answer_head, read_plain_answer
 from grampus.gateway.core.mount import Mount
 from grampus.gateway.core.request import BadRequest, SameHeaders
 from grampus.gateway.core.request_target import find_place
@@ -129,9 +129,9 @@ def check_answer(data):
     try:
         answer = Messages(httptools.HttpResponseParser, data)
     except httptools.HttpParserError:
-        assert not is_plain_answer(data)
+        assert not read_plain_answer(data)
         return
-    assert not is_plain_answer(data) or answer.complete == 1
+    assert not read_plain_answer(data) or answer.complete == 1
     view = SimpleNamespace(strip_path=True, port=80)
     headers = Mount(b"/services/s", "http", ("a",)).adapt(answer.headers, view)
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.gateway.core.answer_head import is_plain_answer
+from grampus.gateway.core.answer_head import read_plain_answer
 from grampus.gateway.core.request import Headers, Request, SameHeaders
 from tests.fuzz.gateway_http import requests_in
 
@@ -92,7 +92,7 @@ HEAD = b"HTTP/1.1 200 OK\r\nX-Y: z\r\n"
     ],
 )
 def test_answers_that_are_passed_on_as_they_are(data: bytes, is_plain: bool) -> None:
-    assert is_plain_answer(data) is is_plain
+    assert bool(read_plain_answer(data)) is is_plain
 
 
 def test_a_request_that_the_parser_has_begun_to_read_does_not_take_the_short_way():

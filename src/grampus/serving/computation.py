@@ -13,9 +13,9 @@ import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import Executor
 from functools import partial
-from typing import NamedTuple
 
 import numpy as np
+from msgspec import Struct
 
 from grampus.serving.batch_check import CHECKED_BATCHES, BatchCheck
 from grampus.serving.blame import blame
@@ -51,7 +51,7 @@ _AHEAD_S, _MAX_BATCHES = 0.01, 8
 Predict = Callable[[dict[str, Array]], Mapping[str, Array]]
 
 
-class Computed(NamedTuple):
+class Computed(Struct, frozen=True):
     result: Result | bytes | Exception
     seconds: float
 

@@ -306,14 +306,14 @@ class Routes:
     ) -> None:
         """Answers with the result of a computation."""
         try:
-            if not isinstance(result, Exception):
-                request.marks += self._computation.batch_marks or describe_output(result)
-            if isinstance(result, Refusal):
+            if isinstance(result, Exception):
+                if not isinstance(result, Refusal):
+                    why = f"{type(result).__name__}: {result}"[:2000]
+                    result = Refusal(500, f"the model has failed: {why}{self._advice}")
                 send_error(request, result)
-            elif isinstance(result, Exception):
-                why = f"{type(result).__name__}: {result}"[:2000]
-                raise Refusal(500, f"the model has failed: {why}{self._advice}")
-            elif isinstance(result, bytes):
+                return
+            request.marks += self._computation.batch_marks or describe_output(result)
+            if isinstance(result, bytes):
                 request.answer(200, result, self._tell_batches())
             else:
                 on_result(result)

@@ -17,12 +17,11 @@ import httptools
 from grampus.gateway.connections.interfaces import Asker
 from grampus.gateway.core.answer_head import (
     MOVED,
-    NO_MARKS,
-    is_plain_answer,
+    PlainAnswer,
     make_answer_head,
     read_batches,
     read_marks,
-    read_plain_head,
+    read_plain_answer,
 )
 from grampus.gateway.core.concurrency import BUSY, read_concurrency
 from grampus.gateway.core.replica_selection import Replica
@@ -51,12 +50,8 @@ class EndpointConnection(asyncio.Protocol):
         #: Time of the event loop at which it became idle, in s.
         self.idle_since = math.inf
         self._parser = httptools.HttpResponseParser(self)
-        #: The head of the last answer that was passed on as it was, the length of that answer, and
-        #: the result of `read_batches` for the head.
-        self._plain_head, self._plain_bytes, self._plain_batches = b"", 0, (0, 0)
-        self._plain_marks = NO_MARKS
-        #: The concurrency that the last such answer has announced.
-        self._announced = 0
+        #: The last answer that was passed on as it was.
+        self._plain = PlainAnswer()
         #: Called after the connection was aborted because its answer is not passed on, or None.
         self._on_ended: Callable[[], None] | None = None
         #: Data that is sent to the client at the end of the present call of `data_received`.
@@ -87,20 +82,21 @@ class EndpointConnection(asyncio.Protocol):
             self.transport.abort()
             return
         if not self._head_bytes and self._may_pass(exchange) and self._is_plain(data):
-            status = int(data[9:12])
-            marks = exchange.marks = self._plain_marks
+            plain = self._plain
+            status = plain.status
+            marks = exchange.marks = plain.marks
             is_rejected = (status >= 400 or marks.output) and exchange.is_answered_better(status)
-            if self._plain_batches[0]:
-                self.replica.tally.add_batches(*self._plain_batches)
+            if plain.batches[0]:
+                self.replica.tally.add_batches(*plain.batches)
             if not is_rejected:
                 exchange.on_answer_begins(status)
                 if (sample := exchange.sample) is not None:
-                    sample.response = extend(sample.response, data[len(self._plain_head) :])
+                    sample.response = extend(sample.response, data[len(plain.head) :])
                 if exchange.id:
                     data = data.replace(b"\r\n", b"\r\nX-Request-Id: %b\r\n" % exchange.id, 1)
                 exchange.client.write(data)
-            if self._announced != self.replica.limit and self.replica.is_model_server:
-                self.replica.on_announced(self._announced)
+            if plain.concurrency != self.replica.limit and self.replica.is_model_server:
+                self.replica.on_announced(plain.concurrency)
             self._wait(exchange, is_reusable=True)
             if is_rejected:
                 exchange.on_rejected(status)
@@ -153,15 +149,13 @@ class EndpointConnection(asyncio.Protocol):
 
     def _is_plain(self, data: bytes) -> bool:
         """Returns True if `data` is a complete answer that needs no change."""
-        if len(data) == self._plain_bytes and data.startswith(self._plain_head):
+        if len(data) == self._plain.size and data.startswith(self._plain.head):
             return True
-        if not is_plain_answer(data):
+        if (plain := read_plain_answer(data)) is None:
             return False
-        self._plain_head, self._plain_bytes = data[: data.find(b"\r\n\r\n") + 4], len(data)
-        self._plain_batches, self._plain_marks, concurrency = read_plain_head(self._plain_head)
-        if self.replica.is_model_server:
-            self._announced = concurrency
-            self.replica.has_announced |= self._announced > 0
+        self._plain = plain
+        if plain.concurrency and self.replica.is_model_server:
+            self.replica.has_announced = True
         return True
 
     @staticmethod

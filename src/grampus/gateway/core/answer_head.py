@@ -10,6 +10,8 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from msgspec import Struct
+
 from grampus.domain.answer_quality import PINNED_LINE, Filled, Quality, read_filled, read_output
 from grampus.gateway.core.body_length import split_length
 from grampus.gateway.core.concurrency import BUSY, read_concurrency
@@ -122,21 +124,32 @@ def read_batches(head: bytes) -> tuple[int, int]:
     return (0, 0) if found is None else (int(found[1]), int(found[2]))
 
 
-@lru_cache(maxsize=1024)
-def read_plain_head(head: bytes) -> tuple[tuple[int, int], Marks, int]:
-    """Returns its batches, marks and concurrency. A model's answers have few different heads."""
-    return read_batches(head), read_marks(head), read_concurrency(head)
+class PlainAnswer(Struct, frozen=True):
+    head: bytes = b""
+    #: The length of the head and the body.
+    size: int = 0
+    status: int = 0
+    #: The result of `read_batches`.
+    batches: tuple[int, int] = (0, 0)
+    marks: Marks = NO_MARKS
+    concurrency: int = 0
 
 
-def is_plain_answer(data: bytes) -> bool:
-    """Returns True if `data` is one complete answer that may be passed on unchanged. Most short
+def read_plain_answer(data: bytes) -> PlainAnswer | None:
+    """Returns None unless `data` is one complete answer that may be passed on unchanged. Most short
     answers are, and this check is faster than the parser."""
-    end = data.find(b"\r\n\r\n") + 2
-    found = split_length(data, 0, end)
-    if found is None or end > MAX_PLAIN_HEAD_BYTES:
-        return False
-    lines, length = found
-    return length == len(data) - end - 2 and _is_plain_head(lines)
+    end = data.find(b"\r\n\r\n", 0, MAX_PLAIN_HEAD_BYTES + 2)
+    found = _read_plain_head(data[: end + 4]) if end > 0 else None
+    return found if found is not None and found.size == len(data) else None
+
+
+@lru_cache(maxsize=1024)
+def _read_plain_head(head: bytes) -> PlainAnswer | None:
+    found = split_length(head, 0, len(head) - 2)
+    if found is None or not _is_plain_head(found[0]):
+        return None
+    facts = read_batches(head), read_marks(head), read_concurrency(head)
+    return PlainAnswer(head, len(head) + found[1], int(head[9:12]), *facts)
 
 
 @lru_cache(maxsize=1024)
