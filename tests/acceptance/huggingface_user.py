@@ -217,7 +217,8 @@ def chat():
     repo = "HuggingFaceTB/SmolLM2-135M-Instruct"
     served, own = Served(f"hf://{repo}"), pipeline("text-generation", repo)
     messages = [{"role": "user", "content": "What is the capital of France?"}]
-    wanted = own(messages, max_new_tokens=12, return_full_text=False)[0]["generated_text"]
+    (greedy,) = own(messages, max_new_tokens=12, do_sample=False, return_full_text=False)
+    wanted = greedy["generated_text"]
 
     def ask(**options):
         defaults = {"model": "m", "messages": messages, "max_tokens": 12, "temperature": 0}
@@ -226,7 +227,7 @@ def chat():
     def join(chunks):
         return "".join(each.choices[0].delta.content or "" for each in chunks if each.choices)
 
-    assert ask().choices[0].message.content == wanted
+    assert_same(ask().choices[0].message.content, wanted)
     chunks = [*ask(stream=True, stream_options={"include_usage": True})]
     assert join(chunks) == wanted
     assert {each.model for each in chunks} == {"m@1"}
