@@ -62,10 +62,11 @@ from grampus.worker.warden.killed_shims import KilledShims
 from grampus.worker.warden.launch_queue import RETRY_INTERVAL_MS, LaunchQueue, QueuedLaunch
 from grampus.worker.warden.lease_fence import LeaseFence
 from grampus.worker.warden.memory_guard import MemoryGuard
+from grampus.worker.warden.notice_delay import end_delay, start_delay
 from grampus.worker.warden.probe import check_shims
 from grampus.worker.warden.shim_health import CHECK_INTERVAL_MS, ShimHealth
 from grampus.worker.warden.slot_table import FIRST_ENDPOINT_NUMBER, EndpointSlot, SlotTable
-from grampus.worker.warden.worker_connection import BATCH_DELAY_MS, WardenServer
+from grampus.worker.warden.worker_connection import WardenServer
 from grampus.worker.warm_pool.forkserver import WarmSlot
 from grampus.worker.warm_pool.pool import WarmPool
 
@@ -331,7 +332,7 @@ class WardenAttempts:
         self._memory_guard.watch()
         self._fence.add(launch.n, launch.lease)
         started = Started(launch.n, slot.number, slot.started, slot.started_ticks, slot.shim)
-        self._server.send(started, BATCH_DELAY_MS)
+        self._server.send(started, start_delay(len(self._queue), len(self._slots)))
 
     def _retry_later(self, queued: QueuedLaunch, why: str) -> None:
         """Queues a launch again that the machine could not start: a cause that may soon be gone."""
@@ -462,10 +463,8 @@ class WardenAttempts:
                 if answer.cause == "unable" and queued is not None:
                     self._retry_later(queued, answer.error)
                 else:
-                    # While enough launches wait to keep all slots busy, the worker does not need
-                    # this message at once.
-                    busy = len(self._queue) >= len(self._slots)
-                    self._server.send_end(answer.n, payload, BATCH_DELAY_MS if busy else 0)
+                    delay = end_delay(len(self._queue), len(self._slots), self._server.held_ends)
+                    self._server.send_end(answer.n, payload, delay)
             else:
                 slot.deadline = monotonic_ms() + STUCK_INTERVAL_MS + SHIM_TIMEOUT_MS
                 self._report_stuck(slot)

@@ -39,9 +39,8 @@ PENDING_ENDS_TIMEOUT_MS = 24 * 3_600_000
 #: Maximum number of ends that are kept; beyond it no attempt starts. The ledger has at most as many
 #: open ones as the worker has slots.
 MAX_PENDING_ENDS = 10_000
-#: Maximum delay of a notice that may wait for others, and interval of retries while the worker does
-#: not read. Most short attempts have ended within this time.
-BATCH_DELAY_MS = 8
+#: Interval of retries while the worker does not read.
+RETRY_DELAY_MS = 8
 
 
 class WorkerRequests(Protocol):
@@ -81,6 +80,8 @@ class WardenServer:
         self._no_worker_since = 0
         #: When to write the queued notices, in monotonic ms; None if none are queued.
         self._flush_at: int | None = None
+        #: How many ends wait for the next write.
+        self.held_ends = 0
         self._encode = msgspec.msgpack.Encoder().encode
         self._decode = msgspec.msgpack.Decoder(WardenRequest).decode
 
@@ -208,6 +209,7 @@ class WardenServer:
     def send_end(self, n: int, payload: bytes, delay: int = 0) -> None:
         """Sends the encoded `Ended` of attempt `n`, and keeps it until a worker has recorded it."""
         self._pending_ends[n] = payload
+        self.held_ends += 1
         if self._worker is None:
             self._start_worker_timeout()
         self._queue_payload(payload, delay)
@@ -228,14 +230,14 @@ class WardenServer:
         return None if self._flush_at is None else max(0, self._flush_at - monotonic_ms())
 
     def _write(self) -> None:
-        self._flush_at = None
+        self._flush_at, self.held_ends = None, 0
         if self._worker is None:
             return
         self._worker.flush()
         if self._worker.closed:
             self._drop_worker()
         elif self._worker.queued_bytes:
-            self._flush_at = monotonic_ms() + BATCH_DELAY_MS
+            self._flush_at = monotonic_ms() + RETRY_DELAY_MS
 
     def flush_until(self, deadline: int) -> None:
         """Blocks until all notices are written, or until `deadline` in monotonic ms."""
