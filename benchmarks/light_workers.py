@@ -31,6 +31,7 @@ from grampus.domain.workflow import DEFAULT_GROUP
 from grampus.errors import GrampusError, Refused
 from grampus.protocol import (
     PROTOCOL_VERSION,
+    Ack,
     Assign,
     FindDeleted,
     HasBlob,
@@ -96,6 +97,8 @@ class IdleMachine(LoadAverage):
 class LightWorker:
     """A worker with one slot. It is the `LinkListener` of its link."""
 
+    slots = 1
+
     def __init__(self, name: str) -> None:
         self.name = name
         #: When it registered, in ms since boot; None while it is not registered.
@@ -112,7 +115,7 @@ class LightWorker:
     async def run(self, servers: Sequence[Address], tls: NodeTls) -> None:
         name, cluster = self.name, tls.subject.cluster
         hello = Hello(PROTOCOL_VERSION, KEYS, WORKER, name, cluster, "")
-        about = {"name": name, "host": name, "pid": 1, "group": DEFAULT_GROUP, "slots": 1}
+        about = {"name": name, "host": name, "pid": 1, "group": DEFAULT_GROUP, "slots": self.slots}
         async with asyncio.TaskGroup() as tasks:
             link = self._link = ServerLink(
                 servers, name, cluster, "", self._register, self, tasks, tls,
@@ -151,8 +154,8 @@ class LightWorker:
     def _register(self) -> Register:
         name = self.name
         return Register(
-            name, name, name, name, DEFAULT_GROUP, 1, 1, "subreaper", True, name, leased=True,
-            endpoints=16, memory=MEMORY, processors=4000, takes_secrets=True,
+            name, name, name, name, DEFAULT_GROUP, self.slots, 1, "subreaper", True, name,
+            leased=True, endpoints=16, memory=MEMORY, processors=4000, takes_secrets=True,
             definitions=DEFINITIONS_VERSION, takes_grants=True,
         )  # fmt: skip
 
@@ -188,12 +191,35 @@ class LightWorker:
         raise Refused("a light worker has no files")
 
 
-def serve(folder: Path, servers: list[Address], tokens: dict[str, str], parent: Connection) -> None:
+class InstantWorker(LightWorker):
+    """Reports the success of each attempt at once."""
+
+    slots = 8
+
+    def on_messages(self, batch: list[Message]) -> None:
+        for message in batch:
+            match message:
+                case Assign(session, n):
+                    self.live.add(n)
+                    self._link.send(Report(session, n, AttemptState.SUCCEEDED, _CLOCK.now(), 0))
+                case Ack(done=done):
+                    self.live.difference_update(done)
+                case Sync(session, revision):
+                    self._link.send(Synced(session, revision, sorted(self.live), []))
+
+
+def serve(
+    folder: Path,
+    servers: list[Address],
+    tokens: dict[str, str],
+    parent: Connection,
+    are_instant: bool,
+) -> None:
     """Runs a worker for each name in `tokens`, as long as the parent lives. Answers each time in ms
     since boot that `parent` sends with `Counts`."""
     raise_file_limit()
     logging.basicConfig(filename=folder / "workers.log", format="%(asctime)s %(message)s")
-    asyncio.run(_serve(folder, servers, tokens, parent))
+    asyncio.run(_serve(folder, servers, tokens, parent, are_instant))
 
 
 async def join_all(folder: Path, server: Address, tokens: dict[str, str]) -> list[NodeTls]:
@@ -224,9 +250,13 @@ async def join_all(folder: Path, server: Address, tokens: dict[str, str]) -> lis
 
 
 async def _serve(
-    folder: Path, servers: list[Address], tokens: dict[str, str], parent: Connection
+    folder: Path,
+    servers: list[Address],
+    tokens: dict[str, str],
+    parent: Connection,
+    are_instant: bool,
 ) -> None:
-    workers = [LightWorker(name) for name in tokens]
+    workers = [InstantWorker(name) if are_instant else LightWorker(name) for name in tokens]
 
     def answer() -> None:
         try:

@@ -87,7 +87,7 @@ class Fleet:
         )  # fmt: skip
         self.servers.wait_for(n, "ready http", PATIENCE)
 
-    def add_workers(self, count: int) -> None:
+    def add_workers(self, count: int, are_instant: bool = False) -> None:
         """Starts the workers, and waits until all have registered."""
         context = multiprocessing.get_context("spawn")
         servers = [(HOST, port + 1) for port in self.ports]
@@ -98,7 +98,7 @@ class Fleet:
                 tokens = dict(zip(names, made, strict=True))
             mine, theirs = context.Pipe()
             child = context.Process(
-                target=light_workers.serve, args=(self.folder, servers, tokens, theirs)
+                target=light_workers.serve, args=(self.folder, servers, tokens, theirs, are_instant)
             )
             child.start()
             theirs.close()
