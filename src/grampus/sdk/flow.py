@@ -12,7 +12,6 @@ import inspect
 import os
 import sys
 import traceback
-import typing
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import date, timedelta
@@ -21,10 +20,11 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
+from grampus.domain.params import infer
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.references import ITEM
-from grampus.domain.workflow import Param, ParamType, Schema, StartWorkflow, Workflow
+from grampus.domain.workflow import Param, Schema, StartWorkflow, Workflow
 from grampus.errors import Problem, UsageError
 from grampus.sdk.declarations.start import call_workflow, returned_task, start
 from grampus.sdk.declarations.timing import Timing
@@ -518,14 +518,6 @@ def workflow(
             f"@workflow is for functions; a name is given as @workflow(name={function!r})"
         )
     return record(WorkflowFunction(function, options))
-
-
-def infer(default: object) -> ParamType:
-    """Returns the type of a param that is declared by its default alone."""
-    for kind, name in ((bool, "bool"), (int, "int"), (float, "float"), (str, "str")):
-        if isinstance(default, kind):
-            return typing.cast("ParamType", name)
-    return "list" if isinstance(default, list | tuple) else "json"
 
 
 def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:

@@ -9,12 +9,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, get_args
 
 from grampus.domain.param_schema import Declared, normalize_value
-from grampus.domain.params import parse_text
+from grampus.domain.params import infer, parse_text
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.validation.locations import with_location
 from grampus.domain.workflow import Param, ParamType, Schema
 from grampus.errors import Problem
-from grampus.sdk.flow import infer
 from grampus.sdk.tracing.field_reader import Convert, FieldReader, json_value, one_of, text
 
 #: Names of types that are hardly ever meant as a default. `json` is left out, because it is often
