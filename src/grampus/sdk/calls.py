@@ -14,7 +14,6 @@ from typing import Any
 from grampus.domain.workflow import Http, Notebook, Score, Shell, Sleep, Sql, Wait
 from grampus.errors import UsageError
 from grampus.ids import is_name
-from grampus.sdk.dynamic.current import current_caller, refuse_graph_task
 from grampus.sdk.tracing import field_reader
 from grampus.sdk.tracing.refs import UNKNOWN, Computed, expression_of
 from grampus.sdk.tracing.trace import Trace, current_trace
@@ -338,6 +337,8 @@ def sleep(duration: str | int | float, *, name: str | None = None, **options: An
     `options`: the options of `TaskFunction.options` except `python`, plus `map`: a list to run the
         task over. Templates see the current element as `{{ item }}`.
     """
+    from grampus.sdk.dynamic.current import current_caller
+
     if current_trace() is None and (caller := current_caller()) is not None:
         if options:
             caller.refuse("in a dynamic workflow, sleep() takes no options")
@@ -401,6 +402,8 @@ def active_trace(kind: str) -> Trace:
     """Returns the trace of the workflow function that runs. Raises UsageError without one."""
     trace = current_trace()
     if trace is None:
+        from grampus.sdk.dynamic.current import refuse_graph_task  # YAML files don't need it.
+
         refuse_graph_task(kind)
         raise UsageError(f"{kind}() declares a task: call it inside a function with @workflow")
     return trace
