@@ -91,4 +91,4 @@ def list_(
     ]  # fmt: skip
     print_table(("TIME", "WHO", "TOKEN", "OPERATION", "OUTCOME", "COUNT", "TARGET"), rows)
     if len(found) > len(rows):
-        note(f"there are more than these {len(rows)} rows: use --limit, or a filter")
+        note("there are more rows: use --limit, or a filter")
