@@ -56,6 +56,11 @@ def test_an_author_deploys_within_a_pattern_and_only_authors_read_code(tmp_path)
         for path in ("diff", "diff?to=1", "definition"):
             assert "secret" not in str(await viewer.get(f"/workflows/etl_a/{path}"))
 
+        refused = await other.send("POST", "/sources/shop/rollback", {"after": 2})
+        assert (refused.status_code, "etl_a" in refused.text) == (409, False)
+        await ci.do("POST", "/sources/shop/rollback", {"after": 2})
+        assert (await ci.get("/workflows/etl_a/file?path=job.py"))["text"] == "one\n"
+
     play(tmp_path, scenario)
 
 

@@ -88,6 +88,7 @@ EXPECTED = {
     "POST /api/v1/workflows/{name}/rollback",
     "GET /api/v1/workflows/{name}/versions",
     "POST /api/v1/deployments", "POST /api/v1/deployments:plan", "GET /api/v1/sources/{name}",
+    "POST /api/v1/sources/{name}/rollback",
     "PUT /api/v1/workflows/{name}/versions/{version}/origin",
     *(f"GET /api/v1/workflows/{{name}}/{part}" for part in ("definition", "files", "file", "diff")),
     "GET /api/v1/workflows/{name}/grid", "GET /api/v1/schedules:next",

@@ -170,3 +170,32 @@ def test_versions_that_only_change_project_files_are_folded(grampus):
     for flag, shown in (("", "31"), ("--all", "321")):
         rows = grampus(f"workflow versions a {flag}").splitlines()[1:]
         assert "".join(row[0] for row in rows) == shown
+
+
+def test_one_command_rolls_back_a_whole_deployment(grampus):
+    Path("workflows/old.yaml").write_text(PLAIN.format("old"))
+    web = "service: web\nshell: serve\nreplicas: 2\ninclude: [web.yaml]"
+    Path("workflows/web.yaml").write_text(web)
+    first = commit("Start")
+    grampus("deploy")
+    assert "no earlier deployment of shop" in grampus("deploy --rollback", 4)
+    Path("workflows/old.yaml").unlink()
+    Path("workflows/added.yaml").write_text(PLAIN.format("added"))
+    edit("workflows/web.yaml", "serve\nreplicas: 2", "crash\nreplicas: 3")
+    second = commit("Break it")
+    grampus("deploy --prune")
+    edit("shared/money.py", "${", "€{")
+    commit("Use euros")
+    grampus("deploy")
+    grampus("deploy")
+
+    assert '+    return f"${' in grampus("deploy --rollback --dry-run")
+    assert f"Rolled back shop to {second[:8]}" in grampus("deploy --rollback")
+    done = changes(grampus("deploy --rollback -o json"))
+    assert done == {"orders": "files", "web": "changed", "old": "new", "added": "pruned"}
+    assert f"{first[:8]} on main: Start" in grampus("workflow show orders")
+    assert "no earlier deployment" in grampus("deploy --rollback", 4)
+    git("checkout", "-q", first)
+    assert set(changes(grampus("deploy --prune -o json")).values()) == {"same"}
+    git("checkout", "-q", "main")
+    assert "replaces the rollback to v1" in grampus("deploy")

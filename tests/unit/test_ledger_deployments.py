@@ -6,10 +6,10 @@ import pytest
 from grampus.domain.definition.origin import MAX_ANCESTORS, Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.ledger.alerts.commands import AddAlertRule
+from grampus.ledger.alerts.commands import RUN_CHANNEL, AddAlertRule
 from grampus.ledger.backfills.commands import StartBackfill
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.deployments import files_versions, guards
+from grampus.ledger.deployments import files_versions, guards, history
 from grampus.ledger.deployments.commands import (
     Deployment,
     Outcome,
@@ -27,6 +27,7 @@ from grampus.ledger.runs.commands import (
     apply_workflow_command,
     pack_definition,
 )
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import ApplyService, StopService
 from grampus.ledger.versions import newest
 from grampus.sdk.loading.yaml.file import read_yaml
@@ -301,3 +302,20 @@ def test_the_first_deployment_is_never_too_old_and_remembers_its_nearest_ancesto
     first = commit("d", 1, ancestors=ancestors)
     assert list(guards.check_age(first, guards.Deployed())) == []
     assert guards.earlier_commits(first, guards.Deployed()) == " ".join(ancestors[:-1])
+
+
+def test_a_rollback_happens_once_and_leaves_the_settings_alone():
+    site = Site()
+    queries = RunQueries(site.ledger.database, None)
+    site.deploy("a")
+    rule = AddAlertRule(1, ("failure",), "*", f"{RUN_CHANNEL}page", "ann")
+    site.deploy("a", "b", "page", pools=[SetPool(1, "db", 2, "ann")], rules=[rule])
+    earlier = history.read_earlier(queries, "shop")
+    assert ([*earlier.members], earlier.settings) == (["a"], ["pool db", "alert rules"])
+    done = site.deploy("a", restores=(1,), after=2)
+    assert [(each.name, each.change) for each in done.others] == [("b", "pruned"), ("page", "gone")]
+    assert site.query("SELECT name FROM pool") == [("db",)]
+    assert "meanwhile" in site.refused("a", restores=(1,), after=2)
+    for n in range(history.KEPT_STATES + 1):
+        site.deploy("a", f"w{n}", prune=False)
+    assert site.query("SELECT count(*) FROM source_history") == [(history.KEPT_STATES,)]

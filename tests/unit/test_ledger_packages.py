@@ -12,6 +12,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.deployments.commands import Deployment, deploy_commands
+from grampus.ledger.packages.changes import describe_package_changes
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs import commands as c
@@ -290,3 +291,19 @@ def test_a_project_shares_only_pins_that_are_known_to_come_from_the_same_group(v
     project.book.do(RaiseVersion(11, 11))
     project.deploy("weekly")
     assert project.ask("weekly") == expected
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"), [("1", ""), ("2", "its packages differ: whale 1 → 2")]
+)
+def test_a_rollback_says_how_the_packages_differ(book, now, expected):
+    def note():
+        return describe_package_changes(book.queries, "w", 1).partition(". ")[0]
+
+    book.do(c.ApplyWorkflow(2, "w", packed("w", "date", "whale")))
+    assert note() == ""
+    book.do(RefreshPackages(6, "w", "ann"))
+    assert "may differ" in note()
+    book.do(c.SubmitRun(7, "r2", "w", 2, b"{}", "x", 0, 7))
+    record(book, "r2", now)
+    assert note() == expected

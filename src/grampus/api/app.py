@@ -100,6 +100,7 @@ from grampus.api.routes.services import (
 from grampus.api.routes.workbench import interpreters, note_lists, note_sync, notebook_server, notes
 from grampus.api.routes.workflows import (
     deliveries,
+    deployment_rollback,
     deployments,
     explore,
     grid,
@@ -170,7 +171,7 @@ TAGS = [
 MODULES = (
     workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
     publishing, explore, schedules, deliveries, hooks, backfills, outdated,
-    source_code, deployments, rollback,
+    source_code, deployments, deployment_rollback, rollback,
     services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, kv_holders,
     overview, grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,
     login, note_lists, note_sync, notes, interpreters, notebook_server,

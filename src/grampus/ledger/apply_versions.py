@@ -103,6 +103,7 @@ DISCOVERY_VERSION = 11  # The keys of services have an address, and servers tell
 PREFLIGHT_VERSION = 11  # A new version of a model service is tried before it gets requests.
 HEALTH_VERSION = 11  # Health conditions are recorded, and raise the alerts about the cluster.
 GROUP_PINS_VERSION = 11  # Each worker group has its own pins of packages.
+SOURCE_HISTORY_VERSION = 11  # A whole deployment can be rolled back.
 HOME_VERSION = 11  # Airflow projects have a lasting home.
 DATASET_VERSION = 11  # Datasets.
 LINK_VERSION = 11  # Ticks record what they have used, and can be outdated.

@@ -208,6 +208,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.health", "schema_11.sql"),
         ("grampus.ledger.datasets", "schema_11.sql"),
         ("grampus.ledger.links", "schema_11.sql"),
+        ("grampus.ledger.deployments", "schema_11.sql"),
         ("grampus.ledger.packages", "schema_11.sql"),
         ("grampus.ledger.airflow", "schema_11_waits.sql"),
         ("grampus.ledger.homes", "schema_11.sql"),

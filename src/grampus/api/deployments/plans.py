@@ -15,9 +15,16 @@ from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.workflow import Workflow
-from grampus.ledger.deployments.commands import Published
+from grampus.ledger.deployments.commands import Changed, Published
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.queries.queries import RunQueries
+
+
+def describe_other(changed: Changed) -> DeploymentChange:
+    notes = [changed.note] if changed.note else []
+    return DeploymentChange.of(
+        changed, file="", version=None, before=None, notes=notes, definition="", files=[]
+    )
 
 
 class Plan:

@@ -37,6 +37,7 @@ class On(Enum):
     # For these, `check_route` requires the role on any pattern, and the route does the rest.
     LIST = "any pattern; shows only what you may see"
     BODY = "the names in the request"
+    SOURCE = "all workflows and services of the project"
     FILE = "a definition or model with this file, unless you uploaded it"
     KEY = "any pattern, or the service for its own keys"
     NOTE = "the note's top folder; any pattern for `shared/` and your home"
@@ -73,6 +74,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.WORKFLOW, "deleteWorkflow", "listSourceFiles", "getSourceFile"),
     **_rows(AUTHOR, On.BODY, "applyWorkflow", "applyWorkflows", "startTrial"),
     **_rows(AUTHOR, On.BODY, "deploy", "planDeployment"),
+    **_rows(AUTHOR, On.SOURCE, "rollBackDeployment"),
     **_rows(VIEWER, On.LIST, "getSource"),
     **_rows(AUTHOR, On.WORKFLOW, "rollBackWorkflow", "recordOrigin", "refreshPackages"),
     **_rows(AUTHOR, On.ANY, "putBundle"),

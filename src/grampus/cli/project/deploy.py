@@ -73,6 +73,9 @@ def deploy(
     skip_refused: Annotated[
         bool, typer.Option("--skip-refused", help="Leave out Airflow DAGs that can't be deployed.")
     ] = False,
+    rollback: Annotated[
+        bool, typer.Option("--rollback", help="Undo the project's latest deployment instead.")
+    ] = False,
 ) -> None:
     """Deploy a project: its workflows, services and settings.
 
@@ -86,37 +89,45 @@ def deploy(
     Examples:
       grampus deploy --dry-run --prune    see what would change
       grampus deploy --prune
+      grampus deploy --rollback
     """
     from grampus.cli.project.printing import print_dags, print_deployment
     from grampus.errors import UsageError
+    from grampus.sdk.deploying.reading import open_project
     from grampus.sdk.loading.dag_files import find_airflow_root
     from grampus.sdk.tracing.strictness import tracing_with
     from grampus.system.project_root import find_root
 
     if folder == "":
         raise UsageError("the name of the folder is empty")
+    if rollback and (strict or skip_refused):
+        raise UsageError("--rollback reads no files: leave out --strict and --skip-refused")
     limit = parse_timeout(timeout) / 1000
     here = Path(os.getcwd())
     root = folder or max(filter(None, (find_root(here), find_airflow_root(here))), default=".")
     # The user's modules may print while they are imported. That is not output of the command.
     with connect() as client, stdout_to_stderr(), tracing_with("strict" if strict else "warn"):
-        result = client.deploy(
-            root,
-            source=source,
-            dry_run=dry_run,
-            prune=prune,
-            take_over=take_over,
-            yes=yes,
-            skip_refused=skip_refused,
-            progress=lambda text: note(escape(text)),
-        )
+        if rollback:
+            name = source or open_project(Path(root)).file.name
+            result = client.roll_back_deployment(name, dry_run=dry_run, take_over=take_over)
+        else:
+            result = client.deploy(
+                root,
+                source=source,
+                dry_run=dry_run,
+                prune=prune,
+                take_over=take_over,
+                yes=yes,
+                skip_refused=skip_refused,
+                progress=lambda text: note(escape(text)),
+            )
     for text in result.notes:
         note(f"note: {escape(text)}")
     if output is Format.json:
         print_json(result)
     else:
         print_dags(result)
-        print_deployment(result)
+        print_deployment(result, is_rollback=rollback)
     if result.refusals:
         raise Refused("\n".join(["this deployment would be refused:", *result.refusals]))
     if wait and not dry_run:

@@ -74,7 +74,7 @@ def print_dags(result: Deployment) -> None:
     )
 
 
-def print_deployment(result: Deployment) -> None:
+def print_deployment(result: Deployment, *, is_rollback: bool = False) -> None:
     """Prints a line for all that changes, in a plan with the differences, and a summary."""
     lines, shown = list[str](), set["FileDiff"]()
     folded = [each for each in result.items if _has_only_new_files(each)]
@@ -92,9 +92,11 @@ def print_deployment(result: Deployment) -> None:
         lines += (f"    {text}" for text in diff_lines("", files, shown))
     counts = Counter(each.change for each in result.items)
     summary = ", ".join(f"{count} {_COUNTED.get(name, name)}" for name, count in counts.items())
-    commit = f" at {result.commit[:8]}" if result.commit else ""
+    commit = f" {'to' if is_rollback else 'at'} {result.commit[:8]}" if result.commit else ""
     commit += " with uncommitted changes" * result.dirty
     verb = "Plan for" if result.dry_run else "Deployed"
+    if is_rollback:
+        verb = "Plan to roll back" if result.dry_run else "Rolled back"
     print_data("\n".join([*lines, f"{verb} {result.source}{commit}: {summary}"]))
     # A note explains why pruning has kept something.
     if any(each.change == "gone" and not each.notes for each in result.items):

@@ -45,6 +45,8 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     ancestors: tuple[str, ...] | UnsetType = UNSET
     #: True for a project in format 2. Otherwise unset, as it must be below ANCESTRY_VERSION.
     is_whole: bool | UnsetType = UNSET
+    #: For a rollback, which needs SOURCE_HISTORY_VERSION: the version that each member brings back.
+    restores: tuple[int, ...] | UnsetType = UNSET
 
 
 class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deploy"):

@@ -11,11 +11,17 @@ from functools import partial
 from typing import Any
 
 import msgspec
+from msgspec import UNSET
 
 from grampus.ledger.access import audit
-from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION
+from grampus.ledger.alerts.commands import RUN_CHANNEL
+from grampus.ledger.apply_versions import (
+    ANCESTRY_VERSION,
+    DEPLOYMENT_VERSION,
+    SOURCE_HISTORY_VERSION,
+)
 from grampus.ledger.commands import Refusal
-from grampus.ledger.deployments import files_versions, guards, origins, settings
+from grampus.ledger.deployments import files_versions, guards, history, origins, settings
 from grampus.ledger.deployments.commands import (
     Changed,
     Deploy,
@@ -67,6 +73,11 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         columns += ", earlier"
     row = db.one(f"SELECT {columns} FROM source WHERE name = ?", (source,))
     last = guards.Deployed(*(row or ()))
+    declared = {member.name for member in deployment.members}
+    gone = [name for name in before if name not in declared]
+    if deployment.restores is not UNSET:
+        return _roll_back(handlers, tx, at, deployment, last, gone)
+    replaced = history.read_members(db, declared.union(before))
     found = list(settings.set_pools(handlers, tx, deployment))
     members = _publish(handlers, tx, at, deployment)
     found += settings.set_rules(handlers, tx, at, deployment)
@@ -79,8 +90,6 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
             for each in others
             if each.change not in ("same", "gone")
         ]
-    declared = {member.name for member in deployment.members}
-    gone = [name for name in before if name not in declared]
     published = [each for each in members if isinstance(each, Published)]
     if deployment.prune and gone and len(published) == len(members):
         refusals += guards.check_pruning(deployment, gone, len(before))
@@ -98,6 +107,8 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     )
     if has_changed:
         refusals += [*guards.check_order(deployment, last), *guards.check_age(deployment, last)]
+    if has_changed and tx.version >= SOURCE_HISTORY_VERSION:
+        _remember(tx, source, last, replaced, others, published)
     if has_changed or guards.is_newer(deployment, last):
         checkout = deployment.checkout
         db.execute(
@@ -109,6 +120,54 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
             earlier = guards.earlier_commits(deployment, last)
             db.execute("UPDATE source SET earlier = ? WHERE name = ?", (earlier, source))
     return Outcome(members, others, refusals)
+
+
+def _remember(
+    tx: RunTransaction,
+    source: str,
+    last: guards.Deployed,
+    replaced: dict[str, history.EarlierMember],
+    others: Sequence[Changed],
+    published: Sequence[Published],
+) -> None:
+    changed = [each for each in others if each.change not in ("same", "gone")]
+    # The name of a rule has its recipients, which only admins may see.
+    names = [f"pool {each.name}" for each in changed if each.kind == "pool"]
+    if any(each.kind == "alert" for each in changed):
+        names.append("alert rules")
+    # A workflow that waits for its pruning counts as a change in every deployment.
+    has_pruned = any(each.name in replaced for each in changed)
+    if names or has_pruned or any(each.created or each.changes for each in published):
+        earlier = history.Earlier(last.commit, last.committed_at, replaced, names)
+        history.remember(tx.db, source, last.number, earlier)
+
+
+def _roll_back(
+    handlers: Handlers,
+    tx: RunTransaction,
+    at: int,
+    deployment: Deployment,
+    last: guards.Deployed,
+    added: Sequence[str],
+) -> Outcome:
+    source, checkout = deployment.source, deployment.checkout
+    if deployment.after != last.number:
+        reason = f"{source} was deployed or rolled back meanwhile: check what is running now"
+        return Outcome([], [], [reason])
+    members = _publish(handlers, tx, at, deployment)
+    others = list[Changed]()
+    for name in added:
+        if tx.db.one("SELECT 1 FROM alert_rule WHERE channel = ? LIMIT 1", (RUN_CHANNEL + name,)):
+            others.append(Changed("workflow", name, "gone", "it stays: an alert rule runs it"))
+        else:
+            others += _prune(handlers, tx, at, deployment, [name])
+    history.forget_newest(tx.db, source)
+    tx.db.execute(
+        "UPDATE source SET number = number + 1, commit_id = ?, committed_at = ?, earlier = ''"
+        " WHERE name = ?",
+        (checkout.commit, checkout.committed_at, source),
+    )
+    return Outcome(members, others, [])
 
 
 def _publish(
@@ -144,7 +203,9 @@ def _publish(
             " VALUES (?, ?, ?, 0)",
             (name, source, file),
         )
-        if created:
+        if created and deployment.restores is not UNSET:
+            origins.copy_origin(tx, name, version, deployment.restores[len(results)])
+        elif created:
             origins.store_origin(tx, name, version, source, file, deployment.checkout)
             if deployment.is_whole is True and before and tx.version >= ANCESTRY_VERSION:
                 files_versions.on_new_version(tx, name, before, version)

@@ -34,14 +34,18 @@ def record_origin(tx: RunTransaction, command: RecordOrigin) -> str:
     return "recorded"
 
 
+def copy_origin(tx: RunTransaction, name: str, version: int, restored: int) -> None:
+    store = f"{_INSERT} SELECT ?1, ?2, {_COPIED}, ?3 FROM version_origin"
+    tx.db.execute(f"{store} WHERE workflow = ?1 AND version = ?3", (name, version, restored))
+    unknown = f"{_INSERT} VALUES (?, ?, '', '', '', '', '', '', NULL, 0, ?)"
+    tx.db.execute(unknown, (name, version, restored))
+
+
 def roll_back_workflow(handlers: Handlers, tx: RunTransaction, command: RollBackWorkflow) -> object:
     name, restored = command.workflow, command.restored
     answer: Any = handlers[type(command.member)](tx, command.member)
     if not isinstance(answer, Refusal) and answer[1]:
-        store = f"{_INSERT} SELECT ?1, ?2, {_COPIED}, ?3 FROM version_origin"
-        tx.db.execute(f"{store} WHERE workflow = ?1 AND version = ?3", (name, answer[0], restored))
-        unknown = f"{_INSERT} VALUES (?, ?, '', '', '', '', '', '', NULL, 0, ?)"
-        tx.db.execute(unknown, (name, answer[0], restored))
+        copy_origin(tx, name, answer[0], restored)
     if not isinstance(answer, Refusal):
         restore_callees(tx, name, answer[0], restored)
         # A pruned workflow rejoins its source, or no deployment would ever remove it again.

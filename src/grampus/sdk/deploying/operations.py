@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from grampus.errors import Refused
+from grampus.errors import NotFound, Refused, VersionMismatch
 from grampus.sdk.answers import (
     Applied,
     Deployment,
@@ -78,6 +78,20 @@ class DeploymentOperations(WorkflowOperations):
         query = {"limit": 1, "before": version + 1}
         found = self._api.items(f"/workflows/{segment(name)}/versions", WorkflowVersion, query)
         return found[0].origin if found and found[0].version == version else None
+
+    def roll_back_deployment(
+        self, source: str, *, dry_run: bool = False, take_over: bool = False
+    ) -> Deployment:
+        """Undoes the latest deployment of the project named `source`: all of it, or nothing. Call
+        it again to go further back. Pools and alert rules stay as they are."""
+        path = f"/sources/{segment(source)}"
+        found = self._api.get(path, dict[str, Any])
+        body = {"after": found["number"], "dry_run": dry_run, "take_over": take_over}
+        work = len(found["members"]) // 20
+        try:
+            return self._api.post(f"{path}/rollback", Deployment, body, idempotent=False, work=work)
+        except NotFound as error:
+            raise VersionMismatch("upgrade the servers to roll back a deployment") from error
 
     def roll_back_workflow(self, name: str, version: int | None = None) -> WorkflowRollback:
         """Republishes an earlier version of a workflow, including its code. The default is the

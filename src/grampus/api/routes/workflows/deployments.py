@@ -15,7 +15,7 @@ from pydantic import ValidationError
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.deployments.plans import Plan
+from grampus.api.deployments.plans import Plan, describe_other
 from grampus.api.problems import (
     WRITES,
     HttpProblem,
@@ -39,7 +39,6 @@ from grampus.api.routes.workflows.publishing import (
 )
 from grampus.api.schemas.workflows.deployments import (
     DeploymentAnswer,
-    DeploymentChange,
     DeploymentOptions,
     DeploymentRequest,
     SourceAnswer,
@@ -154,7 +153,7 @@ async def _deploy(
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip
     # Even if the request is refused already, the ledger says what else is wrong.
-    outcome = await _propose(backend, deployment, dry_run or bool(problems.found))
+    outcome = await propose_deployment(backend, deployment, dry_run or bool(problems.found))
     results = dict(zip(members, outcome.members, strict=False))
     for index, result in results.items():
         if isinstance(result, str):
@@ -169,13 +168,7 @@ async def _deploy(
         for index, result in results.items()
         if not isinstance(result, str)
     ]
-    changes += [
-        DeploymentChange.of(
-            each, file="", version=None, before=None, notes=[each.note] if each.note else [],
-            definition="", files=[],
-        )
-        for each in outcome.others
-    ]  # fmt: skip
+    changes += map(describe_other, outcome.others)
     answer = DeploymentAnswer(
         source=deployment.source, dry_run=dry_run, items=changes, refusals=outcome.refusals
     )
@@ -230,7 +223,7 @@ async def _rules(
     return rules
 
 
-async def _propose(backend: Backend, deployment: Deployment, dry_run: bool) -> Outcome:
+async def propose_deployment(backend: Backend, deployment: Deployment, dry_run: bool) -> Outcome:
     at, id = backend.clock.now(), backend.entropy(8).hex()
     answers = await backend.propose(*deploy_commands(at, id, deployment, dry_run=dry_run))
     if isinstance(answers[-1], Refusal):

@@ -26,6 +26,7 @@ from grampus.domain.required_version import required_apply_version
 from grampus.errors import Refused
 from grampus.ledger.deployments.commands import RecordOrigin, RollBackWorkflow
 from grampus.ledger.deployments.queries import source_of
+from grampus.ledger.packages.changes import describe_package_changes
 from grampus.ledger.runs.commands import apply_workflow_command
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
@@ -69,6 +70,7 @@ async def roll_back(
     notes = [
         f"{deployment} replaces this version: to keep it, revert the change in your files too",
         await remarks_on(backend, workflow, False, rights.visible),
+        await backend.reads.query(describe_package_changes, name, view.version),
     ]
     return WorkflowRollbackAnswer(
         name=name, version=version, created=created, restored=view.version, source=source,

@@ -94,6 +94,23 @@ class DeploymentAnswer(Answer):
     refusals: list[str] = Field(description="In a plan: why the deployment would be refused.")
 
 
+class DeploymentRollbackRequest(Request):
+    after: int = Field(
+        ge=0,
+        le=2**53,
+        description="The `number` of the source. It keeps a repeated request from going further"
+        " back.",
+        examples=[2],
+    )
+    dry_run: bool = Field(False, description="Only show what would change.")
+    take_over: bool = Field(False, description="Take back workflows from other projects.")
+
+
+class DeploymentRollbackAnswer(DeploymentAnswer):
+    commit: str = Field(description="The commit that is brought back, or empty.")
+    notes: list[str]
+
+
 class SourceMember(Answer):
     name: str
     file: str

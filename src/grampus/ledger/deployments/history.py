@@ -1,0 +1,69 @@
+"""Remembers what each deployment has replaced. A rollback deploys the newest of these states again,
+and forgets it, so the next one goes further back."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.storage.sqlite import Database
+
+#: How many deployments of a source can be rolled back. Older versions may have been deleted.
+KEPT_STATES = 10
+#: It leaves out a workflow that was pruned, and only waits for its runs to end.
+_MEMBER = """
+SELECT w.version, coalesce(m.file, ''), s.replicas FROM workflow w
+LEFT JOIN source_member m ON m.workflow = w.name LEFT JOIN service s ON s.name = w.name
+WHERE w.name = ? AND NOT w.deleted AND NOT coalesce(m.paused, 0)
+"""
+_NEWEST = "FROM source_history WHERE source = ?1 ORDER BY number DESC LIMIT"
+
+
+class EarlierMember(Struct, frozen=True, array_like=True):
+    version: int
+    file: str
+    #: In a stored state, it is None unless the deployment has changed it.
+    replicas: int | None
+
+
+class Earlier(Struct, frozen=True, array_like=True):
+    commit: str
+    committed_at: int | None
+    members: dict[str, EarlierMember]
+    #: The pools and alert rules that the deployment has changed, such as "pool warehouse".
+    settings: list[str]
+
+
+def read_members(db: Database, names: Iterable[str]) -> dict[str, EarlierMember]:
+    rows = {name: db.one(_MEMBER, (name,)) for name in sorted(names)}
+    return {name: EarlierMember(*row) for name, row in rows.items() if row is not None}
+
+
+def remember(db: Database, source: str, number: int, earlier: Earlier) -> None:
+    """Call it after the deployment."""
+    members = dict(earlier.members)
+    services = [name for name, each in members.items() if each.replicas is not None]
+    for name, now in read_members(db, services).items():
+        if now.replicas == members[name].replicas:
+            members[name] = replace(members[name], replicas=None)
+    state = msgspec.msgpack.encode(replace(earlier, members=members))
+    db.execute("INSERT OR REPLACE INTO source_history VALUES (?, ?, ?)", (source, number, state))
+    kept = f"SELECT number {_NEWEST} {KEPT_STATES}"
+    db.execute(
+        f"DELETE FROM source_history WHERE source = ?1 AND number NOT IN ({kept})", (source,)
+    )
+
+
+def forget_newest(db: Database, source: str) -> None:
+    newest = f"SELECT number {_NEWEST} 1"
+    db.execute(f"DELETE FROM source_history WHERE source = ?1 AND number = ({newest})", (source,))
+
+
+def read_earlier(queries: RunQueries, source: str) -> Earlier | None:
+    """Returns the state that a rollback would bring back."""
+    state = queries.database.value(f"SELECT state {_NEWEST} 1", (source,))
+    return None if state is None else msgspec.msgpack.decode(state, type=Earlier)
