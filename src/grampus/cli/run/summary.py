@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 from grampus.cli.origin import print_origin
 from grampus.cli.output import ago, escape, note, param_text, print_table, short_duration, to_ms
 from grampus.cli.run.datasets import print_datasets
-from grampus.cli.run.usage import print_usage
+from grampus.cli.run.usage import SLOW_MS, print_usage
+from grampus.domain.training.outcome import FIRST_RUN
 from grampus.errors import GrampusError
 
 #: States of tasks that have failed themselves, not because of another task.
@@ -175,7 +176,7 @@ def _print_startups(tasks: Sequence[TaskRun]) -> None:
         (attempt.task, short_duration(attempt.startup), attempt.cold_reason)
         for task in tasks
         for attempt in task.members or task.attempts[-1:]
-        if attempt.startup
+        if attempt.startup and (attempt.cold_reason != FIRST_RUN or attempt.startup >= SLOW_MS)
     ]
     if rows:
         print()

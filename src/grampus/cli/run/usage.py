@@ -11,16 +11,29 @@ from grampus.domain.scalars.size import describe_size
 if TYPE_CHECKING:
     from grampus.sdk.answers import Attempt, TaskRun
 
+#: Below this, nobody wonders where the time went.
+SLOW_MS = 10_000
+
 
 def print_usage(tasks: Sequence[TaskRun]) -> None:
-    """Prints a row for the last measured attempt of each task, if there is any."""
+    """Prints a row for the last measured attempt of each task, if it is of interest."""
     rows = []
     for task in tasks:
         measured = [each for each in task.attempts if each.usage is not None]
-        rows += [(task.name, str(each.attempt), describe_usage(each)) for each in measured[-1:]]
+        if measured and _is_of_interest(last := measured[-1]):
+            rows.append((task.name, str(last.attempt), describe_usage(last)))
     if rows:
         print()
         print_table(("TASK", "ATTEMPT", "USED"), rows)
+
+
+def _is_of_interest(attempt: Attempt) -> bool:
+    usage = attempt.usage
+    if usage and (usage.memory_limit or usage.cpu_limit or usage.gpu_busy is not None):
+        return True
+    if attempt.started is None or attempt.ended is None:
+        return True
+    return 1000 * (attempt.ended - attempt.started).total_seconds() >= SLOW_MS
 
 
 def describe_usage(attempt: Attempt) -> str:

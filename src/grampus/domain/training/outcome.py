@@ -29,6 +29,8 @@ MAX_ARCHIVE_PARTS = 1_000
 
 _Name = Annotated[str, Meta(max_length=MAX_SUMMARY_NAME)]
 _ParamText = Annotated[str, Meta(max_length=MAX_PARAM_TEXT)]
+#: A reason for a cold start that usually goes away by itself.
+FIRST_RUN = "first run of this version here, or it writes to its folder"
 
 
 class Usage(Struct, frozen=True, array_like=True):

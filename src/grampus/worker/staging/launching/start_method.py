@@ -8,12 +8,11 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
+from grampus.domain.training.outcome import FIRST_RUN
 from grampus.domain.workflow import Python, Task
 from grampus.tasks.launch import Process
 from grampus.tasks.startup.libraries import is_read_on_load
 from grampus.worker.warm_pool.pool_messages import AIRFLOW_SETTING
-
-FIRST_RUN = "first run of this version here, or it writes to its folder"
 
 
 class Start(NamedTuple):
