@@ -3,6 +3,7 @@
 import ast
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Settings, TaskFacts, Timetable
 from grampus.domain.airflow.imported_dags import with_findings
@@ -61,6 +62,7 @@ def test_a_setting_holds_a_dag_back_only_if_something_is_lost(task, fields, expe
 def test_a_late_start_matters_if_it_may_never_come(waits, sensor, rule, timeout, expected):
     graph = {"first": (), "left": ("first",), "above": ("first",), "right": ("above",)}
     tasks = [TaskFacts(x, upstream=graph[x], **waits if x == sensor else {}) for x in graph]
+    tasks[0] = replace(tasks[0], operator="@task.branch")
     join = TaskFacts("join", upstream=("left", "right"), rule=rule)
     assert differences([*tasks, join], timeout=timeout) == expected
 
@@ -93,4 +95,28 @@ def test_a_finding_belongs_to_the_dag_around_it():
 
 def test_a_late_start_after_one_mapped_task():
     mapped = TaskFacts("a", expand=Length("number", number=2))
-    assert differences([mapped, TaskFacts("b", upstream=("a",), rule="one_done")]) == "minor"
+    assert differences([mapped, TaskFacts("b", upstream=("a",), rule="one_done")]) == "late_start"
+
+
+@pytest.mark.parametrize(
+    ("graph", "upstream", "harmless"),
+    [
+        ("a b", "ab", ""),
+        ("a ba ca", "bc", ""),
+        ("a ba cb", "abc", "failed"),
+        ("a Da", "aD", ""),
+        ("a b cab", "ac", ""),
+        ("B aB bB cb", "ac", "success failed done"),
+        ("B aB ba ca", "bc", ""),
+        ("B aB b", "ab", ""),
+        ("B aB", "Ba", "failed"),
+        ("B aB bB Db", "aD", ""),
+    ],
+)
+def test_a_late_start_matters_if_another_task_may_still_run(graph, upstream, harmless):
+    """Each word is a task, followed by its upstream tasks."""
+    kinds = {"B": {"operator": "BranchPythonOperator"}, "D": {"rule": "all_done"}}
+    tasks = [TaskFacts(x, upstream=tuple(up), **kinds.get(x, {})) for x, *up in graph.split()]
+    for rule in ("success", "failed", "done"):
+        join = TaskFacts("join", upstream=tuple(upstream), rule=f"one_{rule}")
+        assert differences([*tasks, join]) == ("minor" if rule in harmless else "late_start")

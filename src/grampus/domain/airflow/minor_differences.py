@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import combinations
 
 from grampus.domain.airflow.facts import DagFacts, Finding, TaskFacts
 from grampus.domain.airflow.tables import MINOR, judge
@@ -46,17 +47,37 @@ def _checks_slas(dag: DagFacts, airflow: int) -> bool:
 
 
 def judge_late_start(task: TaskFacts, dag: DagFacts) -> Iterator[Finding]:
-    """A busy Airflow also starts a task with a `one_` rule after all its upstream tasks. That is
-    harmless, unless one of them may wait for days, or the run may time out first."""
+    """Waiting for all upstream tasks is only harmless if none is left to run once the rule is met.
+    Otherwise, a task that hangs would hold back an alert, and a join would see other results."""
     tasks = {each.id: each for each in dag.tasks}
     above = [_ancestors(id, tasks) for id in task.upstream]
     # A task that precedes all of them holds back Airflow too.
     racing = set(task.upstream).union(*above) - above[0].intersection(*above)
-    if task.rule == "always" or dag.timeout or any(_waits(tasks[id]) for id in racing):
+    may_never_start = dag.timeout or any(_waits(tasks[id]) for id in racing)
+    if task.rule == "always" or may_never_start or _may_overtake(task, racing, tasks):
         yield from judge([task.rule], task.line, task.id)
     else:
         text = f"tasks with the trigger_rule {task.rule} start once all upstream tasks have ended"
         yield Finding(text, task.line, task.id, MINOR)
+
+
+def _may_overtake(task: TaskFacts, racing: set[str], tasks: Mapping[str, TaskFacts]) -> bool:
+    """Returns True if Airflow may start the task while one of `racing` still has work to do."""
+    if any(tasks[id].expand or tasks[id].rule != "all_success" for id in racing):
+        return True
+    lineage = {id: {id, *_ancestors(id, tasks)} for id in racing}
+    branches = [id for id in tasks if "branch" in tasks[id].operator.lower()]
+    choices = [{id for id in tasks if branch in tasks[id].upstream} for branch in branches]
+    for first, second in combinations(sorted(racing, key=lambda id: len(lineage[id])), 2):
+        if first in lineage[second]:
+            # A failure ends the rest of a chain at once.
+            if task.rule != "one_failed" and first in task.upstream:
+                return True
+        else:
+            paths = ((each & lineage[first], each & lineage[second]) for each in choices)
+            if not any(one and other and one.isdisjoint(other) for one, other in paths):
+                return True
+    return False
 
 
 def _ancestors(id: str, tasks: Mapping[str, TaskFacts]) -> set[str]:
