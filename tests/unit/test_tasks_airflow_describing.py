@@ -121,7 +121,7 @@ def test_a_branch_differs_if_its_elements_decide(classes, group, next_group, dif
 
 @pytest.mark.parametrize(
     ("hours", "is_restricted", "expected"),
-    [([1, 9], False, True), ([1, 11], False, False), ([1], True, False)],
+    [([1, 9], False, True), ([1, 11], False, False), ([1], True, False), ([], False, False)],
 )
 def test_events_that_have_all_passed_need_no_schedule(hours, is_restricted, expected):
     timetable = type("EventsTimetable", (), {"__module__": "airflow.timetables.events"})()
@@ -142,6 +142,18 @@ def test_the_dates_of_tasks(ends, refused, notes):
     ]
     timetable = Timetable(every=2 * HOUR, interval=None)
     facts = DagFacts("d", (TaskFacts("t", uses=uses),) * 2, timetable=timetable)
-    facts = describing._with_task_dates(facts, Mock(tasks=tasks, end_date=None), 10 * HOUR)
+    dag = Mock(tasks=tasks, end_date=None)
+    unscheduled = describing._with_task_dates(DagFacts("d", facts.tasks), dag, 10 * HOUR)
+    assert all(each.uses == uses for each in unscheduled.tasks)
+    facts = describing._with_task_dates(facts, dag, 10 * HOUR)
     assert [each.has_begun for each in facts.tasks] == [True, False]
     assert ([x.uses.count(uses[1]) for x in facts.tasks], len(facts.findings)) == (refused, notes)
+
+
+@pytest.mark.parametrize("is_of_2", [True, False])
+@pytest.mark.parametrize("reason", ["email_on_failure", "email_on_retry", "sla"])
+def test_every_reason_for_an_email_counts(reason, is_of_2, monkeypatch):
+    monkeypatch.setattr(describing, "is_airflow_2", lambda: is_of_2)
+    fields = {"email_on_failure": False, "email_on_retry": False, reason: True}
+    assert describing._sends_mail(operator(email="a@b", **fields)) == (is_of_2 or reason != "sla")
+    assert not describing._sends_mail(operator(email=None, **fields))

@@ -86,7 +86,7 @@ def _with_task_dates(facts: DagFacts, dag: Any, now: int) -> DagFacts:
         if "a task's own start_date" in each.uses:
             date = interval_at(facts.timetable or Timetable(), now)[0]
             each = replace(each, has_begun=to_ms(task.start_date) <= date)
-        if task.end_date == end:
+        if facts.timetable and task.end_date == end:  # Only a schedule stops at that date.
             each = replace(each, uses=tuple(x for x in each.uses if x != "a task's own end_date"))
         tasks.append(each)
     if end and to_ms(end) < now:
@@ -104,7 +104,7 @@ def _with_assets(facts: DagFacts, dag: Any, now: int) -> DagFacts:
             return facts
     if asset_facts.is_partitioned(timetable):
         return replace(facts, uses=(*facts.uses, "a schedule with asset partitions"))
-    if _has_only_past_events(timetable, now):
+    if not dag.catchup and _has_only_past_events(timetable, now):
         text = "all dates of the EventsTimetable have passed, so no run starts by itself"
         return replace(facts, findings=(Finding(text, facts.line, "", MINOR),))
     dates = {name: getattr(dag, name) for name in ("start_date", "catchup", "tasks")}
@@ -116,7 +116,8 @@ def _has_only_past_events(timetable: Any, now: int) -> bool:
     kind = type(timetable)
     if kind.__name__ != "EventsTimetable" or not kind.__module__.startswith(_BUILT_IN):
         return False
-    return not timetable.restrict_to_events and all(to_ms(x) < now for x in timetable.event_dates)
+    last = max(map(to_ms, timetable.event_dates), default=now)
+    return not timetable.restrict_to_events and last < now
 
 
 def with_variables(facts: DagFacts, dag: Any, variables: tuple[str, ...]) -> DagFacts:
@@ -327,10 +328,9 @@ def _uses(task: Any) -> Iterator[str]:
             yield name
     classes = {each.__name__ for each in kind.__mro__}
     start = task.start_date and (dag.start_date or _earliest(dag))
-    sends_mail = task.email and (task.email_on_failure or task.email_on_retry)
     features = {
         "deferrable": _argument(task, "deferrable") or kind.__name__.endswith("Async"),
-        "mail in Airflow 2" if is_airflow_2() else "mail": sends_mail and not _can_mail(),
+        "mail in Airflow 2" if is_airflow_2() else "mail": _sends_mail(task) and not _can_mail(),
         "a mapped task group inside another": len(list(task.iter_mapped_task_groups())) > 1,
         f"a mapped branch in Airflow {2 if is_airflow_2() else 3}": branches_by_element(task),
         "a mapped one_ rule": is_airflow_2() and _starts_after_one_element(task),
@@ -344,6 +344,11 @@ def _uses(task: Any) -> Iterator[str]:
         "start_from_trigger": _argument(task, "start_from_trigger"),
     }
     yield from (name for name, is_used in features.items() if is_used)
+
+
+def _sends_mail(task: Any) -> bool:
+    has_sla = is_airflow_2() and _argument(task, "sla")
+    return bool(task.email and (task.email_on_failure or task.email_on_retry or has_sla))
 
 
 @cache
