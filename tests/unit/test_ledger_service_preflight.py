@@ -248,3 +248,21 @@ def test_the_end_of_a_probation_names_the_live_version_during_a_rollout():
     book.do(EndProbation(book.at, "web", 2, True, "why"))
     data = book.ledger.database.value("SELECT data FROM service_event ORDER BY revision DESC")
     assert msgspec.json.decode(data).items() >= {("change", "probation-passed"), ("version", 2)}
+
+
+def test_a_change_that_keeps_the_replicas_needs_no_preflight():
+    book = Book()
+    book.gate = "evaluate"
+    book.serve(alias="prod")
+    assert list_preflights(book.queries) == []
+
+
+def test_before_preflights_an_alias_interrupted_a_rolling_update():
+    book = ModelServices(version=10)
+    book.serve(replicas=3, alias="prod")
+    book.settle()
+    book.set(2)
+    while 2 not in book.answering():
+        assert book.step()
+    book.set(3)
+    assert book.service().model == "m@3"

@@ -32,6 +32,8 @@ def _no_pauses(monkeypatch):
 class Leader:
     """Plays all parts that the driver uses. The live version repeats its last answer."""
 
+    description = ServiceReply(200, b'{"inputs": [{"data": [0]}]}')
+
     def __init__(self, live=(GOOD,), following=GOOD, example="", gate=None):
         self.book, self.live, self.following = Book(gate=gate), list(live), following
         self.example, self.ticks = example, count(0, 20_000).__next__
@@ -54,7 +56,7 @@ class Leader:
 
     async def ask(self, call):
         if call.json is None:
-            return ServiceReply(200, b'{"inputs": [{"data": [0]}]}')
+            return self.description
         if call.credentials["Grampus-Revision"] != "1":
             return self.following
         return self.live.pop(0) if self.live[1:] else self.live[0]
@@ -121,3 +123,23 @@ async def test_a_gate_that_nobody_waits_for_is_cancelled(action, has_new_leader)
     end()
     async with leader.leading():
         await until(lambda: leader.gates() == ["CANCELLED"])
+
+
+@pytest.mark.parametrize(
+    ("description", "gate", "story"),
+    [
+        (Leader.description, None, b"it handled a row with the inputs of m@1"),
+        (REFUSED, None, b"m@1 has no working example"),
+        (BUSY, None, b"m@1 doesn't answer"),
+        (Leader.description, "missing", b"no such workflow"),
+        (Leader.description, "web", b"no such workflow"),
+    ],
+)
+@looped
+async def test_the_history_says_what_was_tried(description, gate, story):
+    leader = Leader(gate=gate)
+    leader.description = description
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    events = leader.book.ledger.database.query("SELECT data FROM service_event")
+    assert any(story in data for (data,) in events)

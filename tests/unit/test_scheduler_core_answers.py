@@ -158,3 +158,11 @@ def test_a_version_that_never_has_any_content_is_unhealthy():
     assert new_leader.after(answers(1, good=1, filled=filling(1))) == ""
     assert health.after(blank)
     assert health.after(blank, errors="") == ""  # It was restarted.
+
+
+def test_the_reports_of_several_gateways_add_up():
+    watch = ErrorWatch()
+    watch.decide(0, 0, [WATCHED])
+    for now in range(20):
+        watch.add(now, answers(1, invalid=3))
+    assert [x.errors for x in watch.decide(20, 0, [WATCHED])] == ["60 of 60 requests were refused"]
