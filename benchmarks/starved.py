@@ -61,7 +61,7 @@ def main() -> None:
             run = client.wait(client.start("wide", {"size": given.megabytes}).id, TIMEOUT_S)
         print(f"{run.state} after {time.monotonic() - began:.0f} s")
         print(f"elections: {client.cluster().term - term}; advice: {client.cluster().advice}")
-        for task in ("make[0]", "read[0]"):
+        for task in ("make.0", "read.0"):
             print(f"attempts of {task}: {len(client.task(run.id, task).attempts)}")
         print(f"bytes read: {client.result(run, 'read')}")
 
