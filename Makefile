@@ -181,6 +181,12 @@ $(VENV)/seaweed.stamp: | $(VENV)/dev.stamp
 	@micromamba create -q -y -p $(abspath $(VENV))/seaweed -c conda-forge seaweedfs
 	@touch $@
 export WEED ?= $(if $(SEAWEED),$(abspath $(VENV))/seaweed/bin/weed,weed)
+MINIO := $(if $(SEAWEED),$(VENV)/minio.stamp)
+$(VENV)/minio.stamp: | $(VENV)/dev.stamp
+	@echo "Installing MinIO, for the test of the bucket ..."
+	@micromamba create -q -y -p $(abspath $(VENV))/minio -c conda-forge minio-server minio-client
+	@touch $@
+export MINIO_BIN ?= $(abspath $(VENV))/minio/bin
 
 # Debian's Prometheus, because that of conda-forge lacks promtool. It is only unpacked, so that no
 # service starts. Newer releases of Debian have promtool in a package of its own.
@@ -338,7 +344,7 @@ test-slow: $(VENV)/dev.stamp
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
 # One at a time, because these programs use all cores.
-test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(PROMETHEUS) $(KUBERNETES)
+test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt HF_PYTHON=$(abspath $(VENV))/huggingface/bin/python $(PYTEST) --tier peers --only "$(ONLY)"
 	@$(if $(filter-out airflow,$(ONLY)),:,$(SUBMAKE) test-older-airflows)
 

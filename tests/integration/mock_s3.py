@@ -91,6 +91,8 @@ class Handler(BaseHTTPRequestHandler):
                 store.objects[self.key] = self.body
                 return 200, b""
             return error(404, "NoSuchUpload")
+        if COPY in self.headers and not self.headers[COPY] and "no empty source" in store.flaws:
+            return error(400, "InvalidArgument")
         if self.command == "PUT":
             checksum = base64.b64encode(md5(self.body)).decode()
             if self.headers.get("content-md5", checksum) != checksum:
@@ -113,6 +115,14 @@ class Handler(BaseHTTPRequestHandler):
     def to_object(self):
         store, prefix = self.server, self.query.get("prefix", "")
         now = datetime.now(UTC).isoformat()
+        if "versions" in store.flaws:
+            self.more["x-amz-version-id"] = "1"
+        if "lifecycle" in self.query and "expiry" in store.flaws:
+            rule = "<Status>Enabled</Status><NoncurrentVersionExpiration/>"
+            return 200, f"<Result><Rule>{rule}</Rule></Result>".encode()
+        if self.command in ("PUT", "POST") and "only KMS" in store.flaws:
+            if self.headers["x-amz-server-side-encryption-aws-kms-key-id"] != "key":
+                return error(403, "AccessDenied")
         if "uploads" in self.query and self.command == "POST":
             store.uploads[id := os.urandom(8).hex()] = self.key, {}
             return 200, f"<Result><UploadId>{id}</UploadId></Result>".encode()

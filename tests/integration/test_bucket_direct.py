@@ -28,6 +28,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.bucket_access import read_options
 from grampus.storage.bucket_http import BucketHttp, RequestFailed
 from grampus.storage.bucket_multipart import Multipart
+from grampus.storage.bucket_providers import endpoint_advice
 from grampus.worker.staging import direct_transfer
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from tests.integration.mock_s3 import KEY, SECRET, mock_s3
@@ -167,7 +168,7 @@ async def test_a_result_bypasses_the_leader(tmp_path, monkeypatch, flaws, uses_r
         (["no checksums"], "doesn't verify checksums"),
         (["no signatures"], "copy any other object"),
         (["late parts"], "doesn't keep a completed upload unchanged"),
-        (["no listing"], "403 AccessDenied"),
+        (["no listing"], "403 AccessDenied. The key needs s3:ListBucketMultipartUploads"),
     ],
 )
 @looped
@@ -507,3 +508,31 @@ async def test_every_acknowledged_blob_can_be_read_after_random_faults(
             for hash in acknowledged:
                 assert await cluster.read(hash) == contents[hash]
         assert acknowledged
+
+
+@pytest.mark.parametrize("rules", [(), ("expiry",)])
+@looped
+async def test_a_store_like_minio_with_versions_and_encryption(tmp_path, rules):
+    with mock_s3("unsigned headers", "no empty source", "only KMS", "versions", *rules) as s3:
+        async with cluster_on(tmp_path, s3.credentials + 'kms_key = "key"') as cluster:
+            assert ("has versioning" in str((await cluster.show()).advice)) == (not rules)
+            await cluster.worker("maker", DATA).upload(HASH)
+            assert (cluster.relayed, blobs_in(s3)) == (0, [DATA])
+
+
+@pytest.mark.parametrize(
+    ("lines", "endpoint", "advice"),
+    [
+        ('region = "cn-north-1"', "s3.cn-north-1.amazonaws.com.cn", ""),
+        ('region = "eusc-de-east-1"', "s3.eusc-de-east-1.amazonaws.eu", ""),
+        ('endpoint = "https://s3.test"\naddressing = "virtual"', "team.s3.test", ""),
+        ('endpoint = "https://team.s3.test"\naddressing = "virtual"', "team.s3.test", ""),
+        ('endpoint = "https://team.s3.test"', "team.s3.test", 'set addressing = "virtual"'),
+        ('endpoint = "https://s3.test/team/"', "s3.test/team/", "remove /team from it"),
+    ],
+)
+def test_the_address_of_a_store(tmp_path, lines, endpoint, advice):
+    (file := tmp_path / "bucket.toml").write_text(f"instance_role = true\n{lines}")
+    options = read_options("s3://team/a", file)
+    assert options.endpoint == f"https://{endpoint}"
+    assert endpoint_advice("s3://team/a", options).partition(": ")[2] == advice

@@ -29,7 +29,7 @@ _CREDENTIALS: dict[str, list[tuple[str, ...]]] = {
     "file": [("shared_folder",)],
 }
 _OTHER_OPTIONS = {
-    "s3": ("region", "endpoint", "session_token", "ca"),
+    "s3": ("region", "endpoint", "session_token", "ca", "addressing", "encryption", "kms_key"),
     "gs": ("endpoint", "ca"),
     "az": ("account_name", "endpoint", "authority_host", "ca"),
     "file": (),

@@ -40,6 +40,8 @@ class RequestFailed(Exception):
 class Answer(NamedTuple):
     body: bytes
     etag: str
+    #: True if the object has a version, so deleting it frees no space.
+    is_versioned: bool = False
 
 
 class BucketHttp:
@@ -115,7 +117,8 @@ async def _read(response: httpx.Response, limit: int) -> Answer:
         code = re.search(rb"<Code>(\w{1,60})</Code>", body)
         reason = f"{status} {code[1].decode()}" if code else status
         raise RequestFailed(f"it responded with {reason}", status)
-    return Answer(body, response.headers.get("etag", ""))
+    is_versioned = response.headers.get("x-amz-version-id", "null") != "null"
+    return Answer(body, response.headers.get("etag", ""), is_versioned)
 
 
 def _describe(error: BaseException) -> str:

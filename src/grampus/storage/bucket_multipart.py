@@ -18,13 +18,17 @@ from xml.sax.saxutils import escape
 from grampus.errors import Refused
 from grampus.storage.bucket import LINK_S, LOOKUP_TIMEOUT_S
 from grampus.storage.bucket_http import BucketHttp, RequestFailed
-from grampus.storage.bucket_providers import BucketOptions
+from grampus.storage.bucket_providers import ENCRYPTION, KMS_KEY, BucketOptions
 
 #: Like obstore, botocore must not read the profiles in `~/.aws`.
 _NO_PROFILES = {
     "profile": (None, None, None, None),
     "config_file": (None, None, os.devnull, None),
     "credentials_file": (None, None, os.devnull, None),
+}
+_ENCRYPTION = {
+    ENCRYPTION: "x-amz-server-side-encryption",
+    KMS_KEY: "x-amz-server-side-encryption-aws-kms-key-id",
 }
 
 
@@ -61,10 +65,15 @@ class Multipart:
             )
         #: More headers that the signature of a part covers. Set by the probe.
         self.pinned: dict[str, str] = {}
+        #: True if they are in the URL, and aren't sent. MinIO refuses even an empty copy source.
+        self.pins_in_query = False
 
     async def begin(self, name: str) -> str:
         """Returns the ID of a new upload."""
-        if id := (await self._call("POST", name, {"uploads": ""})).findtext("{*}UploadId"):
+        config = self._options.config
+        headers = {header: config[key] for key, header in _ENCRYPTION.items() if key in config}
+        answer = await self._call("POST", name, {"uploads": ""}, headers=headers)
+        if id := answer.findtext("{*}UploadId"):
             return id
         raise RequestFailed("it returned no ID for the upload")
 
@@ -73,9 +82,12 @@ class Multipart:
     ) -> tuple[str, dict[str, str]]:
         """Returns the URL and the headers with which only these bytes can be sent."""
         checksum = base64.b64encode(md5).decode()
-        headers = {"content-length": str(size), "content-md5": checksum, **self.pinned}
+        headers = {"content-length": str(size), "content-md5": checksum}
         query = {"partNumber": str(part), "uploadId": id}
-        return await self._sign("PUT", name, query, headers), headers
+        signed = headers | self.pinned
+        if self.pins_in_query:
+            return await self._sign("PUT", name, query | self.pinned, signed), headers
+        return await self._sign("PUT", name, query, signed), signed
 
     async def complete(self, name: str, id: str, etags: Sequence[str]) -> None:
         parts = "".join(
@@ -112,15 +124,36 @@ class Multipart:
                 return
             after = following
 
+    async def expires_old_versions(self) -> bool:
+        """Returns True if a lifecycle rule that the key may read does so for all our objects."""
+        try:
+            rules = await self._call("GET", None, {"lifecycle": ""})
+        except RequestFailed as error:
+            if not error.is_refusal:
+                raise
+            return False
+        return any(
+            rule.findtext("{*}Status") == "Enabled"
+            and rule.find("{*}NoncurrentVersionExpiration") is not None
+            and rule.find(".//{*}Tag") is None
+            and self._prefix.startswith(rule.findtext(".//{*}Prefix", ""))
+            for rule in rules.iterfind("{*}Rule")
+        )
+
     def copy_source(self, name: str) -> str:
         """Returns how the header `x-amz-copy-source` names an object."""
         return quote(f"/{self._bucket}/{self._prefix}{name}")
 
     async def _call(
-        self, method: str, name: str | None, query: Mapping[str, str], body: bytes = b""
+        self,
+        method: str,
+        name: str | None,
+        query: Mapping[str, str],
+        body: bytes = b"",
+        headers: Mapping[str, str] | None = None,
     ) -> ElementTree.Element:
-        url = await self._sign(method, name, query, {})
-        answer = await self._http.send(method, url, {}, body, ca=self._options.ca)
+        url = await self._sign(method, name, query, headers or {})
+        answer = await self._http.send(method, url, headers or {}, body, ca=self._options.ca)
         try:
             return ElementTree.fromstring(answer.body.strip() or b"<Empty/>")
         except ElementTree.ParseError:

@@ -10,7 +10,9 @@ import json
 import os
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,9 @@ _ADDRESS = re.compile(
     r"https?://(?:[\w.-]+|\[[0-9a-fA-F:]+\])(?::\d{1,5})?(?:/[\w./-]*)?", re.ASCII
 )
 _NAME = re.compile(r"[\w-]+", re.ASCII)
+#: The options that obstore has other names for, and two of those names.
+_OWN_S3_OPTIONS = ("addressing", "encryption", "kms_key")
+ENCRYPTION, KMS_KEY = "aws_server_side_encryption", "aws_sse_kms_key_id"
 
 
 @dataclass(frozen=True)
@@ -56,6 +61,9 @@ class Sources:
     def name(self, option: str, *variables: str) -> str:
         return self._find(option, variables, _NAME, "a name with only letters, digits and -")[0]
 
+    def choice(self, option: str, *allowed: str) -> str:
+        return self._find(option, (), re.compile("|".join(allowed)), " or ".join(allowed))[0]
+
     def address(self, option: str, *variables: str) -> tuple[str, str]:
         """Returns the address or "", and a remark if it comes from a variable."""
         return self._find(
@@ -85,14 +93,20 @@ def configure_s3(bucket: str, given: Sources) -> BucketOptions:
     # These two variables count only where they can't lead to another bucket.
     is_virtual = given.is_on("AWS_VIRTUAL_HOSTED_STYLE_REQUEST")
     zone = re.search(r"--([a-z0-9-]+?)--xa?-s3$", bucket) if given.is_on("AWS_S3_EXPRESS") else None
+    if addressing := given.choice("addressing", "path", "virtual"):
+        is_virtual = addressing == "virtual"
     if endpoint:
-        is_virtual = is_virtual and endpoint.partition("://")[2].startswith(f"{bucket}.")
+        scheme, _, host = endpoint.partition("://")
+        if addressing == "virtual" and not host.startswith(f"{bucket}."):
+            endpoint = f"{scheme}://{bucket}.{host}"
+        is_virtual = is_virtual and endpoint.startswith(f"{scheme}://{bucket}.")
     elif zone:
         endpoint, is_virtual = f"https://{bucket}.s3express-{zone[1]}.{region}.amazonaws.com", True
     else:
-        endpoint = f"https://{bucket + '.' if is_virtual else ''}s3.{region}.amazonaws.com"
+        endpoint = f"https://{bucket + '.' if is_virtual else ''}s3.{region}.{_aws_domain(region)}"
     config = {
-        **given.options,
+        **{name: value for name, value in given.options.items() if name not in _OWN_S3_OPTIONS},
+        **_encryption(given),
         "region": region,
         "endpoint": endpoint,
         "aws_endpoint_url_s3": endpoint,
@@ -110,6 +124,40 @@ def configure_s3(bucket: str, given: Sources) -> BucketOptions:
         config["session_token"] = given.env["AWS_SESSION_TOKEN"]
         credentials += ", with AWS_SESSION_TOKEN"
     return BucketOptions(config, endpoint + remark, credentials, has_own_keys=True)
+
+
+def _encryption(given: Sources) -> dict[str, str]:
+    kind = given.choice("encryption", "AES256", "aws:kms", "aws:kms:dsse")
+    if not (key := given.options.get("kms_key")):
+        return {ENCRYPTION: kind} if kind else {}
+    if kind == "AES256":
+        raise Refused(f'kms_key in {given.file} needs encryption = "aws:kms"')
+    return {ENCRYPTION: kind or "aws:kms", KMS_KEY: key}
+
+
+@cache
+def _aws_domain(region: str) -> str:
+    """Some regions, such as China's, have a domain of their own."""
+    with suppress(ImportError):
+        from botocore.loaders import Loader
+
+        for partition in Loader().load_data("partitions")["partitions"]:
+            if re.match(partition["regionRegex"], region):
+                return str(partition["outputs"]["dnsSuffix"])
+    return "amazonaws.com"
+
+
+def endpoint_advice(url: str, options: BucketOptions) -> str:
+    """Returns advice for a bucket that can't be used, if its endpoint looks mistaken."""
+    bucket = url.removeprefix("s3://").partition("/")[0]
+    if options.config.get("virtual_hosted_style_request") != "false":
+        return ""
+    address = options.config["endpoint"].partition("://")[2].rstrip("/")
+    if address.endswith(f"/{bucket}"):
+        return f". The endpoint ends with the bucket's name: remove /{bucket} from it"
+    if address.startswith(f"{bucket}."):
+        return '. The endpoint begins with the bucket\'s name: set addressing = "virtual"'
+    return ""
 
 
 def _s3_role(given: Sources) -> str:

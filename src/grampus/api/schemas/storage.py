@@ -30,6 +30,7 @@ class StorageAnswer(Answer):
     direct_reads: bool = Field(description="Whether workers read from the bucket themselves.")
     direct_writes: bool = Field(description="Whether workers write to the bucket themselves.")
     indirect_reason: str | None = Field(description="Why they don't do both.")
+    advice: str | None = Field(description="What to change in the bucket's settings.")
     worker_problems: dict[str, str] = Field(
         description="Why workers use the servers instead of the bucket, by worker."
     )

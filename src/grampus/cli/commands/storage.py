@@ -81,6 +81,8 @@ def _print_storage(found: StorageInfo) -> None:
         print(f"to move  {found.pending:,}")
     if found.retired:
         print(f"unused   {found.retired:,}, deleted from the bucket within 14 days")
+    if found.advice:
+        print(f"→ {found.advice}")
     for server, problem in found.problems.items():
         print(f"→ server {server}: {problem}")
     for worker, problem in found.worker_problems.items():

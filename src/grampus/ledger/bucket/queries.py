@@ -47,6 +47,7 @@ class StorageView(Struct, frozen=True):
     direct_writes: bool = False
     indirect_reason: str | None = None
     worker_problems: dict[str, str] = {}
+    advice: str | None = None
 
 
 def read_setting(queries: RunQueries) -> Setting | None:

@@ -33,6 +33,8 @@ class StorageInfo(Struct, frozen=True):
     indirect_reason: str | None = None
     #: Why workers use the servers instead of the bucket, by worker.
     worker_problems: dict[str, str] = {}
+    #: What to change in the bucket's settings.
+    advice: str | None = None
 
 
 class BucketSnapshot(Struct, frozen=True):

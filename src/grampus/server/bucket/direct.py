@@ -79,7 +79,7 @@ class DirectAccess:
             try:
                 async with asyncio.timeout(LOOKUP_TIMEOUT_S):
                     found = await probe(bucket, self._http, f"{transfers.history}/checks")
-                wait = _PASSED_MS if found.writes else _FAILED_MS
+                wait = _PASSED_MS if found.writes and not found.advice else _FAILED_MS
             except (BucketUnavailable, RequestFailed, TimeoutError) as error:
                 reason = f"the test of signed URLs failed: {str(error) or 'it took too long'}"
                 found, wait = access.abilities if access else Abilities(reason=reason), _OUTAGE_MS

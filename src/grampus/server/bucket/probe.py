@@ -15,10 +15,15 @@ from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.bucket import MARKER, Bucket
 from grampus.storage.bucket_http import BucketHttp, RequestFailed
 from grampus.storage.bucket_multipart import Multipart
+from grampus.storage.bucket_providers import ENCRYPTION
 
 _RIGHT, _WRONG = b"Grampus tests signed URLs.\n", b"This must never be stored.\n"
 #: With this header, a part is copied from any object that the server's key can read.
 _COPY = "x-amz-copy-source"
+_VERSIONING = (
+    "the bucket has versioning, so deleted data still takes up space: add a lifecycle rule that"
+    " expires noncurrent versions. To see that rule, the key needs s3:GetLifecycleConfiguration"
+)
 
 
 class Abilities(NamedTuple):
@@ -30,10 +35,20 @@ class Abilities(NamedTuple):
     reason: str = ""
     #: For S3, also without `writes`: the leader aborts abandoned uploads with it.
     multipart: Multipart | None = None
+    #: What else an admin should change, or "".
+    advice: str = ""
 
 
 async def probe(bucket: Bucket, http: BucketHttp, prefix: str) -> Abilities:
     """Writes only below `prefix`. Raises BucketUnavailable and RequestFailed in an outage."""
+    found = await _find_abilities(bucket, http, prefix)
+    with suppress(BucketUnavailable, RequestFailed, Refused):  # Advice must not cost an ability.
+        if await _keeps_old_versions(bucket, http, prefix):
+            return found._replace(advice=_VERSIONING)
+    return found
+
+
+async def _find_abilities(bucket: Bucket, http: BucketHttp, prefix: str) -> Abilities:
     is_folder = bucket.url.startswith("file://")
     if not bucket.options.direct_access:
         if is_folder:
@@ -45,10 +60,10 @@ async def probe(bucket: Bucket, http: BucketHttp, prefix: str) -> Abilities:
         return Abilities(reason=reason)
     if not bucket.url.startswith("s3://"):
         return Abilities(reads=True, reason="direct uploads need the S3 API")
-    if os.environ.get("AWS_SERVER_SIDE_ENCRYPTION"):
+    if os.environ.get("AWS_SERVER_SIDE_ENCRYPTION") and ENCRYPTION not in bucket.options.config:
         reason = (
-            "direct uploads would bypass AWS_SERVER_SIDE_ENCRYPTION: set the bucket's default"
-            " encryption instead"
+            "direct uploads would bypass AWS_SERVER_SIDE_ENCRYPTION: set `encryption` in"
+            " bucket.toml instead"
         )
         return Abilities(reads=True, reason=reason)
     try:
@@ -58,6 +73,22 @@ async def probe(bucket: Bucket, http: BucketHttp, prefix: str) -> Abilities:
     trial = _UploadTrial(bucket, multipart, http, f"{prefix}/{os.urandom(8).hex()}")
     reason = await trial.run()
     return Abilities(True, not reason, reason, multipart)
+
+
+async def _keeps_old_versions(bucket: Bucket, http: BucketHttp, prefix: str) -> bool:
+    """Returns True if deleting an S3 object is likely to free no space."""
+    if not bucket.url.startswith("s3://"):
+        return False
+    name = f"{prefix}/{os.urandom(8).hex()}"
+    await bucket.put(name, _RIGHT)
+    try:
+        answer = await http.send("GET", await bucket.link(name), {}, ca=bucket.options.ca)
+    finally:
+        await bucket.delete(name)
+    if not answer.is_versioned:
+        return False
+    multipart = await on_blob_thread(Multipart, bucket.url, bucket.options, http)
+    return not await multipart.expires_old_versions()
 
 
 async def _try_reading(bucket: Bucket, http: BucketHttp, name: str) -> str:
@@ -80,6 +111,8 @@ class _UploadTrial:
     def __init__(self, bucket: Bucket, multipart: Multipart, http: BucketHttp, name: str) -> None:
         self._bucket, self._multipart, self._http, self._name = bucket, multipart, http, name
         self._id = ""
+        #: The right that the present step needs.
+        self._right = "s3:PutObject"
 
     async def run(self) -> str:
         """Returns why workers can't upload, or ""."""
@@ -89,7 +122,8 @@ class _UploadTrial:
         except RequestFailed as error:
             if not error.is_refusal:
                 raise
-            return f"the store refuses to begin, list or complete a signed upload: {error}"
+            advice = f". The key needs {self._right}" if error.status == 403 else ""
+            return f"the store refuses to begin, list or complete a signed upload: {error}{advice}"
         finally:
             with suppress(RequestFailed):
                 if self._id:
@@ -98,11 +132,14 @@ class _UploadTrial:
 
     async def _find_flaw(self) -> str:
         multipart, name = self._multipart, self._name
+        self._right = "s3:ListBucketMultipartUploads"
         if self._id not in [each.id async for each in multipart.unfinished(name)]:
             return "the store doesn't list unfinished uploads, so nobody could clean them up"
+        self._right = "s3:PutObject"
         copy = {_COPY: multipart.copy_source(MARKER)}
         if await self._accepts(_RIGHT, copy):
             multipart.pinned = {_COPY: ""}  # S3 itself refuses headers that aren't signed.
+            multipart.pins_in_query = not await self._accepts(_RIGHT, {})
             if await self._accepts(_RIGHT, copy):
                 return "the store would let workers copy any other object"
         if await self._accepts(_WRONG, {}):

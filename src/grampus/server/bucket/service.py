@@ -29,6 +29,7 @@ from grampus.server.bucket.health import Health
 from grampus.server.bucket.mover import Mover
 from grampus.server.bucket.transfers import Transfers
 from grampus.storage.bucket_access import check_url
+from grampus.storage.bucket_providers import endpoint_advice
 
 log = logging.getLogger("grampus.bucket")
 
@@ -136,18 +137,20 @@ class BucketService:
             direct_reads=found.reads,
             direct_writes=found.writes,
             indirect_reason=found.reason or None,
+            advice=found.advice or None,
             worker_problems=await query(read_detours, now) if found.reads else {},
         )
 
     async def prepare(self, url: str) -> str:
-        url = check_url(url)
+        url, advice = check_url(url), ""
         try:
             bucket = await self._transfers.connect(url, create=True)
+            advice = endpoint_advice(url, bucket.options)
             await bucket.check(f"{self._transfers.history}/checks")
             await bucket.mark()
         except BucketUnavailable as error:
             raise Refused(
-                f"nothing was changed, because on server {self._server} {error}"
+                f"nothing was changed, because on server {self._server} {error}{advice}"
             ) from None
         return url
 
