@@ -134,7 +134,6 @@ def _write_message(message: _Message) -> dict[str, Any]:
         raise BadParam("messages", f"a message with the role {role} needs `content`")
     found: dict[str, Any] = {"role": role, "content": _read_content(message.content or "")}
     if message.tool_calls:
-        found["content"] = ""  # As in the engine.
         found["tool_calls"] = [*map(_write_call, message.tool_calls)]
     if message.tool_call_id is not None:
         found["tool_call_id"] = message.tool_call_id

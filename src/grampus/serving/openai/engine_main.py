@@ -19,6 +19,9 @@ from typing import Any
 def _serve(folder: str, trust: str, _mode: str, descriptor: str) -> None:
     try:
         from transformers.cli.serve import Serve
+        from transformers.cli.serving.utils import BaseHandler
+
+        keep_text_beside_calls(BaseHandler)
 
         class ServeOnSocket(Serve):  # type: ignore[misc]
             def run(self) -> None:
@@ -34,6 +37,18 @@ def _serve(folder: str, trust: str, _mode: str, descriptor: str) -> None:
             Path(os.environ["GRAMPUS_ENGINE_FAILURE"]).write_text(cause)
     finally:
         os._exit(1)
+
+
+def keep_text_beside_calls(handler: Any) -> None:
+    """The server would drop what an assistant has said in a message with tool calls."""
+    convert = handler.get_processor_inputs_from_messages
+
+    def convert_whole(messages: list[dict[str, Any]], modality: Any) -> list[dict[str, Any]]:
+        texts = convert([{**each, "tool_calls": None} for each in messages], modality)
+        pairs = zip(convert(messages, modality), texts, strict=True)
+        return [{**message, "content": text["content"]} for message, text in pairs]
+
+    handler.get_processor_inputs_from_messages = staticmethod(convert_whole)
 
 
 def _check_weights(model: Any, folder: str) -> None:
