@@ -22,9 +22,15 @@ ROOT = Path(__file__).parents[2]
 #: The user decides how namespaces are made, which PIDs can be chosen, and which processes can be
 #: seen and ended. For leases, for the size of output files and for imports of a warm attempt it
 #: makes no difference; a subreaper shows in some files that it finds and ends all processes.
-BY_THE_USER = ("attempts", "deaths", "ending", "mounts", "numbers", "process", "hidden_data")
+BY_THE_USER = ("mounts", "numbers", "process", "hidden_data")
 #: Root runs all of these for each commit, and an ordinary user one group.
-IN_TURN = [("warm", "endpoints"), ("warm_ends", "patience", "succession")]
+IN_TURN = [
+    ("attempts", "endpoints"),
+    ("deaths", "succession"),
+    ("ending", "patience"),
+    ("warm",),
+    ("warm_ends",),
+]
 DEPENDS_ON_THE_USER = (
     "(not subreaper or test_warden_deaths or test_warden_process or test_warden_succession)"
     " and not thousand and not modules_cold"

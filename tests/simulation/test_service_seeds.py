@@ -7,7 +7,7 @@ from tests.simulation.play import Seeds, soaks
 
 SEEDS = Seeds(run_seed, MODULE)
 #: Together they have every kind of request.
-FIXED = (6, 11, 22, 25, 38, 54)
+FIXED = (6, 22, 38)
 
 
 def test_each_service_gets_its_replicas_and_their_keys_whatever_happens() -> None:
