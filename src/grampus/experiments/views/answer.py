@@ -14,7 +14,7 @@ from grampus.domain.access.roles import Role
 from grampus.domain.tracking.mlflow_address import VIEW_ROUTE
 from grampus.experiments.database import Database
 from grampus.experiments.messages import Call, Reply
-from grampus.experiments.views import curves, listing, run, table
+from grampus.experiments.views import curves, extremes, listing, run, table
 
 MAX_CURVES = 500
 
@@ -34,22 +34,29 @@ def answer_view(db: Database, store: Any, call: Call) -> Reply:
     def the_run() -> str:
         return require("run", "SELECT experiment_id FROM runs WHERE run_uuid = ?")
 
-    def the_table() -> table.Table:
+    def the_runs() -> tuple[str, list[str]]:
+        """Returns the name of the experiment, if one is asked for, and the matching runs."""
         ids = list(visible)
         if "job" not in query:
             lookup = "SELECT experiment_id FROM experiments WHERE experiment_id = ?"
             ids = db.column(lookup, require("experiment", lookup))
         found = table.find_runs(store, ids, query.get("filter", ""), query.get("job"))
-        return table.read_table(db, "" if "job" in query else visible[ids[0]], found)
+        return "" if "job" in query else visible[ids[0]], found
+
+    def the_extremes() -> extremes.Extremes:
+        _, runs = the_runs()
+        return extremes.read_extremes(db.sql, runs, query.get("metric", ""), query.get("start", ""))
 
     def the_curves() -> curves.Curves:
         limit = min(int(query["limit"]), MAX_CURVES)
         leading = msgspec.json.decode(query.get("leading", "[]"), type=list[str])
-        return curves.read_curves(db, the_run(), query.get("find", ""), limit, leading)
+        find, axis = query.get("find", ""), query.get("axis")
+        return curves.read_curves(db, the_run(), find, limit, leading, axis)
 
     views: dict[str, Callable[[], object]] = {
         "names": lambda: [{"id": str(id), "name": name} for id, name in visible.items()],
-        "table": the_table,
+        "table": lambda: table.read_table(db, *the_runs()),
+        "extremes": the_extremes,
         "curves": the_curves,
         "run": lambda: run.read_run(db, the_run(), visible, call),
     }

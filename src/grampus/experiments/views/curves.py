@@ -27,17 +27,19 @@ class Curves(Struct):
     has_more: bool = False
 
 
-def read_curves(db: Database, run: str, find: str, limit: int, leading: list[str]) -> Curves:
+def read_curves(
+    db: Database, run: str, find: str, limit: int, leading: list[str], axis: str | None
+) -> Curves:
     """Returns the first curves that have `find` in their name, and all such single values.
-    Those in `leading` come first."""
+    Those in `leading` come first. The metric `axis` is added in any case."""
     names = db.column("SELECT key FROM latest_metrics WHERE run_uuid = ?", run)
     found, room = Curves(), limit
     ranks = {name: at for at, name in enumerate(leading)}
     names.sort(key=lambda name: (ranks.get(name, len(leading)), name.startswith(SYSTEM), name))
     for name in names:
-        if find.lower() not in name.lower():
+        if name != axis and find.lower() not in name.lower():
             continue
-        if _has_more_than(db, run, name, 1):
+        if name != axis and _has_more_than(db, run, name, 1):
             room -= 1
             if room < 0:
                 found.has_more = True
