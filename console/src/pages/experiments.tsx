@@ -2,6 +2,7 @@ import type { Summary } from "../experiments/present"
 import { useExperimentView } from "../experiments/read"
 import { useListKeys } from "../parts/list_keys"
 import { Ago } from "../parts/live"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { useTitle } from "../parts/title"
@@ -38,7 +39,7 @@ export function ExperimentsPage() {
         )}
       </div>
       <ProblemText error={error} />
-      {!data && !error && <p className="empty">Loading. The first visit can take a few seconds.</p>}
+      {!data && !error && <Loading>Loading. The first visit can take a few seconds.</Loading>}
       <div ref={list} className="experiments-list">
         {shown.length > 0 && (
           <div className="experiments-row column-headings" aria-hidden="true">

@@ -5,6 +5,7 @@ import { ServedModels } from "../lineage/served_models"
 import { ExampleRequest } from "../models/example_request"
 import { TryModel } from "../models/try_model"
 import { Ago } from "../parts/live"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
 import { useNow } from "../parts/time"
@@ -13,7 +14,7 @@ import { href, modelPath } from "../routes/hash"
 import { AfterRejection, ServiceActions } from "../services/actions"
 import { TrafficCharts } from "../services/charts"
 import { OpenLink } from "../services/open_link"
-import { conditionOf, describeVersion, MARKS, needsPerson } from "../services/present"
+import { conditionOf, describeVersion, isFirstStart, MARKS, needsPerson } from "../services/present"
 import { Records } from "../services/records"
 import { Replicas } from "../services/replicas"
 import { ServiceStory } from "../services/story"
@@ -59,6 +60,7 @@ export function ServicePage({ name }: { name: string }) {
     rolled_back,
     rejected,
   } = service
+  const isFirst = isFirstStart(service, now)
   return (
     <main className="page">
       <header className="service-head">
@@ -105,13 +107,22 @@ export function ServicePage({ name }: { name: string }) {
         </div>
       )}
       {service.update && <UpdateSteps service={service} update={service.update} />}
-      <TrafficCharts name={name} title="Traffic" />
+      {isFirst ? (
+        <div className="service-first">
+          <Loading>
+            Starting for the first time. This can take a few minutes if it has to install packages
+            or load a model.
+          </Loading>
+        </div>
+      ) : (
+        <TrafficCharts name={name} title="Traffic" />
+      )}
       <Records name={name} />
       <div className="service-columns">
         <div>
-          <Replicas service={service} />
+          <Replicas service={service} isFirst={isFirst} />
           <Traffic service={service} />
-          {model && <ServedModels service={name} />}
+          {model && !isFirst && <ServedModels service={name} />}
           <TryModel service={service} />
           <ExampleRequest key={live_model} service={service} />
         </div>

@@ -2,6 +2,7 @@ import { useState } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { ServiceTraffic, TrafficPoint } from "../api/types"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { moment, ms } from "../parts/time"
 import { Chart, clock, type Series } from "./chart"
@@ -23,7 +24,10 @@ export function TrafficCharts({ name, title }: { name: string; title: string }) 
   const [span, setSpan] = useState<Span>("15m")
   const [pointed, setPointed] = useState<number | null>(null)
   const path = address(["services", name, "traffic"], { history: span })
-  const { data, error } = useRead<ServiceTraffic>(path, { keep: true })
+  const { data, error, isPending, isPlaceholderData } = useRead<ServiceTraffic>(path, {
+    keep: true,
+  })
+  const isLoading = isPending || isPlaceholderData
   const history = data?.history
   const points = history?.points ?? []
   const last = points.at(-1)
@@ -41,6 +45,7 @@ export function TrafficCharts({ name, title }: { name: string; title: string }) 
     <section className="charts" aria-label="Traffic">
       <header>
         <h2>{title}</h2>
+        {isLoading && <Loading />}
         {pointed !== null && <span className="quiet number">at {clock(pointed, true)}</span>}
         <select
           className="field"
@@ -56,7 +61,7 @@ export function TrafficCharts({ name, title }: { name: string; title: string }) 
         </select>
       </header>
       <ProblemText error={error} />
-      <div className="charts-row">
+      <div className="charts-row" aria-busy={isLoading}>
         <Chart
           title="Requests"
           series={[line("per second", "main", rate)]}

@@ -11,6 +11,7 @@ import {
   order,
   sentence,
   shortSince,
+  startStage,
   takesRequests,
 } from "./present"
 
@@ -73,6 +74,12 @@ test.each<[string, Partial<Service>, boolean]>([
   ["starting", { ready: 1, members: [replica("a"), missing(59)] }, false],
   ["too few ready", { ready: 1, members: [replica("a"), missing(61)] }, true],
   ["not responding", { ready: 0, members: [missing(61)] }, true],
+  ["starting", { ready: 0, live: 0, members: [missing(900)] }, false],
+  ["not responding", { ready: 0, live: 0, members: [missing(901)] }, true],
+  ["not responding", { ready: 0, live: 0, members: [] }, true],
+  ["not responding", { ready: 0, live: 0, members: [{ ...missing(61), worker: "" }] }, true],
+  ["not responding", { ready: 0, live: 0, members: [{ ...missing(61), attempt: 2 }] }, true],
+  ["not responding", { ready: 0, live: 0, failing: true, members: [missing(2)] }, true],
   // A crash is certain: nobody has to wait for a minute.
   ["not responding", { ready: 0, failing: true, members: [missing(2)] }, true],
   ["update failing", { live: 1, updating: true, failing: true }, true],
@@ -112,7 +119,7 @@ test.each([
   [[service("a"), service("b")], "Both services are healthy"],
   [[service("a"), few, down], "churn is not responding, maps has too few replicas"],
   [[service("a", { stopped: true, ready: 0 })], "No services are running"],
-  [[service("a", { ready: 0, live: 0, members: [missing(1)] })], "1 service starts"],
+  [[service("a", { ready: 0, live: 0, members: [missing(1)] })], "1 service is starting"],
 ])("the sentence names what is wrong: %#", (services, text) =>
   expect(sentence(services, NOW)).toBe(text),
 )
@@ -164,4 +171,10 @@ test.each<[Partial<VersionTraffic>, string, string]>([
     ...fields,
   }
   expect([describeErrors(traffic), describeLatency(traffic)]).toEqual([errors, latency])
+})
+
+test("a first start shows its stage without a line of code", () => {
+  const reason =
+    "GET /services/a/ready returned status 503: the model is being opened, at _ops.py:189 in py_impl"
+  expect(startStage(reason)).toBe("the model is being opened")
 })

@@ -49,9 +49,24 @@ export function shortSince(service: Service): number | null {
 const isLate = (service: Service, now: number): boolean =>
   now - (shortSince(service) ?? now) > PATIENCE_MS
 
+/** A first start may download packages and a model. */
+const FIRST_PATIENCE_MS = 15 * 60_000
+
+/** True while workers start a service that has never answered, and nothing has gone wrong. */
+export function isFirstStart(service: Service, now: number): boolean {
+  const { live, failing, rejected, members } = service
+  const since = shortSince(service)
+  if (live > 0 || failing || rejected || since === null || members.length === 0) return false
+  return (
+    now - since <= FIRST_PATIENCE_MS &&
+    members.every(({ state, worker, attempt }) => state === "STARTING" && worker && attempt === 1)
+  )
+}
+
 export function conditionOf(service: Service, now: number): Condition {
   const { stopped, replicas, ready, updating, failing } = service
   if (stopped) return "stopped"
+  if (isFirstStart(service, now)) return "starting"
   if (replicas > 0 && ready === 0 && (failing || isLate(service, now))) return "not responding"
   if (service.errors) return "failing requests"
   if (replicas === 0) return service.scaling ? "asleep" : "no replicas"
@@ -109,7 +124,7 @@ export function sentence(services: Service[], now: number): string {
   if (wrong.length > 0) return wrong.join(", ")
   const wanted = services.filter((each) => !each.stopped && (each.replicas > 0 || each.scaling))
   const starting = wanted.filter(({ ready, replicas }) => ready === 0 && replicas > 0).length
-  if (starting > 0) return `${count(starting, "service")} ${starting === 1 ? "starts" : "start"}`
+  if (starting > 0) return `${count(starting, "service")} ${starting === 1 ? "is" : "are"} starting`
   if (wanted.length === 0) return services.length > 0 ? "No services are running" : ""
   if (wanted.length === 1) return `${wanted[0]?.name} is healthy`
   return wanted.length === 2
@@ -195,3 +210,7 @@ export function missingReasons(
 /** A model's replica answers health checks with 503 and what it is doing. Only the latter is news. */
 export const plainReason = (reason: string): string =>
   reason.replace(/GET \/services\/\S+\/ready returned status 503: /, "")
+
+/** Drops the line of code at which a loading model is, which helps only once it seems stuck. */
+export const startStage = (reason: string): string =>
+  plainReason(reason).replace(/, at \S+:\d+ in \S+$/, "")

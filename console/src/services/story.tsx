@@ -1,6 +1,7 @@
 import { address } from "../api/http"
 import { CALM_MS, useRead } from "../api/queries"
 import type { ServiceStory as Story } from "../api/types"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { moment, useNow } from "../parts/time"
 import { href, runPath } from "../routes/hash"
@@ -17,6 +18,7 @@ export function ServiceStory({ name }: { name: string }) {
     <section aria-label="History">
       <h2>History</h2>
       <ProblemText error={error} />
+      {!data && !error && <Loading />}
       <ol className="service-story">
         {data?.items.toReversed().map(({ revision, at, run, text }) => (
           <li key={`${revision} ${run}`}>

@@ -1,6 +1,7 @@
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Service, ServiceTraffic, VersionTraffic } from "../api/types"
+import { Loading } from "../parts/loading"
 import { count, number } from "../parts/text"
 import { describeErrors, describeLatency, revisionName } from "./present"
 import "./traffic.css"
@@ -8,13 +9,14 @@ import "./traffic.css"
 /** How requests to a service go, by revision. */
 export function Traffic({ service }: { service: Service }) {
   const { name, update } = service
-  const { data } = useRead<ServiceTraffic>(address(["services", name, "traffic"]), {
+  const { data, isPending } = useRead<ServiceTraffic>(address(["services", name, "traffic"]), {
     every: LIVE_MS,
   })
   const shown = (update ? data?.step : data?.versions) ?? []
   return (
     <section className="traffic" aria-label="Requests by revision">
       <h2>Requests by revision</h2>
+      {isPending && <Loading />}
       {data && shown.length > 0 && (
         <ul>
           {shown.map((each) => (
