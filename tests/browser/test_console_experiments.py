@@ -116,13 +116,17 @@ def test_find_the_best_run(tabs, size):
     expect(page.locator("thead th")).to_have_text(
         ["Run", "depth", "seed", "loss", "Started", "auc"]
     )
-    page.get_by_role("button", name="auc").click()
     expect(names(page)).to_have_text(
         ["crashed", "search", "tree-10", "tree-100", "tree-9", "tree-2"]
     )
     expect(page.get_by_role("cell", name="0.99")).to_be_in_viewport(ratio=0.9)
     page.get_by_label("Best value").select_option("lowest")
     expect(best_run(page)).to_contain_text("0.6 in tree-2")
+    expect(names(page).nth(1)).to_have_text("tree-2")
+    page.get_by_label("Group by").select_option("seed")
+    # The run that crashed is not part of the mean.
+    expect(page.locator("tbody th")).to_have_text(["13 runs", "22 runs", "Not set1 run"])
+    expect(page.locator("td.comparison-score")).to_have_text(["0.75", "0.75", ""])
 
 
 def test_see_why_it_won(tabs):
@@ -131,6 +135,8 @@ def test_see_why_it_won(tabs):
     page.get_by_label("Param to plot").select_option("depth")
     plot = page.get_by_role("img", name="auc by depth")
     expect(plot.locator(".score-dot")).to_have_count(5)
+    # The first curve takes half of the plot's width.
+    expect(page.get_by_role("img", name="loss by step")).to_be_visible()
     plot.locator(".score-ring").click(force=True)
     expect(page.get_by_role("heading", level=1)).to_have_text("churn / tree-10")
     params = page.get_by_role("region", name="Params")
@@ -277,6 +283,41 @@ def test_long_curves_keep_their_spikes_and_gaps(http):
     assert list(view(http, "curves", run=run, limit=1, find="OUT")["curves"]) == ["without_steps"]
 
 
+def test_rank_by_the_best_step_and_plot_by_epoch(http, tabs):
+    experiment = call(http, "experiments/create", name="epochs")["experiment_id"]
+    for name, steps, losses in ("overfit", 10, [0.9, 0.349, 0.774]), ("slow", 40, [0.9, 0.7, 0.5]):
+        info = call(http, "runs/create", experiment_id=experiment, run_name=name)["run"]["info"]
+        run = info["run_id"]
+        points = [
+            {"key": key, "value": value, "step": epoch * steps, "timestamp": 1}
+            for epoch, loss in enumerate(losses)
+            for key, value in [("val_loss", loss), ("epoch", epoch)]
+        ]
+        call(http, "runs/log-batch", run_id=run, metrics=points)
+        call(http, "runs/update", run_id=run, status="FINISHED")
+    found = view(http, "curves", run=run, limit=1, find="loss", axis="epoch")
+    assert list(found["curves"]) == ["epoch", "val_loss"]
+
+    page, held = tabs.new(PHONE), []
+    page.route("**/console/curves?*", lambda route: held.append(route), times=1)
+    page.goto(f"/#/experiments/{experiment}")
+    expect(best_run(page)).to_contain_text("0.5 in slow")
+    page.get_by_label("Step that counts").select_option("at any step")
+    expect(best_run(page)).to_contain_text("0.349 in overfit")
+    expect(page.get_by_text("Loading curves: 0 of 2 runs")).to_be_visible()
+    held[0].continue_()
+    page.get_by_label("Horizontal axis").select_option("By epoch")
+    lines = page.get_by_role("img", name="val_loss by epoch").locator(".metric-line")
+    expect(lines).to_have_count(2)
+    assert len(set(lines.evaluate_all("all => all.map(line => line.getBBox().width)"))) == 1
+    expect(page.locator("figure")).to_have_count(1)
+
+    last = page.get_by_role("cell", name="0.774")
+    expect(last).not_to_have_attribute("data-cut", "")
+    last.evaluate("cell => cell.closest('section').scrollTo(cell.offsetWidth - 20, 0)")
+    expect(last).to_have_attribute("data-cut", "")
+
+
 def test_a_run_with_hundreds_of_metrics_and_files(http, tabs):
     experiment = call(http, "experiments/create", name="wide")["experiment_id"]
     info = call(http, "runs/create", experiment_id=experiment, user_id="unknown")["run"]["info"]
@@ -334,6 +375,7 @@ def test_views_and_files_need_a_role_on_the_experiment(site, http):
         assert view(other, "table", job=site.runs["churn"])["rows"] == []
         for name, query in [
             ("table", {"experiment": "1"}),
+            ("extremes", {"experiment": "1", "metric": "auc"}),
             ("run", {"run": run}),
             ("curves", {"run": run, "limit": 1}),
             ("files", {"path": folder}),

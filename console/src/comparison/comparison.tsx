@@ -1,4 +1,5 @@
 import { type ReactNode, useMemo, useState } from "react"
+import { Loading } from "../parts/loading"
 import { count } from "../parts/text"
 import { href } from "../routes/hash"
 import { Charts, type Source } from "../tracking/charts"
@@ -20,12 +21,19 @@ interface ComparisonProps {
   /** The curves of `view.drawn`. */
   sources: Source[]
   hasMoreCurves?: boolean
+  /** True if reading curves has failed, so the missing ones aren't on their way. */
+  hasFailed?: boolean
+  /** True if the page can rank by the best point of each curve. */
+  offersBestStep?: boolean
+  /** True while the scores are being read. */
+  isScoring?: boolean
   /** A note above the charts. */
   children?: ReactNode
 }
 
 /** The best run, a table of all, and charts of the selected or first ones. */
-export function Comparison({ view, noun, sources, hasMoreCurves, children }: ComparisonProps) {
+export function Comparison(props: ComparisonProps) {
+  const { view, noun, sources, hasMoreCurves, hasFailed, isScoring, children } = props
   const { rows, params, score, selected, drawn, looks } = view
   const [settings, change] = useSettings()
   const [pointed, setPointed] = useState<string>()
@@ -42,7 +50,7 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
   )
   return (
     <>
-      {score !== undefined && rows.length > 1 && <Best view={view} />}
+      {score !== undefined && rows.length > 1 && <Best {...props} />}
       <div className={`comparison-panes${isWide ? " comparison-wide" : ""}`}>
         <div className="comparison-left">
           <div className="comparison-bar">
@@ -53,6 +61,23 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
               value={settings.get("column") ?? ""}
               onChange={({ target }) => change({ column: target.value })}
             />
+            {params.length > 0 && (
+              <select
+                className="field"
+                aria-label="Group by"
+                value={view.group ?? ""}
+                onChange={({ target }) =>
+                  change({ group: target.value, closed: target.value && "1", flipped: "" })
+                }
+              >
+                <option value="">{view.group === undefined ? "Group by…" : "No groups"}</option>
+                {params.map((name) => (
+                  <option key={name} value={name}>
+                    {name}
+                  </option>
+                ))}
+              </select>
+            )}
             {hasNested && (
               <button
                 type="button"
@@ -76,6 +101,12 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
             </button>
           </div>
           {table}
+          {view.group !== undefined && (
+            <p className="empty">
+              Grouped by {view.group}. Each group shows the mean of its finished{" "}
+              {noun.toLowerCase()}s.
+            </p>
+          )}
         </div>
         {!isWide && (
           // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard has to be able to scroll it
@@ -84,6 +115,11 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
               <Differences view={view} />
             )}
             {children}
+            {sources.length < drawn.length && !hasFailed && (
+              <Loading>
+                Loading curves: {sources.length} of {count(drawn.length, noun.toLowerCase())}
+              </Loading>
+            )}
             <Charts
               sources={sources}
               stressed={looks.has(pointed ?? "") ? pointed : undefined}
@@ -91,15 +127,15 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
               hasMore={hasMoreCurves ?? false}
               onlyCurves
             >
-              {score !== undefined && params.length > 0 && (
+              {score !== undefined && params.length > 0 && !isScoring && (
                 <ScorePlots view={view} stressed={pointed} most={hasOnlyScores ? 4 : 1} />
               )}
             </Charts>
             {score === undefined && <p className="empty">No metrics yet.</p>}
             {selected.length === 0 && isCut && !hasOnlyScores && (
               <p className="empty">
-                Curves are drawn for the first {count(MAX_DRAWN, noun.toLowerCase())}. Sort the
-                table or select rows to see others.
+                Curves are drawn for {count(MAX_DRAWN, noun.toLowerCase())}. Sort the table or
+                select rows to see others.
               </p>
             )}
           </section>
@@ -110,15 +146,17 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
 }
 
 /** Says which run has won, and by which rule. */
-function Best({ view: { best, score = "", metrics, params, isHigherBetter } }: { view: View }) {
+function Best({ view, offersBestStep, isScoring }: ComparisonProps) {
+  const { best, metric = "", score = "", metrics, params, isHigherBetter } = view
   const [, change] = useSettings()
+  const rank = (rule: Record<string, string>) => change({ ...rule, sort: "", desc: "" })
   return (
     <section className="comparison-best" aria-label="Best run">
       <select
         className="field"
         aria-label="Best value"
         value={isHigherBetter ? "highest" : "lowest"}
-        onChange={({ target }) => change({ score, best: target.value })}
+        onChange={({ target }) => rank({ score: metric, best: target.value })}
       >
         <option value="highest">Highest</option>
         <option value="lowest">Lowest</option>
@@ -126,8 +164,8 @@ function Best({ view: { best, score = "", metrics, params, isHigherBetter } }: {
       <select
         className="field"
         aria-label="Score"
-        value={score}
-        onChange={({ target }) => change({ score: target.value, best: "" })}
+        value={metric}
+        onChange={({ target }) => rank({ score: target.value, best: "" })}
       >
         {metrics.map((name) => (
           <option key={name} value={name}>
@@ -135,13 +173,26 @@ function Best({ view: { best, score = "", metrics, params, isHigherBetter } }: {
           </option>
         ))}
       </select>
-      {best ? (
+      {offersBestStep && (
+        <select
+          className="field"
+          aria-label="Step that counts"
+          value={score === metric ? "" : "best"}
+          onChange={({ target }) => rank({ step: target.value })}
+        >
+          <option value="">at the last step</option>
+          <option value="best">at any step</option>
+        </select>
+      )}
+      {isScoring ? (
+        <Loading />
+      ) : best ? (
         <>
           <span>
             <b>{valueText(best.metrics.get(score) ?? Number.NaN)}</b> in{" "}
             <a href={href(best.path)}>{best.name}</a>
           </span>
-          <span className="number cut-text">{describeParams(best, params, 6)}</span>
+          <span className="number">{describeParams(best, params, 6)}</span>
         </>
       ) : (
         <span className="quiet">Nothing has finished with this metric.</span>

@@ -1,6 +1,9 @@
 import { expect, test } from "vitest"
-import { isFilter, type LoggedRow, matches, sourceText } from "../experiments/present"
-import { isLowerBetter } from "../tracking/scores"
+import { isFilter, type LoggedRow, matches, paramRank, sourceText } from "../experiments/present"
+import { isCut } from "../parts/cut_columns"
+import { isClock, isLowerBetter } from "../tracking/scores"
+import { type Extremes, withExtreme } from "./extremes"
+import { groupLooks, groupRows, inTurns } from "./groups"
 import { arrange, bestRow, column, differingParams, metricNames, type Row } from "./rows"
 import { byEffect, paramAxis } from "./score_points"
 
@@ -133,4 +136,78 @@ test.each([
   ["null", "null"],
 ])("the source %s of a dataset is shown as %s", (source, text) => {
   expect(sourceText(source)).toBe(text)
+})
+
+test("a run that overfits or diverges keeps its best value", () => {
+  const rows = Object.entries({ overfit: 0.7, diverged: Number.NaN, newer: 0.4, unread: 0.1 }).map(
+    ([id, loss]) => row(id, {}, { loss }),
+  )
+  const extremes: Extremes = new Map([
+    ["overfit", [0.3, 2]],
+    ["diverged", [0.5, Number.MAX_VALUE]],
+    ["newer", [0.6, 3]],
+  ])
+  const scores = (name: string, isHigherBetter: boolean) =>
+    rows.map((each) => withExtreme(each, extremes, "loss", isHigherBetter).metrics.get(name))
+  expect(scores("min(loss)", false)).toEqual([0.3, 0.5, 0.4, undefined])
+  expect(scores("max(loss)", true)).toEqual([2, Number.POSITIVE_INFINITY, 3, undefined])
+  expect(scores("loss", false)[0]).toBe(0.7)
+})
+
+const grouped = groupRows(
+  [
+    row("search"),
+    row("a", { kind: "big tree" }, { auc: 1 }, { parent: "search" }),
+    row("b", { kind: "big tree" }, { auc: 5 }),
+    row("crashed", { kind: "big tree" }, { auc: 9 }, { state: "FAILED" }),
+    row("c", { kind: "" }, { auc: 4 }),
+    row("silent", { kind: "" }),
+  ],
+  "kind",
+)
+
+test("groups rank by the mean of their finished runs, and lose no run", () => {
+  const groups = grouped.filter(({ isGroup }) => isGroup)
+  expect(groups.map(({ name, metrics }) => `${name} ${metrics.get("auc")}`)).toEqual([
+    "Not set undefined",
+    "big tree 3",
+    '"" 4',
+  ])
+  expect(order(grouped, "metrics", "auc", true)).toBe(
+    "group= -c -silent group=big%20tree -crashed -b -a group -search",
+  )
+})
+
+test("charts draw every group, each in one color", () => {
+  const drawn = inTurns(arrange(grouped, undefined, () => true)).slice(0, 4)
+  const looks = groupLooks(drawn)
+  expect(drawn.map(({ id }) => `${id} ${looks.get(id)}`)).toEqual(["search 0", "a 2", "c 1", "b 2"])
+  expect(looks.get("group=")).toBe(1)
+})
+
+test.each([
+  [90, 130, true],
+  [180, 220, true],
+  [100, 200, false],
+  [200, 240, false],
+  [110, 400, false],
+])("text from %d to %d px is hidden: %s", (left, right, expected) => {
+  expect(isCut({ left, right }, { left: 100, right: 200 })).toBe(expected)
+})
+
+test("only counters and timers have their charts folded", () => {
+  const clocks = ["epoch", "train/global_step", "eval_runtime", "eval_samples_per_second"]
+  expect(
+    [...clocks, "loss_epoch", "loss_step", "learning_rate", "system/cpu"].filter(isClock),
+  ).toEqual(clocks)
+})
+
+test("a trainer's params begin with those that people tune", () => {
+  const params = {
+    accelerator_config: "{}",
+    adam_beta1: "0.9",
+    bf16: "False",
+    num_train_epochs: "3",
+  }
+  expect(Object.entries(params).map((each) => paramRank(...each))).toEqual([2, 1, 2, 0])
 })

@@ -21,6 +21,8 @@ export interface Row {
   metrics: Map<string, number>
   /** Further columns, which are shown on request. */
   tags: Map<string, string>
+  /** True if it only sums up the rows that are nested in it. */
+  isGroup?: boolean
 }
 
 export interface Column {

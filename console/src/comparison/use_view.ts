@@ -3,6 +3,7 @@ import type { Source } from "../tracking/charts"
 import type { Curves } from "../tracking/curves"
 import { isLowerBetter, leadingNames } from "../tracking/scores"
 import { useSettings } from "../tracking/settings"
+import { groupLooks, groupRows, inTurns } from "./groups"
 import {
   arrange,
   bestRow,
@@ -27,21 +28,43 @@ function parseColumn(id: string): Column | undefined {
 
 const list = (text: string | null) => text?.split(" ") ?? []
 
+/** The metric that ranks the rows, and in which direction. */
+export function useRanking(rows: Row[]) {
+  const [settings] = useSettings()
+  const metrics = useMemo(() => metricNames(rows), [rows])
+  const metric = metrics.find((name) => name === settings.get("score")) ?? metrics[0]
+  const goal = settings.get("best")
+  return {
+    metrics,
+    metric,
+    isHigherBetter: goal ? goal === "highest" : !isLowerBetter(metric ?? ""),
+  }
+}
+
+interface Ranking extends ReturnType<typeof useRanking> {
+  /** The column with the score, if it isn't the metric's own. */
+  score?: string | undefined
+  /** True to list the best rows first until a column is clicked. */
+  isSorted?: boolean
+}
+
 /** What a comparison shows of its rows. The address holds every choice, so that you can share it. */
-export function useView(rows: Row[]) {
+export function useView(rows: Row[], ranking: Ranking) {
+  const { metrics, metric, score = metric, isHigherBetter, isSorted } = ranking
   const [settings] = useSettings()
   const params = useMemo(() => differingParams(rows), [rows])
-  const metrics = useMemo(() => metricNames(rows), [rows])
-  const score = metrics.find((name) => name === settings.get("score")) ?? metrics[0]
-  const leading = useMemo(() => leadingNames(metrics, score), [metrics, score])
-  const goal = settings.get("best")
-  const isHigherBetter = goal ? goal === "highest" : !isLowerBetter(score ?? "")
+  const leading = useMemo(() => leadingNames(metrics, metric), [metrics, metric])
+  const group = params.find((name) => name === settings.get("group"))
+  const listed = useMemo(() => (group === undefined ? rows : groupRows(rows, group)), [rows, group])
   const best = useMemo(
     () => (score === undefined ? undefined : bestRow(rows, score, isHigherBetter)),
     [rows, score, isHigherBetter],
   )
 
-  const [sortId, isDescending] = [settings.get("sort") ?? "", settings.has("desc")]
+  const [sortId, isDescending] =
+    isSorted && score !== undefined && !settings.has("sort")
+      ? [column("metrics", score).id, isHigherBetter]
+      : [settings.get("sort") ?? "", settings.has("desc")]
   const sort = useMemo((): Sort | undefined => {
     const by = parseColumn(sortId)
     return by && { column: by, isDescending }
@@ -49,22 +72,27 @@ export function useView(rows: Row[]) {
   // `flipped` has the parents that are not like the others.
   const [areClosed, flipped] = [settings.has("closed"), settings.get("flipped")]
   const placed = useMemo(
-    () => arrange(rows, sort, (id) => list(flipped).includes(id) === areClosed),
-    [rows, sort, areClosed, flipped],
+    () => arrange(listed, sort, (id) => list(flipped).includes(id) === areClosed),
+    [listed, sort, areClosed, flipped],
   )
 
   const selection = settings.get("draw")
   const { selected, drawn, looks } = useMemo(() => {
-    const selected = list(selection).flatMap((id) => rows.find((row) => row.id === id) ?? [])
-    const first = placed.map(({ row }) => row).filter((row) => row.metrics.size > 0)
+    const selected = list(selection).flatMap((id) => listed.find((row) => row.id === id) ?? [])
+    const all =
+      group === undefined
+        ? placed.map(({ row }) => row)
+        : inTurns(arrange(listed, sort, () => true))
+    const first = all.filter((row) => row.metrics.size > 0)
     const drawn = (selected.length > 0 ? selected : first).slice(0, MAX_DRAWN)
+    if (group !== undefined) return { selected, drawn, looks: groupLooks(drawn) }
     // Where all rows fit, sorting and selecting don't change their colours.
     const order = rows.length > MAX_DRAWN ? drawn : rows
     return { selected, drawn, looks: new Map(drawn.map((row) => [row.id, order.indexOf(row)])) }
-  }, [rows, placed, selection])
+  }, [rows, listed, group, sort, placed, selection])
 
   return {
-    ...{ rows, params, metrics, score, leading, isHigherBetter, best },
+    ...{ rows, params, metrics, metric, score, leading, isHigherBetter, best, group },
     ...{ sort, placed, areClosed, flipped: list(flipped), selected, drawn, looks },
   }
 }

@@ -1,5 +1,6 @@
 import { useState } from "react"
 import type { TaskFile } from "../api/types"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { useSettled } from "../parts/settled"
 import { count, number } from "../parts/text"
@@ -77,6 +78,7 @@ function Folder({ location }: { location: string }) {
         />
       )}
       <ProblemText error={error} />
+      {!data && !error && <Loading />}
       {data?.total === 0 && <p className="empty">{find ? "No file matches." : "No files."}</p>}
       <FileList files={files} place={path} />
       {total > files.length && (

@@ -7,6 +7,8 @@ const LONG = 200
 export interface Fact {
   name: string
   text: string
+  /** The value before it was rounded. */
+  exact?: string
   isStressed?: boolean
 }
 
@@ -26,10 +28,10 @@ export function Facts({ title, facts, first }: FactsProps) {
     <section aria-label={title}>
       <h2>{title}</h2>
       <dl className="logged-facts">
-        {shown.map(({ name, text, isStressed }) => (
+        {shown.map(({ name, text, exact, isStressed }) => (
           <div key={name} className={isStressed ? "logged-stressed" : undefined}>
             <dt>{name}</dt>
-            <dd>
+            <dd title={exact}>
               {text.length <= LONG ? (
                 text
               ) : (

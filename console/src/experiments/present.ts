@@ -83,6 +83,15 @@ export const matches = ({ id, name, params }: LoggedRow, text: string): boolean 
   (text.includes("=") &&
     Object.entries(params).some((param) => param.join("=").toLowerCase() === text))
 
+const OFTEN_TUNED =
+  /(^|_)(lr|learning_rate|batch_size|epochs|weight_decay|optim|optimizer|model|name_or_path|depth|estimators)$/
+
+/** Orders a run's params: those that people tune, then plain values, then switches and structures. */
+export function paramRank(name: string, value: string): number {
+  if (/^([[{]|(none|null|true|false|)$)/i.test(value)) return 2
+  return OFTEN_TUNED.test(name) ? 0 : 1
+}
+
 /** Where a dataset comes from. MLflow stores that as JSON, with other fields for each kind. */
 export function sourceText(source: string): string {
   try {

@@ -4,6 +4,7 @@ import { useQueries, useQuery } from "@tanstack/react-query"
 import { useRef } from "react"
 import { connection } from "../api/connection"
 import { address, type Problem, send } from "../api/http"
+import type { Extremes } from "../comparison/extremes"
 import { useSettled } from "../parts/settled"
 import { useWantedCharts } from "../tracking/charts"
 import { type Curves, loggedValue } from "../tracking/curves"
@@ -37,6 +38,34 @@ export function useExperimentView<T>(
   })
 }
 
+interface ExtremesPage {
+  runs: Record<string, [least: number, greatest: number]>
+  next: string | null
+}
+
+async function readExtremes(query: Query, signal: AbortSignal) {
+  const extremes: Extremes = new Map()
+  let pages = 0
+  for (let start: string | null = ""; start !== null; pages++) {
+    const page: ExtremesPage = await ask(viewAddress("extremes", { ...query, start }), signal)
+    for (const [id, values] of Object.entries(page.runs)) extremes.set(id, values)
+    start = page.next
+  }
+  return { extremes, pages }
+}
+
+/** Reads the extremes of a metric, and again after `every` ms for each page that they fill. */
+export function useExtremes(query: Query | null, every: number) {
+  const { data, error, isLoading } = useQuery({
+    queryKey: ["extremes", query],
+    queryFn: ({ signal }) => readExtremes(query ?? {}, signal),
+    enabled: query !== null,
+    structuralSharing: false,
+    refetchInterval: ({ state }) => connection.pause(every * (state.data?.pages ?? 1)),
+  })
+  return { extremes: data?.extremes, error, isLoading }
+}
+
 interface CurvesAnswer {
   curves: Record<string, [step: number, at: number, value: Value][]>
   has_more: boolean
@@ -68,12 +97,12 @@ type Answer = Awaited<ReturnType<typeof readCurves>>
 
 /** The curves that the address asks for, of each run as it arrives. `leading` are read first. */
 export function useLoggedCurves(runs: LoggedRow[], leading: string[]) {
-  const { find, limit } = useWantedCharts()
+  const { find, limit, axis } = useWantedCharts()
   const settled = useSettled(find)
   const results = useQueries({
     queries: runs.map(({ id, status, metrics }) => {
       const hasAll = Object.keys(metrics).length <= limit
-      const choice = hasAll ? {} : { find: settled, leading: JSON.stringify(leading) }
+      const choice = hasAll ? {} : { find: settled, axis, leading: JSON.stringify(leading) }
       const path = viewAddress("curves", { run: id, limit, ...choice })
       return {
         // A script can still log to a run that has ended.

@@ -3,6 +3,7 @@ import { own } from "../api/names"
 import type { ModelDetail, ModelVersion } from "../api/types"
 import { Ago } from "../parts/live"
 import { bytes } from "../parts/text"
+import { WideTable } from "../parts/wide_table"
 import { experimentRunPath, href, runPath } from "../routes/hash"
 import { useExperimentRuns } from "./experiment_runs"
 import { metric, metricNames } from "./present"
@@ -28,8 +29,7 @@ export function Versions({ model }: { model: ModelDetail }) {
           </button>
         )}
       </header>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a wide table is scrolled by keyboard */}
-      <section className="versions-scroll" tabIndex={0} aria-label="Table of versions">
+      <WideTable className="versions-scroll" label="Table of versions">
         <table className="versions">
           <thead>
             <tr>
@@ -48,7 +48,7 @@ export function Versions({ model }: { model: ModelDetail }) {
               <th scope="col" className="right">
                 Added
               </th>
-              <td className="versions-action" />
+              <td className="versions-action pinned" />
             </tr>
           </thead>
           <tbody>
@@ -63,7 +63,7 @@ export function Versions({ model }: { model: ModelDetail }) {
             ))}
           </tbody>
         </table>
-      </section>
+      </WideTable>
       {model.next && (
         <p className="quiet">
           <code>grampus model show {model.name}</code> lists older versions.
@@ -132,7 +132,7 @@ function Row({
       <td className="quiet right">
         <Ago time={created} />
       </td>
-      <td className="versions-action">
+      <td className="versions-action pinned">
         <PromoteButton model={model.name} version={version.version} plain />
       </td>
     </tr>

@@ -5,7 +5,8 @@ import { CALM_MS, useRead } from "../api/queries"
 import type { Run } from "../api/types"
 import { Comparison } from "../comparison/comparison"
 import type { Row } from "../comparison/rows"
-import { sourcesOf, useView } from "../comparison/use_view"
+import { sourcesOf, useRanking, useView } from "../comparison/use_view"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
 import { useTitle } from "../parts/title"
@@ -50,7 +51,8 @@ export function ComparePage({ runs, task }: { runs: string[]; task: string | und
     .filter((row) => task !== undefined || row.isComplete || row.metrics.size > 0)
   const which =
     (["least", "greatest"] as const).find((each) => each === settings.get("value")) ?? "last"
-  const view = useView(tasks.map((each) => toRow(each, which, !only)))
+  const rows = tasks.map((each) => toRow(each, which, !only))
+  const view = useView(rows, useRanking(rows))
   const drawn = view.drawn.flatMap(({ id }) => tasks.find((each) => each.id === id) ?? [])
   const curves = useCurves(drawn).map((read) => read?.curves)
   return (
@@ -76,6 +78,7 @@ export function ComparePage({ runs, task }: { runs: string[]; task: string | und
         />
       </div>
       <ProblemText error={error} />
+      {!data && !error && <Loading />}
       {data && tasks.length === 0 && (
         <p className="empty">
           No metrics yet. A task logs them with <code>grampus.log_metric("loss", value)</code>.

@@ -1,9 +1,17 @@
 import { useEffect, useMemo, useState } from "react"
 import { Comparison } from "../comparison/comparison"
-import { sourcesOf, useView } from "../comparison/use_view"
+import { extremeName, withExtreme } from "../comparison/extremes"
+import { sourcesOf, useRanking, useView } from "../comparison/use_view"
 import { isFilter, type LoggedTable, matches, toRow } from "../experiments/present"
-import { LOGGING_MS, RESTING_MS, useExperimentView, useLoggedCurves } from "../experiments/read"
+import {
+  LOGGING_MS,
+  RESTING_MS,
+  useExperimentView,
+  useExtremes,
+  useLoggedCurves,
+} from "../experiments/read"
 import { onSubmit } from "../login/form_fields"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { useTitle } from "../parts/title"
@@ -35,7 +43,20 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
     const found = data?.rows.filter((run) => matches(run, part))
     return new Map(found?.map((run) => [run.id, run]))
   }, [data, part])
-  const view = useView(useMemo(() => [...logged.values()].map(toRow), [logged]))
+  const rows = useMemo(() => [...logged.values()].map(toRow), [logged])
+  const ranking = useRanking(rows)
+  const { metric = "", isHigherBetter } = ranking
+  const isAtBest = metric !== "" && settings.get("step") === "best"
+  const { extremes, ...scores } = useExtremes(
+    isAtBest ? { experiment, job, filter, metric } : null,
+    pause(data),
+  )
+  const scored = useMemo(
+    () => (extremes ? rows.map((row) => withExtreme(row, extremes, metric, isHigherBetter)) : rows),
+    [rows, extremes, metric, isHigherBetter],
+  )
+  const score = isAtBest ? extremeName(metric, isHigherBetter) : undefined
+  const view = useView(scored, { ...ranking, score, isSorted: true })
   const read = useLoggedCurves(
     view.drawn.flatMap(({ id }) => logged.get(id) ?? []),
     view.leading,
@@ -48,7 +69,10 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
   const name = data?.experiment || "Experiment"
   useTitle(job ? `Logged by ${job}` : name)
   return (
-    <main className="page compare-page" aria-busy={(!data && !error) || read.isReading}>
+    <main
+      className="page compare-page"
+      aria-busy={(!data && !error) || read.isReading || scores.isLoading}
+    >
       <div className="compare-head">
         <h1>
           {job ? (
@@ -77,14 +101,14 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
           </button>
         </form>
       </div>
-      <ProblemText error={error} />
+      <ProblemText error={error ?? scores.error} />
       {filter && error?.status === 400 && (
         <p className="empty">
           Put unusual names in backticks, and the values of params in quotes:{" "}
           <code>metrics.`val/f1-score` &gt; 0.9 and params.lr = '0.1'</code>
         </p>
       )}
-      {!data && !error && <p className="empty">Loading…</p>}
+      {!data && !error && <Loading />}
       {data && data.total > data.rows.length && (
         <p className="alert">
           This page has only the newest {number(data.rows.length)} of {count(data.total, "run")}. To
@@ -105,6 +129,9 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
           noun="Run"
           sources={sourcesOf(view, read.curves)}
           hasMoreCurves={read.hasMore}
+          hasFailed={Boolean(read.error)}
+          offersBestStep
+          isScoring={scores.isLoading}
         >
           <ProblemText error={read.error} />
         </Comparison>

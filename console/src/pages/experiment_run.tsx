@@ -1,9 +1,10 @@
 import { metricNames } from "../comparison/rows"
 import { Artifacts } from "../experiments/artifacts"
 import { type Fact, Facts } from "../experiments/facts"
-import { type LoggedRun, sourceText, toRow } from "../experiments/present"
+import { type LoggedRun, paramRank, sourceText, toRow } from "../experiments/present"
 import { LOGGING_MS, RESTING_MS, useExperimentView, useLoggedCurves } from "../experiments/read"
 import { RunModels } from "../experiments/run_models"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
 import { duration, moment } from "../parts/time"
@@ -11,8 +12,12 @@ import { useTitle } from "../parts/title"
 import { experimentPath, experimentRunPath, href, runPath } from "../routes/hash"
 import { State } from "../states/mark"
 import { Charts } from "../tracking/charts"
+import { preciseText } from "../tracking/scale"
 import { leadingNames } from "../tracking/scores"
 import "./experiment_run.css"
+
+/** One row on a laptop, which leaves room for the files. */
+const FIRST_CHARTS = 3
 
 /** One run of an experiment: its curves, pictures, files, params and models. */
 export function ExperimentRunPage({ id }: { id: string }) {
@@ -26,7 +31,7 @@ export function ExperimentRunPage({ id }: { id: string }) {
   return (
     <main className="page logged-run" aria-busy={(!run && !error) || read.isReading}>
       <ProblemText error={error} />
-      {!run && !error && <p className="empty">Loading…</p>}
+      {!run && !error && <Loading />}
       {run && (
         <>
           <Head run={run} />
@@ -37,11 +42,13 @@ export function ExperimentRunPage({ id }: { id: string }) {
             </div>
             <div className="logged-main">
               <ProblemText error={read.error} />
+              {!curves && !read.error && <Loading>Loading curves…</Loading>}
               {curves && (
                 <Charts
                   sources={[{ id, label: "", look: 0, curves }]}
                   leading={leading}
                   hasMore={read.hasMore}
+                  first={FIRST_CHARTS}
                   onlyCurves
                 />
               )}
@@ -110,10 +117,17 @@ const byName = (values: Record<string, string>): Fact[] =>
 /** The params in which it differs from other runs come first. */
 function Details({ run }: { run: LoggedRun }) {
   const row = toRow(run.row)
-  const metrics = metricNames([row]).map((name) => ({ name, text: `${row.metrics.get(name)}` }))
+  const metrics = metricNames([row]).map((name) => {
+    const value = row.metrics.get(name) ?? Number.NaN
+    return { name, text: preciseText(value), exact: `${value}` }
+  })
   const params = byName(run.row.params)
     .map((fact) => ({ ...fact, isStressed: run.differing_params.includes(fact.name) }))
-    .sort((a, b) => Number(b.isStressed) - Number(a.isStressed))
+    .sort(
+      (a, b) =>
+        Number(b.isStressed) - Number(a.isStressed) ||
+        paramRank(a.name, a.text) - paramRank(b.name, b.text),
+    )
   const tags = byName(run.row.tags)
   const isOwn = ({ name }: Fact) =>
     !/^(mlflow|grampus)\./.test(name) || name === "mlflow.source.name"

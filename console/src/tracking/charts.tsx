@@ -1,8 +1,9 @@
 import { type ReactNode, useMemo, useRef, useState } from "react"
+import { count } from "../parts/text"
 import { beginOf, type Curves, SYSTEM } from "./curves"
 import { type Line, MetricChart } from "./metric_chart"
 import { valueText } from "./scale"
-import { interest } from "./scores"
+import { interest, isClock } from "./scores"
 import { useSettings } from "./settings"
 import "./charts.css"
 
@@ -32,17 +33,25 @@ function linesByName(sources: Source[]): [string, Line[]][] {
   for (const { curves, ...source } of sources) {
     const begin = beginOf(curves)
     for (const [name, points] of curves) {
-      lines.set(name, [...(lines.get(name) ?? []), { ...source, points, begin }])
+      lines.set(name, [...(lines.get(name) ?? []), { ...source, curves, points, begin }])
     }
   }
   const order = (name: string) => `${Number(name.startsWith(SYSTEM))}${name}`
   return [...lines].sort(([a], [b]) => (order(a) < order(b) ? -1 : 1))
 }
 
+/** In the address, this precedes a metric on the horizontal axis. */
+const BY_METRIC = "metrics."
+
 /** Which charts the address asks for. */
-export function useWantedCharts(): { find: string; limit: number } {
+export function useWantedCharts() {
   const [settings] = useSettings()
-  return { find: settings.get("find") ?? "", limit: Number(settings.get("charts")) || FIRST_CHARTS }
+  const x = settings.get("x")
+  return {
+    find: settings.get("find") ?? "",
+    limit: Number(settings.get("charts")) || FIRST_CHARTS,
+    axis: x?.startsWith(BY_METRIC) ? x.slice(BY_METRIC.length) : undefined,
+  }
 }
 
 interface ChartsProps {
@@ -54,6 +63,8 @@ interface ChartsProps {
   hasMore?: boolean
   /** True if the page shows metrics with a single value elsewhere. */
   onlyCurves?: boolean
+  /** How many charts are shown until you ask for more. */
+  first?: number
   /** Another chart, which comes after the first one. */
   children?: ReactNode
 }
@@ -63,28 +74,42 @@ const isCurve = ([name, lines]: [string, Line[]]) =>
 
 /** A chart for each metric, with a line for each source. The address holds the settings. */
 export function Charts(props: ChartsProps) {
-  const { sources, stressed, leading = [], hasMore, onlyCurves, children } = props
+  const { sources, stressed, leading = [], hasMore, onlyCurves, first, children } = props
   const [settings, change] = useSettings()
   const isByTime = settings.get("x") === "time"
   const isLog = settings.has("log")
   const smoothing = SMOOTHING.find((weight) => `${weight}` === settings.get("smooth")) ?? 0
-  const drawing = useMemo(() => ({ isByTime, isLog, smoothing }), [isByTime, isLog, smoothing])
+  const { find, limit, axis } = useWantedCharts()
+  const drawing = useMemo(
+    () => ({ isByTime, axis, isLog, smoothing }),
+    [isByTime, axis, isLog, smoothing],
+  )
   const stable = useStable(sources)
   const all = useMemo(() => linesByName(stable), [stable])
-  const { find, limit } = useWantedCharts()
   // Right after the field is cleared, the sources may still have only what it had found.
   const [isFinding, setFinding] = useState(false)
   const found = all.filter(([name]) => name.toLowerCase().includes(find.toLowerCase()))
   const curves = found.filter(isCurve)
   const values = onlyCurves ? [] : found.filter((each) => !isCurve(each))
   const rank = (name: string) => (leading.includes(name) ? leading.indexOf(name) : leading.length)
-  const charts = curves
+  const axes = new Set(
+    all
+      .filter(isCurve)
+      .map(([name]) => name)
+      .filter((name) => !name.startsWith(SYSTEM))
+      .concat(axis ?? []),
+  )
+  const main = curves.filter(([name]) => name === leading[0] || !isClock(name))
+  const isFolded = !find && !settings.has("charts") && main.length > 0
+  const charts = (isFolded ? main : curves)
     .toSorted(([a], [b]) => rank(a) - rank(b))
     .slice(0, limit)
     .sort(([a], [b]) => rank(a) - rank(b) || interest(b) - interest(a))
+    .slice(0, isFolded ? first : undefined)
     .map(([name, lines]) => (
       <MetricChart key={name} name={name} lines={lines} drawing={drawing} stressed={stressed} />
     ))
+  const isCut = hasMore || curves.length > limit
   return (
     <div className="metrics">
       {values.length > 0 && (
@@ -98,12 +123,20 @@ export function Charts(props: ChartsProps) {
         </dl>
       )}
       <div className="metrics-bar" hidden={curves.length === 0 && !find && !isFinding}>
-        <Choice
-          label="Horizontal axis"
-          choices={{ "": "By step", time: "By time" }}
-          chosen={isByTime ? "time" : ""}
-          onChoose={(x) => change({ x })}
-        />
+        <select
+          className="field"
+          aria-label="Horizontal axis"
+          value={axis !== undefined ? BY_METRIC + axis : isByTime ? "time" : ""}
+          onChange={({ target }) => change({ x: target.value })}
+        >
+          <option value="">By step</option>
+          <option value="time">By time</option>
+          {[...axes].map((name) => (
+            <option key={name} value={BY_METRIC + name}>
+              By {name}
+            </option>
+          ))}
+        </select>
         <label>
           <input
             type="checkbox"
@@ -142,9 +175,13 @@ export function Charts(props: ChartsProps) {
         {charts.slice(1)}
       </div>
       {find && found.length === 0 && <p className="empty">No metric has this in its name.</p>}
-      {(hasMore || curves.length > limit) && (
-        <button type="button" className="button" onClick={() => change({ charts: `${limit * 2}` })}>
-          Show more charts
+      {(isCut || curves.length > charts.length) && (
+        <button
+          type="button"
+          className="button"
+          onClick={() => change({ charts: `${isCut ? limit * 2 : limit}` })}
+        >
+          Show {isCut ? "more charts" : count(curves.length - charts.length, "more chart")}
         </button>
       )}
     </div>

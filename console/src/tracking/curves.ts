@@ -92,6 +92,26 @@ export function beginOf(curves: Curves): number {
   return begin
 }
 
+/**
+ * Returns the value of a curve at a step, or NaN outside its steps. It interpolates between points,
+ * because metrics are logged at different rates, and long curves are thinned.
+ */
+export function valueAt(points: Point[], step: number): number {
+  let [low, high] = [0, points.length]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if ((points[middle] as Point).step <= step) low = middle + 1
+    else high = middle
+  }
+  const [before, after] = [points[low - 1], points[low]]
+  if (before?.step === step) return before.value
+  if (!before || !after) return Number.NaN
+  return (
+    before.value +
+    ((after.value - before.value) * (step - before.step)) / (after.step - before.step)
+  )
+}
+
 /** An exponential moving average without the pull towards 0 at its start. NaN stays a gap. */
 export function smooth(values: number[], weight: number): number[] {
   let sum = 0

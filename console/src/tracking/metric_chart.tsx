@@ -3,7 +3,7 @@ import { own } from "../api/names"
 import { bytes } from "../parts/text"
 import { duration } from "../parts/time"
 import { useWidth } from "../parts/width"
-import { type Point, SYSTEM, smooth } from "./curves"
+import { type Curves, type Point, SYSTEM, smooth, valueAt } from "./curves"
 import * as scale from "./scale"
 
 export interface Line {
@@ -13,12 +13,16 @@ export interface Line {
   /** Selects colour and pattern, from 0 on. */
   look: number
   points: Point[]
+  /** All curves of its task. */
+  curves: Curves
   /** When its task logged for the first time, in ms. */
   begin: number
 }
 
 export interface Drawing {
   isByTime: boolean
+  /** The metric on the horizontal axis, in place of the step. */
+  axis: string | undefined
   isLog: boolean
   /** From 0, which draws the values as they are, to below 1. */
   smoothing: number
@@ -49,21 +53,26 @@ export const lookClass = (look: number) => `look-${look % 10}${look >= 10 ? " lo
 /** Places the lines of one metric. Returns null if none has a point to draw. */
 function layOut(name: string, lines: Line[], drawing: Drawing, width: number) {
   const isSample = name.startsWith(SYSTEM)
-  const { isByTime, isLog, smoothing } = isSample
-    ? { isByTime: true, isLog: false, smoothing: 0 }
+  const { isByTime, axis, isLog, smoothing } = isSample
+    ? { isByTime: true, axis: undefined, isLog: false, smoothing: 0 }
     : drawing
   const series = lines.map((line) => {
+    const placeOf = (step: number) =>
+      axis === undefined ? step : valueAt(line.curves.get(axis) ?? [], step)
     const points = isByTime
       ? line.points.filter(({ at }) => at !== null).sort((a, b) => Number(a.at) - Number(b.at))
-      : line.points
+      : line.points.filter(({ step }) => Number.isFinite(placeOf(step)))
     const values = points.map(({ value }) => value)
-    const along = points.map(({ at, step }) => (isByTime ? Number(at) - line.begin : step))
+    const along = points.map(({ at, step }) => (isByTime ? Number(at) - line.begin : placeOf(step)))
     return { line, points, along, values, shown: smoothing ? smooth(values, smoothing) : values }
   })
   if (series.every(({ points }) => points.length === 0)) return null
   const [title, format] = own(SAMPLES, name) ?? [name, scale.valueText]
   const across = scale.extent(series.map(({ along }) => along))
-  const xAxis = (isByTime ? scale.timeAxis : scale.stepAxis)(...across, Math.max(2, width / 90))
+  const xAxis = (isByTime ? scale.timeAxis : axis ? scale.linearAxis : scale.stepAxis)(
+    ...across,
+    Math.max(2, width / 90),
+  )
   const [low, high] = scale.extent(
     series.map(({ values }) => values),
     isLog ? 0 : undefined,
@@ -108,6 +117,9 @@ function layOut(name: string, lines: Line[], drawing: Drawing, width: number) {
       .map((label, at) => ({ label, at: place(axis.ticks[at] ?? 0) }))
   return {
     ...{ title, format, isByTime, xText, drawn },
+    by: isByTime ? "time" : (axis ?? "step"),
+    isPartial:
+      axis !== undefined && series.some(({ line, points }) => points.length < line.points.length),
     xTicks: scale.spaced(labels(xAxis, x, xText)),
     yTicks: labels(yAxis, y, format),
   }
@@ -193,20 +205,20 @@ export function MetricChart({ name, lines, drawing, stressed }: ChartProps) {
           <>
             <span className="quiet cut-text">{told.each.line.label}</span>
             <span className="number">
-              <b>{layout.format(point.value)}</b> {layout.isByTime ? "after" : "at step"}{" "}
+              <b>{layout.format(point.value)}</b> {layout.isByTime ? "after" : `at ${layout.by}`}{" "}
               {layout.xText(told.each.along[told.index] ?? 0)}
               {pointed && point.attempt > 1 && `, attempt ${point.attempt}`}
             </span>
           </>
         )}
       </figcaption>
-      {!layout && <p className="empty">These points have no timestamps.</p>}
+      {!layout && <p className="empty">These points have no {drawing.axis ?? "timestamps"}.</p>}
       {layout && width > 0 && (
         <svg
           width={width}
           height={HEIGHT}
           role="img"
-          aria-label={`${layout.title} by ${layout.isByTime ? "time" : "step"}`}
+          aria-label={`${layout.title} by ${layout.by}`}
           onPointerMove={onMove}
           onPointerLeave={() => setPointer(null)}
         >
@@ -245,6 +257,9 @@ export function MetricChart({ name, lines, drawing, stressed }: ChartProps) {
             />
           )}
         </svg>
+      )}
+      {layout?.isPartial && (
+        <p className="quiet">Steps without a value of {layout.by} are left out.</p>
       )}
     </figure>
   )

@@ -18,12 +18,19 @@ export function valueText(value: number): string {
     : `${Number(value.toPrecision(4))}`
 }
 
-/** Texts for values that stand side by side. If rounding would hide a difference, none is rounded. */
+/** A value with more digits than `valueText` gives it. Its whole part is never rounded. */
+export function preciseText(value: number, digits = 6): string {
+  if (!Number.isFinite(value)) return valueText(value)
+  return `${Math.abs(value) >= 10 ** digits ? Math.round(value) : Number(value.toPrecision(digits))}`
+}
+
+/** Texts for values that stand side by side, with as many digits as it takes to tell them apart. */
 export function distinctTexts(values: (number | undefined)[]): string[] {
-  const texts = values.map((value) => (value === undefined ? "" : valueText(value)))
-  return new Set(texts).size === new Set(values).size
-    ? texts
-    : values.map((value) => `${value ?? ""}`)
+  let texts = values.map((value) => (value === undefined ? "" : valueText(value)))
+  for (let digits = 5; digits <= 17 && new Set(texts).size < new Set(values).size; digits++) {
+    texts = values.map((value) => (value === undefined ? "" : preciseText(value, digits)))
+  }
+  return texts
 }
 
 /** The width of a character in the label of a tick, in px. */

@@ -28,6 +28,10 @@ export function interest(name: string): number {
   return points
 }
 
+/** True for what only counts progress or time, so that its chart can wait until you ask for it. */
+export const isClock = (name: string): boolean =>
+  /((^|\/)(epoch|step|global_step)|_(runtime|flos|(samples|steps)_per_second))$/.test(name)
+
 /** Sorts names, given how many runs have each. One that few runs have can't rank them. */
 export function byInterest(counts: Map<string, number>): string[] {
   const most = [...counts.values()].reduce((a, b) => Math.max(a, b), 0)

@@ -1,7 +1,15 @@
 import { expect, test } from "vitest"
-import { joinAttempts, StreamReader, smooth } from "./curves"
+import { joinAttempts, StreamReader, smooth, valueAt } from "./curves"
 import { captionOf, isThumbnail } from "./pictures"
-import { distinctTexts, linearAxis, linePath, logAxis, spaced, valueText } from "./scale"
+import {
+  distinctTexts,
+  linearAxis,
+  linePath,
+  logAxis,
+  preciseText,
+  spaced,
+  valueText,
+} from "./scale"
 
 function read(attempt: number, ...pieces: string[]) {
   const reader = new StreamReader(attempt)
@@ -64,4 +72,19 @@ test("a picture from log_image appears once, with its key and step", () => {
     "val/samples, step 10",
     "images/a+compressed.webp",
   ])
+})
+
+test("numbers get only the digits that they need", () => {
+  expect(distinctTexts([0.98123111111, 0.98124222222])).toEqual(["0.98123", "0.98124"])
+  expect([0.1 + 0.2, 0.99999, 1 / 3, 123456789.2].map((each) => preciseText(each)).join(" ")).toBe(
+    "0.3 0.99999 0.333333 123456789",
+  )
+})
+
+test("a metric as the axis is interpolated between its steps, but never beyond them", () => {
+  const epochs = read(1, '{"step":10,"e":1}\n{"step":20,"e":2}\n{"step":60,"e":3}\n').get("e") ?? []
+  expect([9, 10, 15, 20, 30, 60, 61].map((step) => valueAt(epochs, step)).join(" ")).toBe(
+    "NaN 1 1.5 2 2.25 3 NaN",
+  )
+  expect(valueAt([], 0)).toBeNaN()
 })
