@@ -124,3 +124,7 @@ def test_page_finds_the_next_server(tabs: Tabs, tmp_path: Path) -> None:
             expect(page.get_by_text("refunds")).to_be_hidden(timeout=3 * PATIENCE_MS)
             expect(page.get_by_text("orders")).to_be_visible()
             expect(not_connected(page)).to_be_hidden()
+            page.goto("/#/cluster")
+            members = page.get_by_role("region", name="Servers")
+            expect(members).to_contain_text("2 of 3 voters responding")
+            expect(members.get_by_text("Leader", exact=True)).to_have_count(1)

@@ -58,6 +58,11 @@ def test_a_service_is_found_opened_scaled_and_stopped(
     # The login of the console is enough.
     expect(opened.value.get_by_text("Directory listing")).to_be_visible()
 
+    page.goto("/#/cluster")
+    page.get_by_role("region", name="Workers").get_by_role("link", name="healthy").click()
+    expect(page.get_by_role("link", name="files replica, ready")).to_be_visible()
+    page.goto("/#/services/files")
+
     page.get_by_role("button", name="Scale files").click()
     page.get_by_role("spinbutton", name="Replicas").fill("2")
     page.get_by_role("button", name="Scale", exact=True).click()

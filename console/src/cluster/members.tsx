@@ -25,11 +25,18 @@ function MemberRow({ member, cluster }: { member: Member; cluster: Cluster }) {
   return (
     <li className="members-row">
       <div className="members-name">
-        <Mark state={markOf(member)} silent />
-        <h2 className="cut-text" title={name}>
-          {name}
-        </h2>
-        <p className="quiet">{role === "voter" ? state : `${role}, ${state}`}</p>
+        <Mark state={markOf(member, cluster.conditions)} silent />
+        <h3>
+          <span className="cut-text" title={name}>
+            {name}
+          </span>
+          {name === cluster.leader && !isAlone(cluster) && (
+            <span className="members-leader">Leader</span>
+          )}
+        </h3>
+        <p className="quiet">
+          {role}, {state}
+        </p>
       </div>
       <div className="members-lag">
         {!isAlone(cluster) && <p>{describeLag(member)}</p>}

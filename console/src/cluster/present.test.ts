@@ -1,6 +1,15 @@
 import { expect, test } from "vitest"
-import type { Cluster, Member } from "../api/types"
-import { adviceToShow, describeLag, isNode, majority, sentence, splitCommands } from "./present"
+import type { Cluster, HealthCondition, Member, Worker } from "../api/types"
+import {
+  adviceToShow,
+  describeLag,
+  isNode,
+  majority,
+  markOf,
+  sentence,
+  splitCommands,
+  workerHealth,
+} from "./present"
 
 const member = (name: string, fields: Partial<Member> = {}): Member => ({
   name,
@@ -96,4 +105,37 @@ test.each([
       .map((part) => part.text)
       .join(""),
   ).toBe(text)
+})
+
+test("a worker is healthy only if the leader knows of no problem either", () => {
+  const fields = {
+    a: {},
+    b: { draining: true },
+    c: {},
+    d: { connected: false, stuck: 1 },
+    e: { stuck: 1 },
+    f: { state: "ENDED" },
+  }
+  const workers = Object.entries(fields).map(
+    ([name, own]) => ({ name, state: "LIVE", connected: true, ...own }) as Worker,
+  )
+  const conditions = [
+    { kind: "worker_failing", subject: "c" },
+    { kind: "server_down", subject: "a" },
+  ] as HealthCondition[]
+  expect(
+    workerHealth(workers, conditions).map(({ worker, text }) => `${worker.name} ${text}`),
+  ).toEqual([
+    "c tasks keep failing",
+    "d not responding",
+    "e has stuck tasks",
+    "a healthy",
+    "b drained",
+  ])
+})
+
+test("a server with a full disk gets no check mark", () => {
+  const conditions = [{ kind: "low_disk", subject: "a" }] as HealthCondition[]
+  const marks = ["a", "b"].map((name) => markOf({ name, state: "follows" } as Member, conditions))
+  expect(marks).toEqual(["ADVICE", "SUCCEEDED"])
 })

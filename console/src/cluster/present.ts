@@ -1,7 +1,8 @@
 /** What the state of the servers means, in the words of `grampus cluster status`. */
 
-import type { Cluster, Member } from "../api/types"
+import type { Cluster, HealthCondition, Member, Worker } from "../api/types"
 import { number } from "../parts/text"
+import { conditionOf, MARKS as WORKER_MARKS } from "../workers/present"
 
 /** States whose marks the states of a server have. */
 const MARKS: Record<string, string> = {
@@ -12,9 +13,16 @@ const MARKS: Record<string, string> = {
   waits: "WAITING",
 }
 
+const SERVER_PROBLEMS = ["server_lagging", "low_disk", "slow_disk", "hanging_disk", "clock_skew"]
+
 /** The state whose mark a server has. */
-export const markOf = ({ role, state }: Member): string =>
-  role === "lost" ? "FAILED" : (MARKS[state] ?? "WAITING")
+export function markOf({ name, role, state }: Member, conditions: HealthCondition[] = []): string {
+  const mark = role === "lost" ? "FAILED" : (MARKS[state] ?? "WAITING")
+  const hasProblem = conditions.some(
+    ({ kind, subject }) => subject === name && SERVER_PROBLEMS.includes(kind),
+  )
+  return mark === "SUCCEEDED" && hasProblem ? "ADVICE" : mark
+}
 
 const voters = ({ members }: Cluster) => members.filter(({ role }) => role !== "learner")
 const answers = ({ role, state }: Member) =>
@@ -64,3 +72,37 @@ export function splitCommands(text: string): { text: string; isCommand: boolean 
     .map((part, index) => ({ text: part, isCommand: index % 2 === 1 }))
     .filter((part) => part.text !== "")
 }
+
+/** What the leader knows about a worker that may itself report no problem. */
+const WORKER_PROBLEMS: Record<string, string> = {
+  worker_unreachable: "unreachable",
+  worker_failing: "tasks keep failing",
+  stuck_attempts: "has stuck tasks",
+  broken_gpu: "has a broken GPU",
+  clock_skew: "its clock is wrong",
+}
+const WORKER_WORDS: Record<string, string> = {
+  live: "healthy",
+  silent: "not responding",
+  troubled: "can't start tasks",
+}
+
+function healthOf(worker: Worker, conditions: HealthCondition[]) {
+  const own = conditionOf(worker)
+  const isDown = own === "silent" || own === "troubled"
+  const kinds = conditions.filter(({ subject }) => subject === worker.name).map(({ kind }) => kind)
+  const problem =
+    worker.stuck > 0
+      ? WORKER_PROBLEMS.stuck_attempts
+      : kinds.map((kind) => WORKER_PROBLEMS[kind]).find(Boolean)
+  return problem && !isDown
+    ? { worker, state: "ADVICE", text: problem, isWell: false }
+    : { worker, state: WORKER_MARKS[own], text: WORKER_WORDS[own] ?? own, isWell: !isDown }
+}
+
+/** The mark and word of each worker that runs or is missing. Those with a problem come first. */
+export const workerHealth = (workers: Worker[], conditions: HealthCondition[]) =>
+  workers
+    .map((worker) => healthOf(worker, conditions))
+    .filter(({ worker, isWell }) => worker.state === "LIVE" || !isWell)
+    .sort((a, b) => Number(a.isWell) - Number(b.isWell))

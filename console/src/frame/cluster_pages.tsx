@@ -13,7 +13,7 @@ export function ClusterPages() {
     <nav className="cluster-pages" aria-label="Cluster">
       {pages.map(([path, title]) => (
         <a key={path} href={`#${path}`} aria-current={isOn(path, location) ? "page" : undefined}>
-          {path === "/cluster" ? "Servers" : title}
+          {path === "/cluster" ? "Overview" : title}
         </a>
       ))}
     </nav>

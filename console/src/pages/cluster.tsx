@@ -5,6 +5,8 @@ import type { Cluster } from "../api/types"
 import { Grow } from "../cluster/grow"
 import { Members } from "../cluster/members"
 import { adviceToShow, isAlone, majority, sentence, splitCommands } from "../cluster/present"
+import { WorkerTiles } from "../cluster/worker_tiles"
+import { ConditionItem } from "../now/condition_item"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { duration } from "../parts/time"
@@ -12,7 +14,7 @@ import "./cluster.css"
 
 const POLL_MS = 2_000
 
-/** Who leads, which servers lag, how many may be lost, and what to do. */
+/** Who leads, which servers lag, how many may be lost, how the workers are, and what to do. */
 export function ClusterPage() {
   const { data, error } = useRead<Cluster>(address(["cluster"]), { every: POLL_MS })
   if (!data) {
@@ -33,9 +35,22 @@ export function ClusterPage() {
         {!alone && <Leader cluster={data} />}
       </header>
       <ProblemText error={error} />
-      {!alone && <Votes cluster={data} />}
+      <section aria-label="Servers">
+        <header className="cluster-part">
+          <h2>{alone ? "Server" : "Raft members"}</h2>
+          {!alone && <Votes cluster={data} />}
+        </header>
+        <Members cluster={data} />
+      </section>
+      <WorkerTiles cluster={data} />
+      {data.conditions.length > 0 && (
+        <section className="cluster-problems" aria-label="Problems">
+          {data.conditions.map((each) => (
+            <ConditionItem key={`${each.kind} ${each.subject}`} condition={each} />
+          ))}
+        </section>
+      )}
       {advice.length > 0 && <Advice sentences={advice} />}
-      <Members cluster={data} />
       {alone && <Grow cluster={data} />}
       <Facts cluster={data} />
     </main>

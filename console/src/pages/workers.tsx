@@ -1,6 +1,7 @@
+import { useMemo } from "react"
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
-import type { Cluster, LiveAttemptList, Worker, WorkerList } from "../api/types"
+import type { Cluster, LiveAttemptList, ServiceList, Worker, WorkerList } from "../api/types"
 import { isNode } from "../cluster/present"
 import { useListKeys } from "../parts/list_keys"
 import { Ago } from "../parts/live"
@@ -25,6 +26,14 @@ export function WorkersPage() {
   const cluster = useRead<Cluster>(address(["cluster"]), { every: false })
   const canRemove = cluster.data !== undefined && !isNode(cluster.data)
   const { live, ended } = order(workers.data?.items ?? [])
+  const { data: services } = useRead<ServiceList>(
+    live.some(({ endpoints }) => endpoints > 0) ? address(["services"], { all: true }) : null,
+  )
+  const replicas = useMemo(
+    () =>
+      new Map(services?.items.flatMap(({ members }) => members).map((each) => [each.run, each])),
+    [services],
+  )
   const running = new Map(attempts.data?.items.map((each) => [each.session, each]))
   return (
     <main className="page" aria-busy={workers.isPending}>
@@ -40,6 +49,7 @@ export function WorkersPage() {
             key={worker.name}
             worker={worker}
             running={running.get(worker.session)}
+            replicas={replicas}
             isChosen={worker.name === chosen}
             canRemove={canRemove}
           />

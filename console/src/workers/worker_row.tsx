@@ -1,10 +1,11 @@
 import { memo, useEffect, useRef, useState } from "react"
 import { address } from "../api/http"
-import type { LiveAttempt, Worker, WorkerAttempts } from "../api/types"
+import type { LiveAttempt, Replica, Worker, WorkerAttempts } from "../api/types"
 import { ActionButton } from "../parts/action_button"
 import { Ago, Took } from "../parts/live"
 import { bytes, count } from "../parts/text"
 import { href, runPath } from "../routes/hash"
+import { replicaLook } from "../services/present"
 import { Mark } from "../states/mark"
 import { Resources } from "./gpus"
 import { conditionOf, MARKS } from "./present"
@@ -18,6 +19,8 @@ const MAX_BOXES = 32
 interface WorkerRowProps {
   worker: Worker
   running: WorkerAttempts | undefined
+  /** The replicas of all services, by run. */
+  replicas: Map<string, Replica>
   /** True if the address names this worker. */
   isChosen: boolean
   /** False on a lone node, whose own worker cannot leave it. */
@@ -26,7 +29,7 @@ interface WorkerRowProps {
 
 /** Slots, load and attempts of one worker, with the buttons that change it. */
 export const WorkerRow = memo(function WorkerRow(props: WorkerRowProps) {
-  const { worker, running, isChosen, canRemove } = props
+  const { worker, running, replicas, isChosen, canRemove } = props
   const { name, group, draining, cpu, memory } = worker
   const condition = conditionOf(worker)
   const row = useRef<HTMLLIElement>(null)
@@ -53,7 +56,7 @@ export const WorkerRow = memo(function WorkerRow(props: WorkerRowProps) {
         )}
         <Troubles worker={worker} />
         {worker.resources && <Resources resources={worker.resources} />}
-        <Attempts attempts={running?.attempts ?? []} count={running?.count ?? 0} />
+        <Attempts running={running} replicas={replicas} />
       </div>
       <p className="worker-load quiet">
         {cpu !== null && <span>{cpu} % CPU</span>}
@@ -91,7 +94,7 @@ export function RemoveWorker({ name }: { name: string }) {
   )
 }
 
-function Slots({ slots, busy }: { slots: number; busy: number }) {
+export function Slots({ slots, busy }: { slots: number; busy: number }) {
   return (
     <div className="worker-slots">
       {slots > MAX_BOXES ? (
@@ -139,7 +142,8 @@ function Troubles({ worker }: { worker: Worker }) {
   )
 }
 
-function Attempts({ attempts, count: all }: { attempts: LiveAttempt[]; count: number }) {
+function Attempts({ running, replicas }: Pick<WorkerRowProps, "running" | "replicas">) {
+  const { attempts = [], count: all = 0 } = running ?? {}
   const [isLong, setLong] = useState(false)
   const shown = isLong ? attempts : attempts.slice(0, FEW)
   const hidden = all - shown.length
@@ -152,7 +156,7 @@ function Attempts({ attempts, count: all }: { attempts: LiveAttempt[]; count: nu
     <ul className="worker-attempts">
       {shown.map((attempt, index) => (
         <li key={index}>
-          <Attempt attempt={attempt} />
+          <Attempt attempt={attempt} replica={replicas.get(attempt.run)} />
         </li>
       ))}
       {hidden > 0 && (
@@ -173,13 +177,20 @@ function Attempts({ attempts, count: all }: { attempts: LiveAttempt[]; count: nu
   )
 }
 
-const Attempt = memo(function Attempt({ attempt }: { attempt: LiveAttempt }) {
+interface AttemptProps {
+  attempt: LiveAttempt
+  replica: Replica | undefined
+}
+
+const Attempt = memo(function Attempt({ attempt, replica }: AttemptProps) {
+  const look = replica && replicaLook(replica)
   const { run, workflow, task, state, started } = attempt
   return (
     <a href={href(runPath(run, task))} title={`${workflow} ${run}, attempt ${attempt.attempt}`}>
-      <Mark state={state} />
+      <Mark state={look?.state ?? state} silent={Boolean(look)} />
       <span className="cut-text">
-        <b>{task}</b> <span className="quiet">{workflow}</span>
+        <b>{look ? workflow : task}</b>{" "}
+        <span className="quiet">{look ? `replica, ${look.text}` : workflow}</span>
       </span>
       <Took started={started} ended={null} />
     </a>
