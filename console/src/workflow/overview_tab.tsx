@@ -2,6 +2,7 @@ import { useMemo } from "react"
 import { address } from "../api/http"
 import { CALM_MS, LIVE_MS, useRead } from "../api/queries"
 import type { Graph as GraphData, Grid, RunPage, Workflow } from "../api/types"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { go, href, latestReportPath, renderedReportPath, workflowPath } from "../routes/hash"
 import { Graph } from "../run/graph"
@@ -24,7 +25,7 @@ interface OverviewTabProps {
   task: string | null
 }
 
-/** What a workflow does and how it has been going: graph, tasks, params and recent runs. */
+/** What a workflow does and how it has been going: grid, graph, tasks, params and recent runs. */
 export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabProps) {
   const version = workflow?.version
   const graph = useRead<GraphData>(
@@ -46,11 +47,15 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
   const task = definition?.tasks.find((each) => each.name === asked) ?? definition?.tasks[0]
   const select = (chosen: string) =>
     go(`${workflowPath(name)}?task=${encodeURIComponent(chosen)}`, { replace: true })
-  // The graph is above the runs, and would push them down.
-  if (workflow && graph.isPending) return <div aria-busy />
+  // The graph is above the list of runs, and would push it down.
+  if (workflow && graph.isPending)
+    return (
+      <div aria-busy>
+        <Loading />
+      </div>
+    )
   return (
     <div className="overview-tab">
-      {rows && <Graph key={version} tasks={rows} selected={task?.name} onSelect={select} />}
       <div>
         <ProblemText error={graph.error ?? runs.error} />
         <RunsTab
@@ -60,7 +65,7 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
           grid={grid}
           runs={runs.data?.items ?? []}
         />
-        {runs.data && <RecentRuns runs={runs.data.items} />}
+        {rows && <Graph key={version} tasks={rows} selected={task?.name} onSelect={select} />}
       </div>
       {task && (
         <aside aria-label={`Task ${task.name}`}>
@@ -87,6 +92,7 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
           </div>
         </aside>
       )}
+      {runs.data && <RecentRuns runs={runs.data.items} />}
     </div>
   )
 }
