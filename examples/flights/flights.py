@@ -192,7 +192,7 @@ def report(
 
 @workflow
 def flights(out: str) -> None:
-    """`out`: absolute path of the folder for the report and its pictures."""
+    """Reports on a year of flight delays, in the folder `out` (an absolute path)."""
     database = "sqlite:///warehouse/flights.db"
 
     checked = check_tables()

@@ -3,6 +3,7 @@ import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { Lineage, ModelDetail, ServedPeriod, SourceRun } from "../api/types"
 import { useExperimentRuns } from "../models/experiment_runs"
+import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count } from "../parts/text"
 import { moment, useNow } from "../parts/time"
@@ -54,6 +55,7 @@ export function LineagePicture({ model }: { model: ModelDetail }) {
         </select>
       </header>
       <ProblemText error={error} />
+      {!data && !error && <Loading />}
       {data && !error && <Picture lineage={data} experimentRun={experimentRun} />}
     </section>
   )
@@ -72,13 +74,16 @@ function Picture({ lineage, experimentRun }: PictureProps) {
   return (
     <>
       <div className="lineage-picture">
-        {services.length > 0 && (
-          <ul className="lineage-services">
-            {services.map((period) => (
-              <ServiceCard key={period.service} period={period} />
-            ))}
-          </ul>
-        )}
+        <ul className="lineage-services">
+          {services.map((period) => (
+            <ServiceCard key={period.service} period={period} />
+          ))}
+          {services.length === 0 && (
+            <li className="lineage-card lineage-missing">
+              Services appear here once they serve this version.
+            </li>
+          )}
+        </ul>
         <div className="lineage-branch">
           <div className="lineage-card lineage-version">
             <span className="quiet">Model</span>
@@ -98,12 +103,19 @@ function Picture({ lineage, experimentRun }: PictureProps) {
             ))}
           </div>
           <Sources runs={runs} feeds="" />
+          {hidden === 0 && runs.length === 0 && !experimentRun && !source && (
+            <ul className="lineage-sources">
+              <li className="lineage-branch">
+                <p className="lineage-card lineage-missing">
+                  No run is recorded for this version. Register a model from a run to see its code
+                  and data here.
+                </p>
+              </li>
+            </ul>
+          )}
         </div>
       </div>
       {hidden > 0 && <p className="quiet">Your roles hide {count(hidden, "earlier run")}.</p>}
-      {hidden === 0 && runs.length === 0 && !experimentRun && !source && (
-        <p className="quiet">No run is recorded for this version.</p>
-      )}
     </>
   )
 }

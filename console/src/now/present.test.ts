@@ -8,7 +8,15 @@ import type {
   RunBrief,
   WorkflowSummary,
 } from "../api/types"
-import { describeFailure, explainWait, follow, keepRows, NOTHING, sentence } from "./present"
+import {
+  describeFailure,
+  explainWait,
+  follow,
+  keepRows,
+  NOTHING,
+  pitchOf,
+  sentence,
+} from "./present"
 import { chooseJobs } from "./present_jobs"
 
 const NOW = Date.UTC(2026, 0, 15, 2, 41)
@@ -237,4 +245,8 @@ test.each([
   }
   // The time is that of the zone of this machine.
   expect(describeFailure(failing, NOW).replace(/\d\d:\d\d$/, "00:00")).toBe(text)
+})
+
+test("bars widen to fill the chart, up to a limit", () => {
+  expect([0, 15, 100, 230].map((runs) => pitchOf(runs, 1000))).toEqual([48, 48, 10, 6])
 })

@@ -182,3 +182,7 @@ export function describeFailure({ run, in_a_row, since }: Failing, now: number):
   }
   return parts.join(", ")
 }
+
+/** The distance between the bars of recent runs, in px. A few runs get wide bars. */
+export const pitchOf = (runs: number, width: number): number =>
+  Math.max(width > 800 ? 6 : 5, Math.min(48, Math.floor(width / Math.max(1, runs))))

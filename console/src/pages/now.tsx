@@ -19,7 +19,7 @@ import { ConditionItem } from "../now/condition_item"
 import { FirstSteps } from "../now/first_steps"
 import { Held } from "../now/held"
 import { Jobs } from "../now/jobs"
-import { explainWait, follow, NOTHING, sentence, type Wait } from "../now/present"
+import { explainWait, follow, NOTHING, pitchOf, sentence, type Wait } from "../now/present"
 import { chooseJobs } from "../now/present_jobs"
 import { ServiceTrouble } from "../now/service_trouble"
 import { TroubleItem } from "../now/trouble_item"
@@ -163,11 +163,11 @@ function describeRuns(runs: RunBrief[], now: number): string {
 }
 
 /** From this width in px, the runs have room for the legend between the times below them. */
-const LEGEND_PX = 330
+const LEGEND_PX = 400
 
 function History({ runs }: { runs: RunBrief[] }) {
   const [box, width] = useWidth()
-  const pitch = width > 800 ? 6 : 5
+  const pitch = pitchOf(runs.length, width)
   const shown = Math.min(runs.length, Math.floor(width / pitch))
   const oldest = runs[shown - 1]
   const legend = <span>bar height shows duration; failed runs point down</span>

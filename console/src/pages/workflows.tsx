@@ -11,6 +11,7 @@ import { useSettled } from "../parts/settled"
 import { count } from "../parts/text"
 import { useTitle } from "../parts/title"
 import { go, href, useHashSearch, workflowPath } from "../routes/hash"
+import { plainText } from "../run/markdown"
 import { Mark } from "../states/mark"
 import { LabelSelect, Labels } from "../workflow/labels"
 import "./workflows.css"
@@ -118,7 +119,9 @@ const Row = memo(function Row({ workflow }: { workflow: FoundWorkflow }) {
           {workflow.outdated > 0 && (
             <b className="workflows-outdated">{count(workflow.outdated, "date")} outdated </b>
           )}
-          {task ? `${tasks.length > 1 ? "Tasks" : "Task"}: ${tasks.join(", ")}` : description}
+          {task
+            ? `${tasks.length > 1 ? "Tasks" : "Task"}: ${tasks.join(", ")}`
+            : plainText(description)}
         </span>
       </span>
       <span className="wide">

@@ -39,7 +39,7 @@ export const RunChart = memo(function RunChart(props: RunChartProps) {
     [shown, now],
   )
   const line = Math.round(height * 0.66)
-  const bar = Math.max(2, pitch - 2)
+  const bar = Math.max(2, pitch - Math.max(2, Math.floor(pitch / 8)))
   const failed = shown.filter((run) => tone(run.state) === "bad").length
 
   function boxOf(run: RunBrief, index: number): string {

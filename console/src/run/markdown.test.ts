@@ -1,5 +1,5 @@
 import { expect, test } from "vitest"
-import { toBlocks, toInline } from "./markdown"
+import { plainText, toBlocks, toInline } from "./markdown"
 
 test("blocks of a note", () =>
   expect(
@@ -51,3 +51,7 @@ test.each(["[a](javascript:alert(1))", "<img src=x onerror=ran()>", "[a](//b.exa
   "%s stays text",
   (text) => expect(toInline(text)).toEqual([{ kind: "text", text }]),
 )
+
+test("a list shows a description without its markup", () => {
+  expect(plainText("Writes **daily** to `out_dir`")).toBe("Writes daily to out_dir")
+})

@@ -90,3 +90,9 @@ export function toInline(text: string): Span[] {
   if (last < text.length) spans.push({ kind: "text", text: text.slice(last) })
   return spans
 }
+
+/** A line without its markup, for places that show only text. */
+export const plainText = (line: string): string =>
+  toInline(line)
+    .map(({ text }) => text)
+    .join("")

@@ -14,12 +14,21 @@ type Item = Secret | Connection
 export function ItemList({ items }: { items: Item[] }) {
   return (
     <ul className="secrets-list">
+      {items.length > 0 && <Headings />}
       {items.map((item) => (
         <Row key={`${item.name} ${item.workflows}`} item={item} />
       ))}
     </ul>
   )
 }
+
+export const Headings = () => (
+  <li className="secrets-headings" aria-hidden="true">
+    <span>Name</span>
+    <span>For workflows</span>
+    <span>Changed</span>
+  </li>
+)
 
 function Row({ item }: { item: Item }) {
   const { name, workflows, revision, changed, author, locked } = item
@@ -37,7 +46,7 @@ function Row({ item }: { item: Item }) {
         <b>{name}</b>
         {isConnection && <span className="quiet secrets-target">{describe(item)}</span>}
       </span>
-      <span>{workflows === "*" ? "all workflows" : workflows}</span>
+      <span className="secrets-scope">{workflows === "*" ? "all workflows" : workflows}</span>
       <span>
         {locked && <State state="FAILED" text="locked" />}{" "}
         <span className="quiet">

@@ -6,6 +6,7 @@ import { ActionButton } from "../parts/action_button"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
 import { State } from "../states/mark"
+import { Headings } from "./list"
 import { useVariableValue, VariableForm } from "./variable_form"
 
 interface VariablesProps {
@@ -41,6 +42,7 @@ export function Variables({ items, chosen }: VariablesProps) {
         </p>
       )}
       <ul className="secrets-list">
+        {items.length > 0 && <Headings />}
         {items.map((item) => (
           <Row
             key={`${item.kind} ${item.name} ${item.workflows}`}
@@ -69,14 +71,14 @@ function Row({ item, isChosen }: { item: Variable; isChosen: boolean }) {
         {kind === "connection" && <span className="quiet secrets-target">Airflow connection</span>}
         {isShown && <Value item={item} />}
       </span>
-      <span>{workflows === "*" ? "all workflows" : workflows}</span>
+      <span className="secrets-scope">{workflows === "*" ? "all workflows" : workflows}</span>
       <span>
         {locked && <State state="FAILED" text="locked" />}{" "}
         <span className="quiet">
           <Ago time={changed} />, by {author}
         </span>
       </span>
-      <span className="buttons variable-buttons">
+      <span className="buttons">
         {isAuthor && kind === "variable" && !locked && (
           <button
             type="button"
