@@ -794,6 +794,21 @@ export interface components {
             /** @default false */
             whole: boolean;
         };
+        DeploymentRollbackAnswer: {
+            commit: string;
+            dry_run: boolean;
+            items: components["schemas"]["DeploymentChange"][];
+            notes: string[];
+            refusals: string[];
+            source: string;
+        };
+        DeploymentRollbackRequest: {
+            after: number;
+            /** @default false */
+            dry_run: boolean;
+            /** @default false */
+            take_over: boolean;
+        };
         DescendantAnswer: {
             aliases: string[];
             model: string;
@@ -3086,6 +3101,7 @@ export interface components {
             steps: number[];
         };
         StorageAnswer: {
+            advice: string | null;
             credentials: string | null;
             direct_reads: boolean;
             direct_writes: boolean;
@@ -3656,6 +3672,8 @@ export interface components {
             max_active_runs: number | null;
             /** @default null */
             max_active_tasks: number | null;
+            /** @default 0 */
+            max_failed_runs: number;
             name: string;
             /** @default [] */
             notify: components["schemas"]["Notify"][];
