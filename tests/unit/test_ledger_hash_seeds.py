@@ -23,6 +23,7 @@ UNRELEASED = [
     "unit/test_ledger_conditions.py",
     "unit/test_ledger_dataset_runs.py",
     "unit/test_ledger_datasets.py",
+    "unit/test_ledger_deployment_rollback.py",
     "unit/test_ledger_deployments.py::test_a_rollback_happens_once_and_leaves_the_settings_alone",
     "unit/test_ledger_failed_dags.py",
     "unit/test_ledger_homes.py",

@@ -21,7 +21,7 @@ from grampus.ledger.apply_versions import (
     SOURCE_HISTORY_VERSION,
 )
 from grampus.ledger.commands import Refusal
-from grampus.ledger.deployments import files_versions, guards, history, origins, settings
+from grampus.ledger.deployments import files_versions, guards, history, origins, restoring, settings
 from grampus.ledger.deployments.commands import (
     Changed,
     Deploy,
@@ -154,7 +154,7 @@ def _roll_back(
     if deployment.after != last.number:
         reason = f"{source} was deployed or rolled back meanwhile: check what is running now"
         return Outcome([], [], [reason])
-    members = _publish(handlers, tx, at, deployment)
+    members = _restore(handlers, tx, at, deployment)
     others = list[Changed]()
     for name in added:
         if tx.db.one("SELECT 1 FROM alert_rule WHERE channel = ? LIMIT 1", (RUN_CHANNEL + name,)):
@@ -168,6 +168,36 @@ def _roll_back(
         (checkout.commit, checkout.committed_at, source),
     )
     return Outcome(members, others, [])
+
+
+def _restore(
+    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment
+) -> list[Published | str]:
+    state = history.read_newest(tx.db, deployment.source)
+    earlier = state.members if state else {}
+    replaced = history.read_members(tx.db, earlier)
+    plans = {
+        each.name: restoring.plan_service(tx, each, earlier[each.name])
+        for each in deployment.members
+        if isinstance(each, ApplyService) and each.name in earlier
+    }
+
+    def apply_planned(tx: RunTransaction, command: ApplyService) -> object:
+        planned = plans[command.name][0] if command.name in plans else command
+        return handlers[ApplyService](tx, planned)
+
+    results = _publish({**handlers, ApplyService: apply_planned}, tx, at, deployment)
+    for member, result in zip(deployment.members, results, strict=True):
+        if isinstance(result, Published) and (name := member.name) in earlier:
+            result.changes.extend(plans[name][1] if name in plans else ())
+            result.changes.extend(
+                restoring.restore_pauses(
+                    handlers, tx, at, name, earlier[name], replaced.get(name), deployment.by
+                )
+            )
+            if (owner := earlier[name].source) != deployment.source:
+                result.changes.append(restoring.give_back(tx, name, owner))
+    return results
 
 
 def _publish(

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from grampus.domain.schedules.schedule_names import name_range
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -16,7 +17,8 @@ from grampus.storage.sqlite import Database
 KEPT_STATES = 10
 #: It leaves out a workflow that was pruned, and only waits for its runs to end.
 _MEMBER = """
-SELECT w.version, coalesce(m.file, ''), s.replicas FROM workflow w
+SELECT w.version, coalesce(m.file, ''), s.replicas, iif(s.live != w.version, w.version, 0),
+coalesce(s.live, 0), w.paused, s.stopped, coalesce(m.source, '') FROM workflow w
 LEFT JOIN source_member m ON m.workflow = w.name LEFT JOIN service s ON s.name = w.name
 WHERE w.name = ? AND NOT w.deleted AND NOT coalesce(m.paused, 0)
 """
@@ -28,6 +30,15 @@ class EarlierMember(Struct, frozen=True, array_like=True):
     file: str
     #: In a stored state, it is None unless the deployment has changed it.
     replicas: int | None
+    #: The newest version of a service if it wasn't live, and the one that was. Otherwise 0.
+    unserved: int = 0
+    live: int = 0
+    is_paused: bool = False
+    is_stopped: bool = False
+    #: Whether each schedule was paused, by its full name.
+    schedules: dict[str, bool] = {}
+    #: Empty if it was applied by hand.
+    source: str = ""
 
 
 class Earlier(Struct, frozen=True, array_like=True):
@@ -39,16 +50,36 @@ class Earlier(Struct, frozen=True, array_like=True):
 
 
 def read_members(db: Database, names: Iterable[str]) -> dict[str, EarlierMember]:
-    rows = {name: db.one(_MEMBER, (name,)) for name in sorted(names)}
-    return {name: EarlierMember(*row) for name, row in rows.items() if row is not None}
+    members = {}
+    for name in sorted(names):
+        if row := db.one(_MEMBER, (name,)):
+            version, file, replicas, unserved, live, paused, stopped, source = row
+            members[name] = EarlierMember(
+                version, file, replicas, unserved, live, bool(paused), bool(stopped),
+                read_schedules(db, name), source,
+            )  # fmt: skip
+    return members
+
+
+def read_schedules(db: Database, workflow: str) -> dict[str, bool]:
+    rows = db.query(
+        "SELECT workflow, paused FROM schedule"
+        " WHERE workflow = ? OR (workflow > ? AND workflow < ?) ORDER BY workflow",
+        name_range(workflow),
+    )
+    return {name: bool(paused) for name, paused in rows}
 
 
 def remember(db: Database, source: str, number: int, earlier: Earlier) -> None:
     """Call it after the deployment."""
     members = dict(earlier.members)
     services = [name for name, each in members.items() if each.replicas is not None]
-    for name, now in read_members(db, services).items():
-        if now.replicas == members[name].replicas:
+    present = read_members(db, services)
+    for name in services:
+        before, now = members[name], present.get(name)
+        if before.live and (now is None or now.version != before.version):
+            members[name] = replace(before, version=before.live)
+        if now is not None and now.replicas == before.replicas:
             members[name] = replace(members[name], replicas=None)
     state = msgspec.msgpack.encode(replace(earlier, members=members))
     db.execute("INSERT OR REPLACE INTO source_history VALUES (?, ?, ?)", (source, number, state))
@@ -65,5 +96,9 @@ def forget_newest(db: Database, source: str) -> None:
 
 def read_earlier(queries: RunQueries, source: str) -> Earlier | None:
     """Returns the state that a rollback would bring back."""
-    state = queries.database.value(f"SELECT state {_NEWEST} 1", (source,))
+    return read_newest(queries.database, source)
+
+
+def read_newest(db: Database, source: str) -> Earlier | None:
+    state = db.value(f"SELECT state {_NEWEST} 1", (source,))
     return None if state is None else msgspec.msgpack.decode(state, type=Earlier)

@@ -26,6 +26,7 @@ from grampus.ledger.services.commands import (
     FollowLoad,
     RenewServiceToken,
     RestartService,
+    RestoreService,
     RetireReplica,
     RollBackService,
     ScaleService,
@@ -41,7 +42,7 @@ from grampus.ledger.services.reconcile import end_replica, retire_or_end
 from grampus.ledger.services.scaling import SCALED_DOWN, read_scaling, set_replicas
 from grampus.ledger.services.steps import begin_steps
 from grampus.ledger.services.withdrawn.holds import find_hold, fingerprint
-from grampus.ledger.services.withdrawn.marks import mark_replaced, release_files
+from grampus.ledger.services.withdrawn.marks import mark_replaced, mark_skipped, release_files
 from grampus.ledger.services.withdrawn.targets import keep_recording
 
 MAX_SERVICES = 500
@@ -85,7 +86,11 @@ def apply_service(tx: RunTransaction, command: ApplyService) -> tuple[int, bool]
         # This service isn't asleep: the user wants no replicas.
         tx.db.execute("UPDATE service SET scaled_for = NULL WHERE name = ?", (command.name,))
     packed = command.packed if complete is workflow else pack_definition(complete.content())
-    return start_update(tx, command.at, command.name, packed, replicas, command.by)
+    change = ""
+    if isinstance(command, RestoreService):
+        change = command.change
+        mark_skipped(tx, command.name, version)
+    return start_update(tx, command.at, command.name, packed, replicas, command.by, rollback=change)
 
 
 def _apply_held(

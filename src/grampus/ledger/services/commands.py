@@ -26,6 +26,14 @@ class ApplyService(
     by: str
 
 
+class RestoreService(ApplyService, frozen=True, kw_only=True):
+    """Applies a definition that has served before, without steps or a preflight. It is never in the
+    log: the rollback of a deployment passes it to the handler of `ApplyService`."""
+
+    #: The text for the history.
+    change: str
+
+
 class ScaleService(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="scale-service"
 ):
