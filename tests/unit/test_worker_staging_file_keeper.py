@@ -11,8 +11,10 @@ import pytest
 
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
+from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.trailer import Description, encode_trailer
+from grampus.tasks.run_warnings import mark_stored
 from grampus.tasks.tracking.file_archive import LeftOut, Packed
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
@@ -55,7 +57,7 @@ class Attempt:
         self.uploaded.append(blob)
         return self.uploads.pop(0) if self.uploads else True
 
-    def end(self, output=None, exit=0, cause="exit", broken=False, **flags):
+    def end(self, output=None, exit=0, cause="exit", broken=False, stored=(), **flags):
         self.staged.folder_record = FolderRecord(str(self.folder), **flags)
         ended = Ended(1, 0, cause, exit, "", 0, 0, False)
         keeper = file_keeper.FileKeeper(
@@ -63,7 +65,7 @@ class Attempt:
         )
         blobs = SimpleNamespace(path=lambda blob: self.top / blob)
         return asyncio.run(
-            keeper.keep(ResultRead(1, output, broken=broken), {}, blobs, self.upload)
+            keeper.keep(ResultRead(1, output, broken=broken), {}, blobs, self.upload, stored)
         )
 
 
@@ -310,3 +312,15 @@ def test_the_output_of_dbt_is_not_missed(attempt, project, target, other):
     write_files(attempt.folder / project, dict.fromkeys(filter(None, names), ""))
     said = [text.partition(". ")[0] for text in attempt.end().warnings]
     assert said == ([f"{DELETED} with {project}{other}"] if other else [])
+
+
+def test_files_in_a_model_or_dataset_are_no_leftovers(attempt, monkeypatch):
+    write_files(attempt.folder, {"out/a": "", "outer": ""})
+    monkeypatch.setenv("GRAMPUS_METRICS", str(attempt.top / "stream"))
+    monkeypatch.chdir(attempt.folder)
+    mark_stored(["model.pt", "out", attempt.top / "outer"])
+    reader = StreamReader()
+    assert not list(reader.points((attempt.top / "stream").read_text().splitlines()))
+    assert not reader.skipped_names
+    [warning] = attempt.end(stored=reader.stored_paths).warnings
+    assert warning.startswith("its folder was deleted with outer. ")

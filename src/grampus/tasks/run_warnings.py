@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 
-from grampus.domain.tracking.metric_lines import WARNING_FIELD, WITHDRAWN_FIELD
+from grampus.domain.tracking.metric_lines import STORED_FIELD, WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
 
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
@@ -42,6 +42,14 @@ def warn_if_killed(text: str) -> Iterator[None]:
     yield
     with suppress(OSError):
         append_warning(path, text, WITHDRAWN_FIELD)
+
+
+def mark_stored(paths: Iterable[os.PathLike[str] | str]) -> None:
+    """Prevents the warning that these files or folders were deleted with the attempt's folder."""
+    if stream := os.environ.get("GRAMPUS_METRICS"):
+        with suppress(OSError):
+            for path in paths:
+                append_warning(stream, os.path.realpath(path), STORED_FIELD)
 
 
 def append_warning(stream: str, text: str, field: str = WARNING_FIELD) -> None:

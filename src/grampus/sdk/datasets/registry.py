@@ -28,6 +28,7 @@ from grampus.sdk.datasets.parts import WORK_S, Parts, dataset_path
 from grampus.sdk.datasets.records import download_records
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.models.transfer import IGNORE, OnProgress, TransferProgress
+from grampus.tasks.run_warnings import mark_stored
 
 _VERSION = re.compile(r"([^@]+)(?:@([0-9]{1,15}|latest))?")
 _STEPS = {"reading": "reading", "storing": "uploading", "fetching": "downloading"}
@@ -138,7 +139,9 @@ class Datasets:
             "hash": content.hash, "root": content.data, "size": content.size,
             "files": content.files, "added": change.added,
         }  # fmt: skip
-        return parts.patiently(self._adding(f"{dataset_path(name)}/versions", body))
+        added = parts.patiently(self._adding(f"{dataset_path(name)}/versions", body))
+        mark_stored([source])
+        return added
 
     def restore(self, version: str) -> DatasetPut:
         """Goes back to an earlier version, such as "shop@40", by adding a new one with its content.

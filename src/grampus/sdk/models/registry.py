@@ -35,6 +35,7 @@ from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.models.download import read_parts, write_files
 from grampus.sdk.models.transfer import IGNORE, OnProgress
+from grampus.tasks.run_warnings import mark_stored
 
 if TYPE_CHECKING:
     from grampus.sdk.answers.models import ModelRollback
@@ -166,10 +167,14 @@ class Models:
                 prepared = replace(prepared, notes=(*prepared.notes, *notes))
             if found is not None:
                 prepared = prepared.with_source(str(found.address))
-            return self.add_prepared(
+            added = self.add_prepared(
                 name, prepared, metrics=metrics, alias=alias, if_version=if_version,
                 on_progress=on_progress, kept=kept,
             )  # fmt: skip
+        # The version has what it needs of these, even if it stores that in another form.
+        given = (requires, example, holdout)
+        mark_stored(each for each in given if isinstance(each, str | Path))
+        return added
 
     def add_prepared(
         self,
@@ -199,6 +204,7 @@ class Models:
             body |= {"origin": None, "from_run": kept.request}
             notes += kept.notes
         added = self._add(name, body, parts, prepared.strict, on_progress)
+        mark_stored(each.source for each in prepared.files if isinstance(each.source, Path))
         return msgspec.structs.replace(
             added, format=manifest.format.value, size=manifest.size, notes=notes,
             hash=added.hash or manifest_hash(manifest.content()),

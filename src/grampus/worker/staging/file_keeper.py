@@ -10,7 +10,7 @@ import asyncio
 import os
 import re
 import shutil
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -59,7 +59,7 @@ class FileKeeper:
         set_waiting: Callable[[int, str], None],
     ) -> None:
         self._set_waiting = set_waiting
-        #: The paths whose content is in its result, relative to its folder.
+        #: The paths whose content is in its result, a model or a dataset, relative to its folder.
         self._carried = frozenset[PurePath]()
         self._tracking, self._staged, self._ended = tracking, staged, ended
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
@@ -81,12 +81,17 @@ class FileKeeper:
         returned: Mapping[str, str],
         blobs: LocalBlobStore,
         upload: Callable[[str], Awaitable[bool]],
+        stored: Iterable[str] = (),
     ) -> ResultRead:
         """Returns `read` with the kept files, and with a failure or warnings for the others.
-        `returned` has the paths in a pickled result. `upload` returns False if the blob is gone."""
+        `returned` has the paths in a pickled result. `upload` returns False if the blob is gone.
+        `stored` has the paths that the attempt has stored by itself."""
         with suppress(OSError):  # An earlier process may have moved it just before it died.
             os.rename(self._held, self._folder.path)
         self._carried = await asyncio.to_thread(_carried_paths, read.output, blobs)
+        self._carried |= {
+            PurePath(path[top.end() + 1 :]) for path in stored if (top := self._names.match(path))
+        }
         files, packed = await self._pack_patiently(blobs)
         while files and files.blob and not await _upload_all([*packed.parts, files.blob], upload):
             files, packed = await self._pack_patiently(blobs)

@@ -132,7 +132,9 @@ class OutputReader:
                 FileKeeper(self._tracking, staged, ended, self._set_waiting),
                 partial(self._upload, staged),
             )
-            read = await keeper.keep(read, stream.returned_paths, self._transfer.blobs, upload)
+            read = await keeper.keep(
+                read, stream.returned_paths, self._transfer.blobs, upload, stream.stored_paths
+            )
         if staged.datasets and ended.cause == "exit" and ended.exit == 0 and not read.broken:
             assert self._datasets is not None
             upload = partial(self._upload, staged)
