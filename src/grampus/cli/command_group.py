@@ -122,6 +122,8 @@ class Group(TyperGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         is_known = ctx.resilient_parsing or self.get_command(ctx, args[0]) is not None
+        if not is_known and self.name in ("server", "worker") and args[0] in ("stop", "down"):
+            ctx.fail(f"No such command '{args[0]}'. {_HOW_TO_STOP}")
         meant = [] if is_known else self.commands_elsewhere(args[0])
         if meant:
             these = ", ".join(f"'{command}'" for command in meant)
@@ -132,8 +134,13 @@ class Group(TyperGroup):
         """Returns what a user probably meant by `word`, which is not a command of this group.
 
         Typer itself suggests similar names of the same group."""
-        is_file = self.name == "run" and word.endswith((".py", ".yaml", ".yml"))
-        return [f"grampus run start {word}"] if is_file else []
+        if self.name != "run" or word.startswith("-"):
+            return []
+        from difflib import get_close_matches
+
+        is_file = word.endswith((".py", ".yaml", ".yml"))
+        is_typo = not is_file and get_close_matches(word, list(self.commands))
+        return [] if is_typo else [f"grampus run start {word}"]
 
 
 class CommandGroup(typer.Typer):
@@ -198,7 +205,9 @@ class RootGroup(Group):
     def commands_elsewhere(self, word: str) -> list[str]:
         if word in SUGGESTIONS:
             return [f"grampus {SUGGESTIONS[word]}"]
-        return [f"grampus {noun} {word}" for noun in GROUPS if word in self.commands[noun].commands]
+        nouns = [noun for noun in GROUPS if word in self.commands[noun].commands]
+        found = [f"grampus {noun} {word}" for noun in nouns]
+        return ["grampus deploy --rollback", *found] if word == "rollback" else found
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         lines = {name: each.get_short_help_str(80) for name, each in self._own_commands.items()}
