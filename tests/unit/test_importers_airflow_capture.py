@@ -303,3 +303,29 @@ def test_a_sample_connection_is_one_until_its_password_changes(tmp_path):
 def test_cosmos_gets_time_to_fill_its_cache(tmp_path, core, expected):
     fields = {"packages": (Package("astronomer-cosmos", "1"),), "settings": {"core": core}}
     assert imported(tmp_path, **fields)[1].env == {"AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT": expected}
+
+
+@pytest.mark.parametrize(
+    ("file", "ignored", "shown"),
+    [
+        ("data/in/a.csv", "*.csv", "data/in/a.csv"),
+        ("data/in/a.csv", "data/", "data/"),
+        ("dags/a.sql", "*.sql", "dags/a.sql"),
+        ("rates.csv", "*.csv", "rates.csv"),
+        ("dags/target/manifest.json", "target", "dags/target/"),
+        ("dags/target/a.sql", "target", ""),
+        ("dags/.env", ".env", ""),
+        ("dags/a.pyc", "*.pyc", ""),
+        ("data/airflow.cfg", "*.cfg", ""),
+        ("site/a.html", "site", ""),
+    ],
+)
+def test_ignored_files_that_tasks_may_read_get_a_warning(tmp_path, file, ignored, shown):
+    subprocess.run(["git", "init", "-q", tmp_path], check=True)
+    code = "glob('/opt/airflow/data/*/*'), 'rates.csv', 'manifest.json'"
+    files = {"dags/sales.py": code, ".gitignore": ignored, file: ""}
+    lines = [text.split("`")[1] for text in imported(tmp_path, files)[0].warnings]
+    assert lines == ([f"!/{shown}"] if shown else [])
+    for line in lines:
+        assert not imported(tmp_path, files | {".grampusignore": line})[0].warnings
+        assert file in FileRule(tmp_path).select().sizes

@@ -68,6 +68,11 @@ def plan_project(capture: Capture, root: Path) -> Plan:
     if is_named and capture.home not in IMAGE_PATHS:
         env["AIRFLOW_HOME"] = capture.home  # Tasks then find the project at this path too.
     plan.warnings += _differences(capture, repository, env)
+    if ignored := repository.ignored_inputs(fields["dags"]):
+        plan.warnings.append(
+            f"tasks won't find what git ignores: {listed(ignored)}. To deploy what they need, add"
+            f" patterns such as `!/{ignored[0]}` to .grampusignore"
+        )
     for name, data in plan.files.items():
         if (root / name).exists() and (root / name).read_bytes() != data:
             plan.conflicts.append(f"{name} has other content")

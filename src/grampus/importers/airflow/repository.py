@@ -11,10 +11,11 @@ from itertools import islice
 from pathlib import Path, PurePosixPath
 
 from grampus.importers.airflow.capture_script import MARK
-from grampus.sdk.checkout.file_rule import FILES_LIMIT, SKIPPED, is_environment
+from grampus.sdk.checkout.file_rule import FILES_LIMIT, SKIPPED, FileRule, is_environment
 from grampus.sdk.loading.dag_files import head_of
 
 _TEXT = re.compile(r"\.(py|sql|sh|ya?ml|toml|j2|cfg|ini)$|\benv\b|Dockerfile")
+_NEVER_SENT = re.compile(r"^\.|\.pyc$|^airflow\.cfg$")
 
 
 class Repository:
@@ -44,6 +45,20 @@ class Repository:
     @cached_property
     def python_words(self) -> set[str]:
         return set(re.findall(r"\w+", self.text(r"\.py$")))
+
+    def ignored_inputs(self, dags: str) -> list[str]:
+        """Returns the files and folders that git ignores, although tasks may read them: Airflow's
+        mounts and images have them, but a deployment doesn't."""
+        rule, found = FileRule(self.root), set[str]()
+        names = set(re.findall(r"[\w.-]+", self.text(r"\.py$")))
+        for file in self.files:
+            is_near = file.is_relative_to(dags) or not names.isdisjoint(file.parts)
+            # dbt writes its folder `target` again.
+            is_used = file.name in names or (is_near and "target" not in file.parts)
+            if is_used and not _NEVER_SENT.search(file.name) and rule.is_ignored(self.root / file):
+                folders = [f"{x}/" for x in file.parents if rule.is_ignored(self.root / x)]
+                found.add(folders[-1] if folders else str(file))
+        return sorted(found)
 
     def locate(self, path: str, names: Collection[str]) -> str | None:
         """Returns the folder that has the most of the files `names`, which lie below `path` in the
