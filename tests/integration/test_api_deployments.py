@@ -8,6 +8,7 @@ import pytest
 
 from grampus.api.deployments.differences import text_diff
 from grampus.ids import content_hash
+from grampus.ledger.runs.queries.queries import RunQueries
 from tests.integration.api_node import play
 from tests.integration.api_team import add_user, one_task, upgrade
 
@@ -58,6 +59,10 @@ def test_an_author_deploys_within_a_pattern_and_only_authors_read_code(tmp_path)
 
         refused = await other.send("POST", "/sources/shop/rollback", {"after": 2})
         assert (refused.status_code, "etl_a" in refused.text) == (409, False)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(RunQueries, "workflow", lambda queries, name, version: None)
+            refused = await ci.send("POST", "/sources/shop/rollback", {"after": 2})
+        assert "version 1 of etl_a is no longer stored" in refused.text
         await ci.do("POST", "/sources/shop/rollback", {"after": 2})
         assert (await ci.get("/workflows/etl_a/file?path=job.py"))["text"] == "one\n"
 

@@ -307,3 +307,10 @@ def test_a_rollback_says_how_the_packages_differ(book, now, expected):
     book.do(c.SubmitRun(7, "r2", "w", 2, b"{}", "x", 0, 7))
     record(book, "r2", now)
     assert note() == expected
+
+
+def test_a_project_shares_its_pins_before_they_are_per_group():
+    project = Project(10)
+    project.deploy("daily")
+    project.deploy("weekly")
+    assert project.ask("daily", "1") == project.ask("weekly") == "1"

@@ -24,6 +24,7 @@ from grampus.domain.spark import bare_submit_warning
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
+from grampus.domain.training.outcome import FIRST_RUN
 from grampus.domain.workflow import Python, Task
 from grampus.protocol import Invocation
 from grampus.tasks.launch import (
@@ -51,7 +52,7 @@ from grampus.worker.staging.environments.dependencies import NONE, Dependencies
 from grampus.worker.staging.environments.images.image_launch import prepare_in_image
 from grampus.worker.staging.environments.project_python import python_warning
 from grampus.worker.staging.launching.import_reports import ImportReports
-from grampus.worker.staging.launching.start_method import FIRST_RUN, choose_start
+from grampus.worker.staging.launching.start_method import choose_start
 from grampus.worker.staging.needed_blobs import (
     needed_inputs,
 )
