@@ -577,8 +577,8 @@ CREATE TABLE package_refresh (
 CREATE TABLE package_resolution (
     workflow TEXT NOT NULL, generation INTEGER NOT NULL, list TEXT NOT NULL,
     requirements TEXT NOT NULL, platform TEXT NOT NULL, digest TEXT NOT NULL, model TEXT NOT NULL,
-    worker TEXT NOT NULL, at INTEGER NOT NULL,
-    PRIMARY KEY (workflow, generation, list, requirements, platform)
+    worker TEXT NOT NULL, at INTEGER NOT NULL, grp TEXT NOT NULL,
+    PRIMARY KEY (workflow, generation, list, requirements, platform, grp)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX package_resolution_by_digest ON package_resolution (digest);
 
@@ -804,6 +804,10 @@ CREATE INDEX session_live ON session (name) WHERE ended IS NULL;
 CREATE TABLE source (
     name TEXT PRIMARY KEY, number INTEGER NOT NULL, commit_id TEXT NOT NULL, committed_at INTEGER
 , earlier TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
+
+CREATE TABLE source_history (
+    source TEXT NOT NULL, number INTEGER NOT NULL, state BLOB NOT NULL, PRIMARY KEY (source, number)
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE source_member (
     workflow TEXT PRIMARY KEY, source TEXT NOT NULL, file TEXT NOT NULL, paused INTEGER NOT NULL
