@@ -28,6 +28,7 @@ MIB = 1 << 20
 DATA = random.Random(1).randbytes(3 * MIB + 77)
 HASH, SIZE = content_hash(DATA), len(DATA)
 looped = looped_within(120)
+pytestmark = pytest.mark.raft
 
 
 @pytest.fixture(autouse=True)
