@@ -151,3 +151,14 @@ async def test_the_next_gateway_counts_what_a_crash_has_lost(tmp_path, is_taken_
             assert len(await recorded(ground, tmp_path)) == 1
             assert sum(Spooled.parse(each.name).dropped for each in tmp_path.iterdir()) == 3
         assert not list(unsaved_samples.MEMORY.iterdir())
+
+
+@pytest.mark.parametrize("model", [b"delay", b"m@1"])
+@looped
+async def test_a_request_below_v1_is_recorded_however_it_names_its_model(tmp_path, model):
+    async with gateway() as ground:
+        await serve(ground, tmp_path, says("live", *GOOD), model=1)
+        for header in ("X-Request-Id: caller", "Grampus-Revision: 1"):
+            asked = f"POST /v1/embeddings\n{TOKEN}\n{header}"
+            assert (await ground.ask(asked, b'{"model": "%b"}' % model)).status == 200
+        assert [each.id for each in await recorded(ground, tmp_path)] == [b"caller"]

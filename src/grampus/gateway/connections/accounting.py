@@ -126,7 +126,7 @@ class Accounting:
         request, settings, self._is_drawn = self.request, view.record, True
         if settings is None or body is None or random() >= settings.sample:
             return
-        if request.method != b"POST" or request.headers.revision is not None or view.is_held:
+        if request.method != b"POST" or request.headers.is_trial or view.is_held:
             return
         if b"/v2/repository/" not in request.target:
             sample = self.sample = Sample(view.workflow, settings)

@@ -130,6 +130,7 @@ def _for_service(request: Request, serving: Serving, token: str) -> Request:
     if serving.revision is not None and old.revision is None:
         pairs.append((b"Grampus-Revision", b"%d" % serving.revision))
     headers = Headers(pairs, is_old=old.is_old, keeps_alive=old.keeps_alive)
+    headers.is_trial = old.is_trial
     target = service_path(serving.service).encode() + request.target
     return request._replace(target=target, headers=headers)
 

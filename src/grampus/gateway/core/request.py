@@ -79,6 +79,8 @@ class Headers:
         self.request_id = b""
         #: Only this revision of the service may answer; None if any may.
         self.revision: int | None = None
+        #: True if the client itself has asked for a revision, as preflights and gates do.
+        self.is_trial = False
         self.upgrade = b""
         #: How a model reads the body: as CSV, and ignoring unknown inputs.
         self.is_csv = self.is_lenient = False
@@ -117,7 +119,7 @@ class Headers:
                 case b"x-request-id":
                     self.request_id = value.strip()[:MAX_ID_BYTES]
                 case b"grampus-revision":
-                    self.revision = _read_revision(value.strip())
+                    self.revision, self.is_trial = _read_revision(value.strip()), True
                 case b"upgrade" if upgrades and _is_passed_upgrade(name, value):
                     self.upgrade = value.strip().lower()
                 case b"transfer-encoding":
