@@ -13,6 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from grampus.domain.cluster.latency import bucket_limit, quantile
 from grampus.domain.cluster.significance import is_above
 from grampus.domain.service import MAX_STEP_TIMES, finish_command
@@ -63,10 +65,13 @@ def decide(
             now, update.service, update.version, update.step, update.since, action, reason, ""
         )
 
-    advice = f"To serve it anyway, run {finish_command(update.service)}"
+    advice = f". To serve it anyway, run {finish_command(update.service)}"
     live, following = without_pinned(live), without_pinned(following)
+    if update.has_old_servers and update.compares_answers:
+        advice = ""
+        live, following = _count_refusals(live, following)
     if update.compares_answers and (why := find_misses(live, following, EARLY_CHANCE)):
-        return command("reject", f"{why}. {advice}")
+        return command("reject", why + advice)
     if _fails_more(update, live, following, EARLY_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.began is None or update.step == len(update.rules.steps):
@@ -80,7 +85,7 @@ def decide(
         return None
     if update.compares_answers:
         if why := find_misses(live, following, FINAL_CHANCE):
-            return command("reject", f"{why}. {advice}")
+            return command("reject", why + advice)
         if following.missed == count_valid(following) == 1:
             return None  # With the next miss it is rejected.
         may_wait = counted < DOUBT_TIMES * update.rules.least and not is_overdue
@@ -158,6 +163,15 @@ def _fails_more(
     # good answers do not prove that it never fails.
     allowed = gate + (live.failed + 1) / (live.requests + 2)
     return is_above(following.failed, following.requests, allowed, chance)
+
+
+def _count_refusals(
+    live: VersionTraffic, following: VersionTraffic
+) -> tuple[VersionTraffic, VersionTraffic]:
+    """Counts refusals as failures if only the live version has handled any request."""
+    usual, its = (replace(each, failed=each.failed + each.refused) for each in (live, following))
+    takes_other_inputs = usual.failed < usual.requests and its.failed == its.requests
+    return (usual, its) if takes_other_inputs else (live, following)
 
 
 def _has_only_failed(live: VersionTraffic, following: VersionTraffic) -> bool:

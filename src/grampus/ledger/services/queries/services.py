@@ -20,6 +20,7 @@ from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import (
     ERRORS_VERSION,
     MODEL_VERSION,
+    PREFLIGHT_VERSION,
     ROLLBACK_VERSION,
     SCALING_VERSION,
     SERVICE_VERSION,
@@ -249,8 +250,11 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
         began = None if answers_since is None else max(since, answers_since)
         compares = compares_answers(queries, name, version)
         found.append(
-            UpdateInStep(name, version, live, step, since, bool(paused), rules, began, compares)
-        )
+            UpdateInStep(
+                name, version, live, step, since, bool(paused), rules, began, compares,
+                has_old_servers=not queries.has_version(PREFLIGHT_VERSION),
+            )
+        )  # fmt: skip
     return found
 
 

@@ -62,6 +62,9 @@ class UpdateInStep(Struct, frozen=True):
     began: int | None
     #: Whether refused requests and empty outputs count against the next version.
     compares_answers: bool = False
+    #: True until all servers are upgraded. Some gateways may then report no misses, and `finish`
+    #: can't override a rejection.
+    has_old_servers: bool = False
 
 
 class Probation(Struct, frozen=True):
