@@ -15,7 +15,7 @@ from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.bucket import MARKER, Bucket
 from grampus.storage.bucket_http import BucketHttp, RequestFailed
 from grampus.storage.bucket_multipart import Multipart
-from grampus.storage.bucket_providers import ENCRYPTION
+from grampus.storage.bucket_providers import ENCRYPTION, KMS_KEY
 
 _RIGHT, _WRONG = b"Grampus tests signed URLs.\n", b"This must never be stored.\n"
 #: With this header, a part is copied from any object that the server's key can read.
@@ -60,11 +60,7 @@ async def _find_abilities(bucket: Bucket, http: BucketHttp, prefix: str) -> Abil
         return Abilities(reason=reason)
     if not bucket.url.startswith("s3://"):
         return Abilities(reads=True, reason="direct uploads need the S3 API")
-    if os.environ.get("AWS_SERVER_SIDE_ENCRYPTION") and ENCRYPTION not in bucket.options.config:
-        reason = (
-            "direct uploads would bypass AWS_SERVER_SIDE_ENCRYPTION: set `encryption` in"
-            " bucket.toml instead"
-        )
+    if reason := _find_bypassed_variable(bucket):
         return Abilities(reads=True, reason=reason)
     try:
         multipart = await on_blob_thread(Multipart, bucket.url, bucket.options, http)
@@ -73,6 +69,19 @@ async def _find_abilities(bucket: Bucket, http: BucketHttp, prefix: str) -> Abil
     trial = _UploadTrial(bucket, multipart, http, f"{prefix}/{os.urandom(8).hex()}")
     reason = await trial.run()
     return Abilities(True, not reason, reason, multipart)
+
+
+def _find_bypassed_variable(bucket: Bucket) -> str:
+    """The servers' uploads follow these variables, but those of workers only follow the file."""
+    config = bucket.options.config
+    if ENCRYPTION not in config:
+        variable, option = "AWS_SERVER_SIDE_ENCRYPTION", "encryption"
+    elif KMS_KEY not in config:
+        variable, option = "AWS_SSE_KMS_KEY_ID", "kms_key"
+    else:
+        return ""
+    reason = f"direct uploads would bypass {variable}: set `{option}` in bucket.toml instead"
+    return reason if os.environ.get(variable) else ""
 
 
 async def _keeps_old_versions(bucket: Bucket, http: BucketHttp, prefix: str) -> bool:
