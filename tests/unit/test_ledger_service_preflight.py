@@ -266,3 +266,23 @@ def test_before_preflights_an_alias_interrupted_a_rolling_update():
         assert book.step()
     book.set(3)
     assert book.service().model == "m@3"
+
+
+def test_finish_ends_a_probation_before_it_overrides_a_later_rejection():
+    book = Book(STEPS)
+    book.set(2)
+    book.settle()
+    book.do(book.verdict("admit"))
+    book.settle()
+    (update,) = list_updates(book.queries)
+    step = update.version, update.step, update.since
+    book.do(ControlUpdate(book.at, "web", *step, "continue", "", ""))
+    book.settle()
+    book.set(3)
+    book.settle()
+    book.do(book.verdict("reject"))
+    book.settle()
+    for expected in (2, 3):
+        book.by_hand("finish")
+        book.settle()
+        assert book.ledger.database.value("SELECT live FROM service") == expected

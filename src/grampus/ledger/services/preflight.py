@@ -22,6 +22,11 @@ JOIN endpoint e ON e.run = p.run AND e.ready
 WHERE s.name = ? AND s.live NOT IN (0, s.version) AND s.rejected IS NULL
 """
 
+_ON_PROBATION = """
+SELECT 1 FROM service_probation p JOIN service s ON s.name = p.service AND s.live = p.version
+WHERE s.name = ?
+"""
+
 
 def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool) -> None:
     """Call it when an update has begun. A stopped service waits only for its gate."""
@@ -115,6 +120,8 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
         return Refusal("conflict", f"the rollout of {name} has no steps: finish or reject it")
     if command.action != "finish":
         return handler(tx, command)
+    if rejected is not None and tx.db.one(_ON_PROBATION, (name,)):
+        return handler(tx, command)  # Of its two meanings, ending the probation is the safe one.
     if is_pending or finish_command(name) in (rejected or ""):
         follows = tx.db.value("SELECT follows FROM service WHERE name = ?", (name,))
         begin_steps(tx, at, name, in_steps=False)
