@@ -6,8 +6,13 @@ import pytest
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.workflow import Recording
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
-from grampus.ledger.deployments.history import read_earlier
-from grampus.ledger.runs.commands import PauseSchedule, PauseWorkflow, pack_definition
+from grampus.ledger.deployments.history import read_earlier, read_newest
+from grampus.ledger.runs.commands import (
+    DeleteWorkflow,
+    PauseSchedule,
+    PauseWorkflow,
+    pack_definition,
+)
 from grampus.ledger.services.commands import ApplyService, RollBackService, StopService
 from tests.unit.test_ledger_deployments import Site, member
 from tests.unit.test_ledger_service_preflight import STEPS, Book
@@ -116,3 +121,18 @@ def test_what_a_deployment_has_adopted_is_given_back():
     site.deploy("a", confirmed=True)
     assert site.names() == "aho"
     assert site.query("SELECT source FROM source_member WHERE workflow = 'o'") == [("other",)]
+
+
+def test_only_what_the_deployment_has_pruned_comes_back():
+    site = Site()
+    site.deploy("kept", "pruned", "deleted")
+    site.deploy("kept", "deleted")
+    site.do(DeleteWorkflow(1, "deleted"))
+    assert [*read_newest(site.ledger.database, "shop").members] == ["kept", "pruned"]
+
+
+def test_a_rollback_says_that_it_starts_a_stopped_service():
+    project = Project()
+    project.release("bad", version=2)
+    project.do(StopService(project.at, "web", "ann"))
+    assert "was stopped" in project.roll_back()

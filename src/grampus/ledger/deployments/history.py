@@ -39,6 +39,8 @@ class EarlierMember(Struct, frozen=True, array_like=True):
     schedules: dict[str, bool] = {}
     #: Empty if it was applied by hand.
     source: str = ""
+    #: True if the deployment has pruned it.
+    is_pruned: bool = False
 
 
 class Earlier(Struct, frozen=True, array_like=True):
@@ -74,7 +76,9 @@ def remember(db: Database, source: str, number: int, earlier: Earlier) -> None:
     """Call it after the deployment."""
     members = dict(earlier.members)
     services = [name for name, each in members.items() if each.replicas is not None]
-    present = read_members(db, services)
+    present = read_members(db, members)
+    for name in sorted(members.keys() - present.keys()):
+        members[name] = replace(members[name], is_pruned=True)
     for name in services:
         before, now = members[name], present.get(name)
         if before.live and (now is None or now.version != before.version):
@@ -101,4 +105,10 @@ def read_earlier(queries: RunQueries, source: str) -> Earlier | None:
 
 def read_newest(db: Database, source: str) -> Earlier | None:
     state = db.value(f"SELECT state {_NEWEST} 1", (source,))
-    return None if state is None else msgspec.msgpack.decode(state, type=Earlier)
+    if state is None:
+        return None
+    earlier = msgspec.msgpack.decode(state, type=Earlier)
+    # What somebody has deleted by hand since then stays deleted.
+    present = read_members(db, earlier.members)
+    kept = {name: x for name, x in earlier.members.items() if x.is_pruned or name in present}
+    return replace(earlier, members=kept)

@@ -69,6 +69,9 @@ def restore_pauses(
     if replaced is None and earlier.is_stopped:
         handlers[StopService](tx, StopService(at, name, by))
         yield "stopped, as it was before"
+    if replaced is not None and replaced.is_stopped:
+        if not tx.db.value("SELECT stopped FROM service WHERE name = ?", (name,)):
+            yield "was stopped, and starts because it has changed"
     if replaced is None and earlier.is_paused:
         handlers[PauseWorkflow](tx, PauseWorkflow(at, name, paused=True))
         yield "paused, as it was before"
