@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import json
+import time
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -324,3 +325,7 @@ def test_files_in_a_model_or_dataset_are_no_leftovers(attempt, monkeypatch):
     assert not reader.skipped_names
     [warning] = attempt.end(stored=reader.stored_paths).warnings
     assert warning.startswith("its folder was deleted with outer. ")
+    time.sleep(0.02)  # Longer than a tick of the file system's clock.
+    write_files(attempt.folder, {"model.pt": "trained further", "out/b": ""})
+    [warning] = attempt.end(stored=reader.stored_paths).warnings
+    assert [name in warning for name in ("model.pt", "out/b", "out/a")] == [True, True, False]

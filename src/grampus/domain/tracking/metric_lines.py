@@ -25,7 +25,8 @@ WARNING_FIELD = "warning"
 WITHDRAWN_FIELD = "withdrawn_warning"
 #: A line with this field lists paths in the result, each as returned and as an absolute path.
 RETURNED_FIELD = "returned_paths"
-#: A line with this field names a file or folder that the attempt has stored in the cluster.
+#: A line with this field names a file or folder that the attempt has stored in the cluster, with
+#: the time of its last change until then, in ns.
 STORED_FIELD = "stored_path"
 #: A line with this field has the attempt's rendered inputs.
 RENDERED_FIELD = "rendered_inputs"
@@ -56,7 +57,7 @@ class StreamReader:
         self.tags: dict[str, Any] = {}
         self.warnings: dict[str, None] = {}
         self.returned_paths: dict[str, str] = {}
-        self.stored_paths: set[str] = set()
+        self.stored_paths: dict[str, int] = {}
         #: How many lines were not JSON objects, and the first names that gave no point.
         self.invalid_lines = 0
         self.skipped_names: dict[str, None] = {}
@@ -84,9 +85,9 @@ class StreamReader:
             getattr(self, name).update(given)
         elif name == RETURNED_FIELD and isinstance(given, dict):
             self.returned_paths = {key: str(path) for key, path in given.items()}
-        elif name == STORED_FIELD and isinstance(given, str):
+        elif name == STORED_FIELD and isinstance(given, dict):
             if len(self.stored_paths) < _MAX_STORED:
-                self.stored_paths.add(given)
+                self.stored_paths |= {x: at for x, at in given.items() if isinstance(at, int)}
         elif name == WARNING_FIELD and isinstance(given, str):
             if len(self.warnings) < _MAX_REMARKS:
                 self.warnings[given] = None

@@ -10,7 +10,7 @@ import asyncio
 import os
 import re
 import shutil
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -59,8 +59,10 @@ class FileKeeper:
         set_waiting: Callable[[int, str], None],
     ) -> None:
         self._set_waiting = set_waiting
-        #: The paths whose content is in its result, a model or a dataset, relative to its folder.
+        #: The paths whose content is in its result, relative to its folder.
         self._carried = frozenset[PurePath]()
+        #: Those in a model or a dataset, each with the time of its last change until then.
+        self._stored: dict[PurePath, int] = {}
         self._tracking, self._staged, self._ended = tracking, staged, ended
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._held = tracking.held_folder(staged.stem)
@@ -81,7 +83,7 @@ class FileKeeper:
         returned: Mapping[str, str],
         blobs: LocalBlobStore,
         upload: Callable[[str], Awaitable[bool]],
-        stored: Iterable[str] = (),
+        stored: Mapping[str, int] | None = None,
     ) -> ResultRead:
         """Returns `read` with the kept files, and with a failure or warnings for the others.
         `returned` has the paths in a pickled result. `upload` returns False if the blob is gone.
@@ -89,8 +91,10 @@ class FileKeeper:
         with suppress(OSError):  # An earlier process may have moved it just before it died.
             os.rename(self._held, self._folder.path)
         self._carried = await asyncio.to_thread(_carried_paths, read.output, blobs)
-        self._carried |= {
-            PurePath(path[top.end() + 1 :]) for path in stored if (top := self._names.match(path))
+        self._stored = {
+            PurePath(path[top.end() + 1 :]): at
+            for path, at in (stored or {}).items()
+            if (top := self._names.match(path))
         }
         files, packed = await self._pack_patiently(blobs)
         while files and files.blob and not await _upload_all([*packed.parts, files.blob], upload):
@@ -154,7 +158,7 @@ class FileKeeper:
             warnings += check_recorded_folders(scratch, self._mask)
             warnings += map(self._mask, check_saved(scratch))
         leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
-        if self._carried:
+        if self._carried or self._stored:
             leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]
         if loss and written:
             loss += f". Its files are still on its worker, in {self._hold()}"
@@ -176,7 +180,13 @@ class FileKeeper:
         return frees_slots(plan(invocation.spec).task)
 
     def _is_carried(self, path: PurePath) -> bool:
-        return not self._carried.isdisjoint((path, *path.parents))
+        places = (path, *path.parents)
+        if not self._carried.isdisjoint(places):
+            return True
+        stored_at = max(self._stored.get(each, -1) for each in places)
+        with suppress(OSError):
+            return os.lstat(self._folder.path / path).st_ctime_ns <= stored_at
+        return False
 
     def _leave(self, leftovers: list[str], is_wanted: bool, has_succeeded: bool) -> list[str]:
         """Returns the warning for files that were not asked for. Holds them if `is_wanted`."""
