@@ -118,6 +118,21 @@ async def test_killed_movers_are_replaced_and_idle_ones_end(tmp_path, monkeypatc
         await until(lambda: not own_movers())
 
 
+@looped
+async def test_movers_are_used_again_unless_their_stream_is_cancelled(tmp_path, monkeypatch):
+    monkeypatch.setattr(movers, "IDLE_S", 3600)
+    async with streaming(tmp_path) as (worker, leader):
+        await worker.upload(worker.blobs.put(DATA))
+        first = own_movers()
+        leader.store.path(HASH).unlink()
+        leader.wire.holds_after = SIZE + 1.5 * MIB
+        upload = asyncio.create_task(worker.upload(HASH))
+        await until(leader.arriving)
+        assert set(own_movers()) <= set(first)
+        upload.cancel()
+        await until(lambda: len(own_movers()) == 1)
+
+
 @pytest.mark.parametrize("fault", ["cuts_after", "holds_after"])
 @looped
 async def test_pieces_take_over_where_streams_cannot_pass(tmp_path, monkeypatch, fault):
