@@ -19,8 +19,10 @@ from grampus.importers.airflow.handover import last_run_of
 from grampus.importers.airflow.packages import REQUIREMENTS
 from grampus.importers.airflow.project import plan_project
 from grampus.sdk.checkout.file_rule import FileRule
+from grampus.sdk.deploying.airflow import dags
 from grampus.sdk.deploying.airflow.config import TIME_ZONE
 from grampus.sdk.deploying.airflow.file import read_airflow_file
+from grampus.sdk.deploying.reading import open_project
 from tests.checkouts import write_files
 
 HOME = "/opt/airflow"
@@ -326,6 +328,10 @@ def test_ignored_files_that_tasks_may_read_get_a_warning(tmp_path, file, ignored
     files = {"dags/sales.py": code, ".gitignore": ignored, file: ""}
     lines = [text.split("`")[1] for text in imported(tmp_path, files)[0].warnings]
     assert lines == ([f"!/{shown}"] if shown else [])
+    project = open_project(tmp_path, "shop")
+    dags._pack(project, (read := read_airflow_file(tmp_path)), dags.packages_of(read, tmp_path, []))
+    assert ("what git ignores" in str(project.notes)) == bool(shown)
     for line in lines:
+        assert not imported(tmp_path, files | {".grampusignore": line[1:]})[0].warnings
         assert not imported(tmp_path, files | {".grampusignore": line})[0].warnings
         assert file in FileRule(tmp_path).select().sizes

@@ -15,9 +15,9 @@ from grampus.domain.airflow.versions import successor_of
 from grampus.errors import UsageError
 from grampus.importers.airflow.capture import Capture, Package
 from grampus.importers.airflow.plan import Plan
-from grampus.importers.airflow.repository import Repository
 from grampus.importers.airflow.upgrade import upgraded
 from grampus.sdk.checkout.file_rule import is_environment, listed
+from grampus.sdk.deploying.airflow.repository import Repository
 
 #: The team's requirements.txt still builds their image, so it stays as it is.
 REQUIREMENTS = "airflow-requirements.txt"

@@ -18,13 +18,13 @@ from grampus.importers.airflow.environment import task_environment
 from grampus.importers.airflow.existing_file import merged_file
 from grampus.importers.airflow.packages import REQUIREMENTS, add_packages
 from grampus.importers.airflow.plan import Plan
-from grampus.importers.airflow.repository import Repository
 from grampus.importers.airflow_exports import add_item, add_pool
 from grampus.importers.yaml_text import format_fields
 from grampus.sdk.checkout.file_rule import FileRule, listed
 from grampus.sdk.deploying.airflow.container_files import find_settings
 from grampus.sdk.deploying.airflow.file import read_airflow_file
 from grampus.sdk.deploying.airflow.other_settings import DATE_DEFAULTS, unapplied
+from grampus.sdk.deploying.airflow.repository import Repository
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE, head_of
 
 _OLDEST_PYTHON = (3, 11)
@@ -68,11 +68,7 @@ def plan_project(capture: Capture, root: Path) -> Plan:
     if is_named and capture.home not in IMAGE_PATHS:
         env["AIRFLOW_HOME"] = capture.home  # Tasks then find the project at this path too.
     plan.warnings += _differences(capture, repository, env)
-    if ignored := repository.ignored_inputs(fields["dags"]):
-        plan.warnings.append(
-            f"tasks won't find what git ignores: {listed(ignored)}. To deploy what they need, add"
-            f" patterns such as `!/{ignored[0]}` to .grampusignore"
-        )
+    plan.warnings += repository.warn_of_ignored(fields["dags"], FileRule(root))
     for name, data in plan.files.items():
         if (root / name).exists() and (root / name).read_bytes() != data:
             plan.conflicts.append(f"{name} has other content")

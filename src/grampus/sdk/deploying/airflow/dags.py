@@ -40,6 +40,7 @@ from grampus.sdk.deploying.airflow.packages import (
     pinning_advice,
 )
 from grampus.sdk.deploying.airflow.problems import blocking_problems
+from grampus.sdk.deploying.airflow.repository import Repository
 from grampus.sdk.deploying.airflow.translation import (
     READING_TASK,
     Folder,
@@ -252,6 +253,7 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
         [*sorted(whole.files_for(root / dags), key=str), *whole.matches(".airflowignore")]
     )
     paths[root / AIRFLOW_FILE] = None
+    project.notes += map(Problem, Repository(root).warn_of_ignored(dags, project.rule))
     bundle, problems = whole.pack(frozenset(paths), tuple(packages.files.items()))
     if problems or bundle is None:
         at = display_path(str(root / AIRFLOW_FILE))

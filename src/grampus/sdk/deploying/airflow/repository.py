@@ -5,15 +5,16 @@ from __future__ import annotations
 import os
 import re
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from functools import cached_property
 from itertools import islice
 from pathlib import Path, PurePosixPath
 
-from grampus.importers.airflow.capture_script import MARK
-from grampus.sdk.checkout.file_rule import FILES_LIMIT, SKIPPED, FileRule, is_environment
+from grampus.sdk.checkout.file_rule import FILES_LIMIT, SKIPPED, FileRule, is_environment, listed
 from grampus.sdk.loading.dag_files import head_of
 
+#: The capture script has this text. It may lie in the repository, but isn't the team's code.
+_CAPTURE_MARK = b"grampus-capture:"
 _TEXT = re.compile(r"\.(py|sql|sh|ya?ml|toml|j2|cfg|ini)$|\benv\b|Dockerfile")
 _NEVER_SENT = re.compile(r"^\.|\.pyc$|^airflow\.cfg$")
 
@@ -32,7 +33,7 @@ class Repository:
     def text(self, pattern: str | re.Pattern[str]) -> str:
         """Returns the joined content of the files whose names match."""
         found = (head_of(self.root / each) for each in self.files if re.search(pattern, each.name))
-        return "\n".join(x.decode(errors="replace") for x in found if MARK.encode() not in x)
+        return "\n".join(x.decode(errors="replace") for x in found if _CAPTURE_MARK not in x)
 
     @cached_property
     def code(self) -> str:
@@ -46,16 +47,25 @@ class Repository:
     def python_words(self) -> set[str]:
         return set(re.findall(r"\w+", self.text(r"\.py$")))
 
-    def ignored_inputs(self, dags: str) -> list[str]:
+    def warn_of_ignored(self, dags: str, rule: FileRule) -> Iterator[str]:
+        if ignored := self._ignored_inputs(dags, rule):
+            yield (
+                f"tasks won't find what git ignores: {listed(ignored)}. To deploy what they need,"
+                f" add patterns such as `!/{ignored[0]}` to .grampusignore. List the rest there"
+                " without the !"
+            )
+
+    def _ignored_inputs(self, dags: str, rule: FileRule) -> list[str]:
         """Returns the files and folders that git ignores, although tasks may read them: Airflow's
         mounts and images have them, but a deployment doesn't."""
-        rule, found = FileRule(self.root), set[str]()
-        names = set(re.findall(r"[\w.-]+", self.text(r"\.py$")))
-        for file in self.files:
+        ignored = [file for file in self.files if _is_only_ignored(self.root / file, rule)]
+        names = set(re.findall(r"[\w.-]+", self.text(r"\.py$") if ignored else ""))
+        found = set[str]()
+        for file in ignored:
             is_near = file.is_relative_to(dags) or not names.isdisjoint(file.parts)
             # dbt writes its folder `target` again.
             is_used = file.name in names or (is_near and "target" not in file.parts)
-            if is_used and not _NEVER_SENT.search(file.name) and rule.is_ignored(self.root / file):
+            if is_used:
                 folders = [f"{x}/" for x in file.parents if rule.is_ignored(self.root / x)]
                 found.add(folders[-1] if folders else str(file))
         return sorted(found)
@@ -79,6 +89,13 @@ class Repository:
         likely = [each for each in counts if likeness(each) or 2 * counts[each] > len(wanted)]
         best = max(likely, key=lambda x: (counts[x], likeness(x), -len(x)), default=None)
         return None if best is None else "/".join(best) or "."
+
+
+def _is_only_ignored(path: Path, rule: FileRule) -> bool:
+    """Returns True if git's rules are the only reason why a file isn't sent."""
+    if _NEVER_SENT.search(path.name) or not rule.is_ignored(path):
+        return False
+    return not (rule.is_excluded(path) or rule.is_private(path))
 
 
 def _is_searched(folder: Path) -> bool:
