@@ -52,10 +52,10 @@ def test_a_setting_holds_a_dag_back_only_if_something_is_lost(task, fields, expe
     ("sensor", "rule", "timeout", "expected"),
     [
         ("", "one_success", None, "minor"),
-        ("first", "one_failed", None, "minor"),
+        ("first", "one_done", None, "minor"),
         ("left", "one_success", None, "late_start"),
         ("above", "one_success", None, "late_start"),
-        ("", "one_failed", 60_000, "late_start"),
+        ("", "one_done", 60_000, "late_start"),
         ("", "always", None, "late_start"),
     ],
 )
@@ -106,7 +106,7 @@ def test_a_late_start_after_one_mapped_task():
         ("a ba cb", "abc", "failed"),
         ("a Da", "aD", ""),
         ("a b cab", "ac", ""),
-        ("B aB bB cb", "ac", "success failed done"),
+        ("B aB bB cb", "ac", "success done"),
         ("B aB ba ca", "bc", ""),
         ("B aB b", "ab", ""),
         ("B aB", "Ba", "failed"),

@@ -132,7 +132,7 @@ def test_events_that_have_all_passed_need_no_schedule(hours, is_restricted, expe
 
 @pytest.mark.parametrize(
     ("ends", "refused", "notes"),
-    [([20, 20], [0, 0], 0), ([9, 9], [0, 0], 1), ([15, 20], [1, 0], 0), ([20, None], [1, 0], 0)],
+    [([20, 20], [0, 0], 1), ([9, 9], [0, 0], 1), ([15, 20], [1, 0], 1), ([20, None], [1, 0], 0)],
 )
 def test_the_dates_of_tasks(ends, refused, notes):
     uses = "a task's own start_date", "a task's own end_date"

@@ -67,6 +67,8 @@ def _may_overtake(task: TaskFacts, racing: set[str], tasks: Mapping[str, TaskFac
         return True
     lineage = {id: {id, *_ancestors(id, tasks)} for id in racing}
     branches = [id for id in tasks if "branch" in tasks[id].operator.lower()]
+    if task.rule == "one_failed":
+        branches = []  # A branch may choose several paths, and an alert mustn't depend on that.
     choices = [{id for id in tasks if branch in tasks[id].upstream} for branch in branches]
     for first, second in combinations(sorted(racing, key=lambda id: len(lineage[id])), 2):
         if first in lineage[second]:

@@ -89,7 +89,7 @@ def _with_task_dates(facts: DagFacts, dag: Any, now: int) -> DagFacts:
         if facts.timetable and task.end_date == end:  # Only a schedule stops at that date.
             each = replace(each, uses=tuple(x for x in each.uses if x != "a task's own end_date"))
         tasks.append(each)
-    if end and to_ms(end) < now:
+    if end:
         text = "runs that you start after the end_date have tasks, while Airflow may give them none"
         facts = replace(facts, findings=(*facts.findings, Finding(text, facts.line, "", MINOR)))
     return replace(facts, tasks=tuple(tasks))
