@@ -128,7 +128,8 @@ def test_only_what_the_deployment_has_pruned_comes_back():
     site.deploy("kept", "pruned", "deleted")
     site.deploy("kept", "deleted")
     site.do(DeleteWorkflow(1, "deleted"))
-    assert [*read_newest(site.ledger.database, "shop").members] == ["kept", "pruned"]
+    earlier = read_newest(site.ledger.database, "shop")
+    assert ([*earlier.members], earlier.deleted) == (["kept", "pruned"], ["deleted"])
 
 
 def test_a_rollback_says_that_it_starts_a_stopped_service():

@@ -49,6 +49,8 @@ class Earlier(Struct, frozen=True, array_like=True):
     members: dict[str, EarlierMember]
     #: The pools and alert rules that the deployment has changed, such as "pool warehouse".
     settings: list[str]
+    #: The members that were deleted by hand since. It is filled in when the state is read.
+    deleted: list[str] = []
 
 
 def read_members(db: Database, names: Iterable[str]) -> dict[str, EarlierMember]:
@@ -111,4 +113,4 @@ def read_newest(db: Database, source: str) -> Earlier | None:
     # What somebody has deleted by hand since then stays deleted.
     present = read_members(db, earlier.members)
     kept = {name: x for name, x in earlier.members.items() if x.is_pruned or name in present}
-    return replace(earlier, members=kept)
+    return replace(earlier, members=kept, deleted=sorted(earlier.members.keys() - kept.keys()))

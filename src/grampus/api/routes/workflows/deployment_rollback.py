@@ -20,6 +20,7 @@ from grampus.api.schemas.workflows.deployments import (
     DeploymentRollbackAnswer,
     DeploymentRollbackRequest,
 )
+from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import EVERYTHING, Role
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
@@ -86,7 +87,7 @@ async def roll_back_deployment(
             items[-1].notes.append(note)
     return DeploymentRollbackAnswer(
         source=name, dry_run=asked.dry_run, items=[*items, *map(describe_other, outcome.others)],
-        refusals=[], commit=earlier.commit, notes=_notes(earlier),
+        refusals=[], commit=earlier.commit, notes=_notes(earlier, caller),
     )  # fmt: skip
 
 
@@ -106,8 +107,10 @@ async def _member(backend: Backend, workflow: Workflow, each: EarlierMember, by:
     return ApplyService(at, workflow.name, needs, packed, each.replicas, by)
 
 
-def _notes(earlier: Earlier) -> list[str]:
+def _notes(earlier: Earlier, caller: Caller) -> list[str]:
     notes = ["the next deployment replaces this one: to keep it, revert the change in git too"]
+    if deleted := [name for name in earlier.deleted if caller.may(Role.VIEWER, name)]:
+        notes.append(f"these were deleted by hand, and don't come back: {', '.join(deleted)}")
     if earlier.settings:
         notes.append(f"these settings aren't rolled back: {', '.join(earlier.settings)}")
     return notes
