@@ -6,12 +6,15 @@ spike disappears. NaN counts as the lowest.
 
 from __future__ import annotations
 
+from bisect import bisect_left
+
 from msgspec import Struct
 
 from grampus.domain.tracking.metric_lines import SYSTEM
 from grampus.experiments.database import Database
-from grampus.experiments.views.table import Value
 
+#: A number, or "NaN", which JSON lacks.
+Value = float | str
 STRETCHES = 500
 #: Step, time and value.
 Point = tuple[int, int, Value]
@@ -45,7 +48,32 @@ def read_curves(
                 found.has_more = True
                 continue
         found.curves[name] = _read_curve(db, run, name)
+    if axis in found.curves:
+        _align(db, run, found.curves, axis)
     return found
+
+
+def _align(db: Database, run: str, curves: dict[str, list[Point]], axis: str) -> None:
+    """The console matches a curve with its axis by step. If only one of them was logged with steps,
+    or neither and not equally often, each point gets the axis's step that is nearest in time."""
+    by_time = sorted(curves[axis], key=lambda point: point[1])
+    numbered = _count_without_steps(db, run, axis)
+
+    def step_at(time: int) -> int:
+        after = bisect_left(by_time, time, key=lambda point: point[1])
+        return min(by_time[max(after - 1, 0) : after + 1], key=lambda x: abs(x[1] - time))[0]
+
+    for name, points in curves.items():
+        if by_time and _count_without_steps(db, run, name) != numbered:
+            curves[name] = [(step_at(time), time, value) for _, time, value in points]
+
+
+def _count_without_steps(db: Database, run: str, name: str) -> int:
+    """Returns how many points `_read_curve` numbers by itself."""
+    ends = [db.column(f"SELECT {end}(step) {_CURVE}", run, name) for end in ("min", "max")]
+    if ends[0] != ends[1] or not _has_more_than(db, run, name, 1):
+        return 0
+    return int(db.column(f"SELECT count(*) {_CURVE}", run, name)[0])
 
 
 def _has_more_than(db: Database, run: str, name: str, points: int) -> bool:

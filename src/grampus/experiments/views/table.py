@@ -13,14 +13,13 @@ from msgspec import Struct
 
 from grampus.domain.tracking.mlflow_address import RESUMED_TAG
 from grampus.experiments.database import Database
+from grampus.experiments.views.curves import Value
 from grampus.experiments.views.listing import USER
 
 #: A table takes no more runs once it has this size.
 MAX_BYTES = 40_000_000
 PAGE = 500
 PARENT_TAG = "mlflow.parentRunId"
-#: A number, or "NaN", which JSON lacks.
-Value = float | str
 #: Each query takes the IDs of runs as a JSON list.
 _FROM = "FROM json_each(?) ids CROSS JOIN {} t ON run_uuid = ids.value"
 _RUNS = f"SELECT run_uuid, name, status, {USER}, start_time, end_time {_FROM.format('runs')}"
