@@ -53,7 +53,7 @@ _OUR_RUNS, _THEIR_RUNS = ".comparison tbody a", ".ag-row a[href*='/runs/']"
 _THEIR_LINES = ".scatterlayer .js-line"
 #: What the console and MLflow's UI have to show.
 CASES = {
-    "the newest runs": (
+    "the best runs": (
         Wait("/experiments/0", _OUR_RUNS, 10),
         Wait("/experiments/0/runs", _THEIR_RUNS, 10),
     ),

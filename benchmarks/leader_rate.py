@@ -1,6 +1,6 @@
 """Measures how many tasks the leader of three servers handles per second of its processor time.
 
-    python -m benchmarks.leader_rate [--workers 16] [--tasks 5000] [--dask PYTHON]
+    python -m benchmarks.leader_rate [--workers 16] [--tasks 2000] [--dask PYTHON]
 
 The workers are those of `light_workers`, with eight slots each. They report success at once. With
 `--dask`, Dask's scheduler runs as many empty functions. It keeps its state only in memory.
@@ -32,7 +32,7 @@ def rate(fleet: Fleet, tasks: int) -> float:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--workers", type=int, default=16)
-    parser.add_argument("--tasks", type=int, default=5000)
+    parser.add_argument("--tasks", type=int, default=2000)
     parser.add_argument("--dask", metavar="PYTHON")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="grampus-bench-") as folder:

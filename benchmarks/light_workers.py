@@ -196,16 +196,25 @@ class InstantWorker(LightWorker):
 
     slots = 8
 
+    def _report(self, session: int, n: int) -> None:
+        self._link.send(Report(session, n, AttemptState.SUCCEEDED, _CLOCK.now(), 0))
+
+    def on_registered(self, session: int) -> None:
+        super().on_registered(session)
+        for n in self.live:
+            self._report(session, n)
+
     def on_messages(self, batch: list[Message]) -> None:
         for message in batch:
             match message:
                 case Assign(session, n):
                     self.live.add(n)
-                    self._link.send(Report(session, n, AttemptState.SUCCEEDED, _CLOCK.now(), 0))
+                    self._report(session, n)
                 case Ack(done=done):
                     self.live.difference_update(done)
-                case Sync(session, revision):
-                    self._link.send(Synced(session, revision, sorted(self.live), []))
+                case Sync(session, revision, _, live):
+                    missing = [n for n in live if n not in self.live]
+                    self._link.send(Synced(session, revision, sorted(self.live), missing))
 
 
 def serve(
