@@ -211,3 +211,12 @@ test("a trainer's params begin with those that people tune", () => {
   }
   expect(Object.entries(params).map((each) => paramRank(...each))).toEqual([2, 1, 2, 0])
 })
+
+test("a group with a diverged run doesn't rank by its best member", () => {
+  const rows = [
+    row("wild", {}, { loss: Number.NaN }, { isGroup: true }),
+    row("lucky", {}, { loss: 0.1 }, { parent: "wild" }),
+    row("calm", {}, { loss: 0.2 }, { isGroup: true }),
+  ]
+  expect(order(rows, "metrics", "loss")).toBe("calm wild -lucky")
+})

@@ -140,8 +140,10 @@ export function arrange(rows: Row[], sort: Sort | undefined, isOpen: (id: string
     const entries = (groups.get(parent) ?? []).map((row) => {
       const below = groups.has(row.id) ? level(row.id, depth + 1) : undefined
       const own = { row, depth, nested: groups.get(row.id)?.length ?? 0 }
+      // A group without a mean, such as one with a diverged run, mustn't rank by its best member.
+      const inherited = row.isGroup && sort?.column.kind === "metrics" ? undefined : below?.key
       return {
-        key: sort && (keyOf(row, sort.column) ?? below?.key),
+        key: sort && (keyOf(row, sort.column) ?? inherited),
         placed: below && isOpen(row.id) ? [own, ...below.placed] : [own],
       }
     })

@@ -2,7 +2,7 @@ import { useMemo } from "react"
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Cluster, LiveAttemptList, ServiceList, Worker, WorkerList } from "../api/types"
-import { isNode } from "../cluster/present"
+import { isNode, workerHealth } from "../cluster/present"
 import { useListKeys } from "../parts/list_keys"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
@@ -23,7 +23,7 @@ export function WorkersPage() {
   const list = useListKeys<HTMLUListElement>()
   const workers = useRead<WorkerList>(address(["workers"]), { every: LIVE_MS })
   const attempts = useRead<LiveAttemptList>(address(["attempts"]), { every: LIVE_MS })
-  const cluster = useRead<Cluster>(address(["cluster"]), { every: false })
+  const cluster = useRead<Cluster>(address(["cluster"]))
   const canRemove = cluster.data !== undefined && !isNode(cluster.data)
   const { live, ended } = order(workers.data?.items ?? [])
   const { data: services } = useRead<ServiceList>(
@@ -34,12 +34,15 @@ export function WorkersPage() {
       new Map(services?.items.flatMap(({ members }) => members).map((each) => [each.run, each])),
     [services],
   )
+  const noticed = workerHealth(live, cluster.data?.conditions ?? [])
+    .filter(({ state }) => state === "ADVICE")
+    .map(({ worker, text }) => `${worker.name}: ${text}`)
   const running = new Map(attempts.data?.items.map((each) => [each.session, each]))
   return (
     <main className="page" aria-busy={workers.isPending}>
       <header className="workers-head">
         <h1>Workers</h1>
-        {workers.data && <p role="status">{sentence(live)}</p>}
+        {workers.data && <p role="status">{sentence(live, noticed)}</p>}
         {live.length > 0 && <p>{describeSlots(live)}</p>}
       </header>
       <ProblemText error={workers.error ?? attempts.error} />

@@ -28,7 +28,8 @@ function Recent({ name }: { name: string }) {
   const [id, setId] = useState("")
   const path = address(["services", name, "records"], id ? { id } : { limit: SHOWN })
   const { data, error } = useRead<RecordList>(path, { every: id ? CHARTS_MS : CALM_MS, keep: true })
-  if (!data || !(data.sample || data.stored)) return null
+  if (!data) return <ProblemText error={error} />
+  if (!(data.sample || data.stored)) return null
   return (
     <section className="charts records" aria-label="Records">
       <header>

@@ -54,3 +54,7 @@ test.each([
 
 test("only slots of workers that answer are counted", () =>
   expect(describeSlots([worker("w1"), worker("w2"), silent])).toBe("2 of 8 slots busy"))
+
+test("a problem that only the leader knows isn't called healthy", () => {
+  expect(sentence([worker("w1")], ["w1: tasks keep failing"])).toBe("w1: tasks keep failing")
+})

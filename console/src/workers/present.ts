@@ -35,8 +35,8 @@ export function order(workers: Worker[]): { live: Worker[]; ended: Worker[] } {
   }
 }
 
-/** As "Both workers answer" or "w2 does not answer". */
-export function sentence(live: Worker[]): string {
+/** As "Both workers answer" or "w2 does not answer". `noticed` has what only the leader knows. */
+export function sentence(live: Worker[], noticed: string[] = []): string {
   if (live.length === 0) return "No workers are running"
   const found = new Map<Condition, Worker[]>()
   for (const worker of live) {
@@ -52,6 +52,7 @@ export function sentence(live: Worker[]): string {
   const wrong = [
     ...say(found.get("troubled"), "cannot start tasks", "cannot start tasks"),
     ...say(found.get("silent"), "is not responding", "are not responding"),
+    ...(noticed.length > 2 ? [`${noticed.length} workers need attention`] : noticed),
   ]
   if (wrong.length > 0) return wrong.join(", ")
   if (live.length === 1) return `${live[0]?.name} is healthy`
