@@ -29,6 +29,7 @@ def difference(reader: Reader, command: str, shown: str) -> str:
     return f"$ {command}\n{output}\nbut the page shows:\n{shown}"
 
 
+@pytest.mark.usefixtures("eager_forks")
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("chapter", CHAPTERS, ids=lambda chapter: chapter.partition("/")[0])
 def test_the_commands_print_what_the_guides_show(chapter: str, tmp_path: Path) -> None:

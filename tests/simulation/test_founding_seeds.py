@@ -8,14 +8,14 @@ from grampus.ledger.versions import newest
 from grampus.server.bootstrap import assembly_rules
 from grampus.testing.cluster.founding import MODULE, FoundingCluster, run_seed
 from grampus.testing.world.seed_runner import play
-from tests.simulation.play import Seeds, soaks
+from tests.simulation.play import Seeds, in_turn, soaks
 
 pytestmark = pytest.mark.raft
 SEEDS = Seeds(run_seed, MODULE)
 
 
 def test_servers_found_one_cluster_and_replace_emptied_ones():
-    seen = SEEDS.end_well([1, 3, 4, 7, 10])
+    seen = SEEDS.end_well([3, 4, 7, 10])
     assert all(seen[event] for event in ("founded", "replaced", "majority lost"))
     assert seen[f"ended at version {newest()}"] > seen["ended at version 1"]
 
@@ -34,6 +34,11 @@ def test_silence_founds_no_cluster_and_the_simulation_would_notice(monkeypatch):
     assert (outcome.error, outcome.counts["replaced"]) == ("", 1)
     monkeypatch.setattr(assembly_rules, "_obstacle", lambda *_: "")
     assert "a second cluster" in play(LonelyFounder, 1).error
+
+
+@in_turn([1], size=1)
+def test_further_seeds_end_well(seeds):
+    SEEDS.end_well(seeds)
 
 
 @soaks

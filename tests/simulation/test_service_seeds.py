@@ -10,6 +10,10 @@ SEEDS = Seeds(run_seed, MODULE)
 FIXED = (6, 22, 38)
 
 
+def test_a_seed_is_one_history() -> None:
+    SEEDS.is_one_history(FIXED[0])
+
+
 def test_each_service_gets_its_replicas_and_their_keys_whatever_happens() -> None:
     seen = SEEDS.end_well(FIXED)
     wanted = [f"request {kind}" for kind in REQUEST_KINDS]
@@ -22,10 +26,6 @@ def test_each_service_gets_its_replicas_and_their_keys_whatever_happens() -> Non
         "rejected version",
     ]
     assert [what for what in wanted if not seen[what]] == []
-
-
-def test_a_seed_is_one_history() -> None:
-    SEEDS.is_one_history(2)
 
 
 @soaks
