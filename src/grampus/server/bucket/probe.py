@@ -72,7 +72,7 @@ async def _find_abilities(bucket: Bucket, http: BucketHttp, prefix: str) -> Abil
 
 
 def _find_bypassed_variable(bucket: Bucket) -> str:
-    """The servers' uploads follow these variables, but those of workers only follow the file."""
+    """The servers' uploads follow these variables, but workers only follow the file."""
     config = bucket.options.config
     if ENCRYPTION not in config:
         variable, option = "AWS_SERVER_SIDE_ENCRYPTION", "encryption"

@@ -38,7 +38,7 @@ class BlobStreams:
         self.grants.forward = self._forward
         #: By server and hash.
         self._copies: dict[tuple[int, str], _Copy] = {}
-        #: Those of them that began while their blob was arriving.
+        #: The copies that began while their blob was arriving.
         self._early: set[_Copy] = set()
         self._is_closed = False
 

@@ -141,7 +141,7 @@ def end_endpoint(
 
 
 def _is_unservable(tx: RunTransaction, command: ReportAttempt, row: RunRow) -> bool:
-    """The live version has been loaded before, so its failures are those of a worker."""
+    """The live version has been loaded before, so a worker is to blame if it fails."""
     if tx.version < UNSERVABLE_VERSION or UNSERVABLE not in command.exception:
         return False
     sql = "SELECT live < ? FROM service WHERE name = ?"
