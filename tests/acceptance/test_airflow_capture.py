@@ -45,7 +45,9 @@ def check_move(folder, ground, files):
         text = (root / "airflow.yaml").read_text()
         assert [each for each in SECRETS if each in text] == []
         (root / "airflow.yaml").write_text(text.replace('LAST_DAY: "2"', "LAST_DAY: 3"))
-        assert [each.status for each in client.deploy(root).dags] == ["same"]
+        (report,) = client.deploy(root).dags
+        (finding,) = report.findings
+        assert "runs that you start after the end_date" in str(finding)
         assert client.schedule("my_sales").paused
         succeed(ground, "schedule", "resume", "my-sales", "--capture", capture)
         (tick,) = until(lambda: list(client.ticks("my_sales")))
