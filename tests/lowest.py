@@ -60,8 +60,8 @@ def constraints() -> str:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     lines = []
     for wanted in project["dependencies"]:
-        match = re.fullmatch(r"([\w.-]+)>=([\d.]+)", wanted)
-        assert match, f"{wanted}: a dependency says its lowest version, and nothing else"
+        match = re.fullmatch(r"([\w.-]+)>=([\d.]+)(; .+)?", wanted)
+        assert match, f"{wanted}: a dependency says its lowest version, and at most a marker"
         lines.append(f"{match[1]}=={match[2]}\n")
     return "".join(lines)
 
