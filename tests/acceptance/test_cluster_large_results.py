@@ -10,6 +10,7 @@ import pytest
 
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
+from tests.movers import movers_below
 
 pytestmark = pytest.mark.raft
 
@@ -40,8 +41,7 @@ def peak_mib(node):
 
 
 def movers_of(node):
-    children = psutil.Process(node.process.pid).children()
-    return [each for each in children if "streams.mover" in str(each.as_dict(["cmdline"]))]
+    return movers_below(node.process.pid)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,6 @@ import os
 import random
 from types import SimpleNamespace
 
-import psutil
 import pytest
 from msgspec.structs import replace
 from stream_nodes import streaming
@@ -22,6 +21,7 @@ from grampus.scheduler.workers import blob_handler
 from grampus.server.maintenance import blob_replication
 from grampus.storage.blob_store import DiskFull
 from tests.looped import looped_within
+from tests.movers import movers_below
 from tests.waiting_async import until
 
 MIB = 1 << 20
@@ -52,8 +52,7 @@ async def there_and_back(worker, leader):
 
 
 def own_movers():
-    children = (child.as_dict(["pid", "cmdline"]) for child in psutil.Process().children())
-    return [each["pid"] for each in children if "streams.mover" in str(each["cmdline"])]
+    return [each.pid for each in movers_below(os.getpid())]
 
 
 @looped
