@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping, Sequence
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
@@ -21,7 +21,7 @@ from grampus.domain.scalars.suggestions import (
 )
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, is_template, render
-from grampus.domain.workflow import Param, ParamType, Schema
+from grampus.domain.workflow import Param, Schema
 from grampus.errors import InvalidInput, Problem, more_problems
 
 #: Maximum size of all params of a run as JSON, in bytes.
@@ -206,11 +206,3 @@ def _problem(
     name: str, message: str, found: str | None = None, allowed: str | None = None
 ) -> Problem:
     return Problem(message, field=f"params.{name}", found=found, allowed=allowed)
-
-
-def infer(default: object) -> ParamType:
-    """Returns the type of a param that is declared by its default alone."""
-    for kind, name in ((bool, "bool"), (int, "int"), (float, "float"), (str, "str")):
-        if isinstance(default, kind):
-            return cast("ParamType", name)
-    return "list" if isinstance(default, list | tuple) else "json"

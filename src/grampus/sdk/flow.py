@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from grampus.domain.params import infer
+from grampus.domain.param_inference import infer
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.references import ITEM

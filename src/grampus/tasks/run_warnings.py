@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from grampus.domain.tracking.metric_lines import STORED_FIELD, WARNING_FIELD, WITHDRAWN_FIELD
+from grampus.domain.tracking.metric_lines import WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
 
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
@@ -44,32 +44,11 @@ def warn_if_killed(text: str) -> Iterator[None]:
         append_warning(path, text, WITHDRAWN_FIELD)
 
 
-def mark_stored(paths: Iterable[os.PathLike[str] | str]) -> None:
-    """Prevents the warning that these files or folders were deleted with the attempt's folder."""
-    if stream := os.environ.get("GRAMPUS_METRICS"):
-        for path in paths:
-            with suppress(OSError):
-                real = os.path.realpath(path)
-                _append(stream, {STORED_FIELD: {_as_text(real): _last_change(real)}})
-
-
-def _last_change(path: str) -> int:
-    below = (f"{folder}/{name}" for folder, _, names in os.walk(path) for name in names)
-    return max(os.lstat(each).st_ctime_ns for each in (path, *below))
-
-
 def append_warning(stream: str, text: str, field: str = WARNING_FIELD) -> None:
     """Appends a warning to a metrics stream. Raises OSError."""
-    _append(stream, {field: _as_text(text)})
-
-
-def _as_text(text: str) -> str:
-    return text.encode(errors="replace").decode()  # File names can contain surrogates.
-
-
-def _append(stream: str, line: object) -> None:
+    text = text.encode(errors="replace").decode()  # File names can contain surrogates.
     descriptor = os.open(stream, _APPEND, 0o600)
     try:
-        os.write(descriptor, json.dumps(line).encode() + b"\n")
+        os.write(descriptor, json.dumps({field: text}).encode() + b"\n")
     finally:
         os.close(descriptor)

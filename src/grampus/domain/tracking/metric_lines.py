@@ -15,6 +15,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from grampus.domain.tracking.stored_paths import STORED_FIELD
+
 #: Maximum number of names in an attempt, and maximum length of a name.
 MAX_NAMES, MAX_NAME_LENGTH = 200, 250
 #: Names of the worker's own samples begin with this.
@@ -25,9 +27,6 @@ WARNING_FIELD = "warning"
 WITHDRAWN_FIELD = "withdrawn_warning"
 #: A line with this field lists paths in the result, each as returned and as an absolute path.
 RETURNED_FIELD = "returned_paths"
-#: A line with this field names a file or folder that the attempt has stored in the cluster, with
-#: the time of its last change until then, in ns.
-STORED_FIELD = "stored_path"
 #: A line with this field has the attempt's rendered inputs.
 RENDERED_FIELD = "rendered_inputs"
 _MAX_REMARKS, _MAX_STORED = 1_000, 100_000

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, get_args
 
+from grampus.domain.param_inference import infer
 from grampus.domain.param_schema import Declared, normalize_value
-from grampus.domain.params import infer, parse_text
+from grampus.domain.params import parse_text
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.validation.locations import with_location
 from grampus.domain.workflow import Param, ParamType, Schema

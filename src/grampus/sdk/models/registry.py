@@ -35,7 +35,7 @@ from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.models.download import read_parts, write_files
 from grampus.sdk.models.transfer import IGNORE, OnProgress
-from grampus.tasks.run_warnings import mark_stored
+from grampus.tasks.stored_paths import mark_stored
 
 if TYPE_CHECKING:
     from grampus.sdk.answers.models import ModelRollback
