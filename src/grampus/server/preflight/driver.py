@@ -38,7 +38,7 @@ log = logging.getLogger("grampus.master")
 
 INTERVAL_S = 0.25
 #: A version is rejected if it couldn't be tried for this long, although it answers health checks.
-#: If the live version is the cause, the preflight goes on without it instead.
+#: If the live version is the cause, the preflight continues without it instead.
 MAX_TROUBLE_MS = 120_000
 #: The pause after a manifest couldn't be read, or a gate couldn't start.
 RETRY_S = 5.0
