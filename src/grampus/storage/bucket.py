@@ -151,11 +151,11 @@ class Bucket:
             if self._folder is not None:
                 await on_blob_thread(_sync_with_parents, self._folder, Path(name))
 
-    async def read(self, name: str, offset: int, size: int) -> bytes:
-        """Returns the part at `offset` of an object that has `size` bytes."""
+    async def read(self, name: str, offset: int, size: int) -> memoryview:
+        """Returns the part at `offset` of an object that has `size` bytes, without copying it."""
         end = min(offset + PART_BYTES, size)
         with self._explained():
-            return bytes(await self._store.get_range_async(name, start=offset, end=end))
+            return memoryview(await self._store.get_range_async(name, start=offset, end=end))
 
     def pieces(self, name: str, size: int) -> Iterator[bytes]:
         """Yields the content of an object. It blocks."""

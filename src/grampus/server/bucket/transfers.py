@@ -10,8 +10,10 @@ import contextvars
 import hashlib
 import logging
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
+from typing import cast
 
 from grampus.clock import Clock
 from grampus.domain.cluster.bucket import SMALL_BYTES as SMALL_BYTES
@@ -28,6 +30,7 @@ from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.bucket import PARALLEL_PARTS, PART_BYTES, Bucket, create_folder, unavailable
 from grampus.storage.bucket_access import read_options
+from grampus.storage.read_ahead import read_ahead
 
 log = logging.getLogger("grampus.bucket")
 
@@ -147,9 +150,8 @@ class Transfers:
         return await self._checks.join(stored.name, lambda: self._verify(setting, stored))
 
     async def _verify(self, setting: Setting, stored: StoredObject) -> bool:
-        digest = hashlib.sha256()
-        async for _, data in _read_parts(await self.connect(setting.url), stored, 0):
-            await on_blob_thread(digest.update, data)
+        bucket, digest = await self.connect(setting.url), hashlib.sha256()
+        await _read_parts(bucket, stored, 0, lambda _, data: on_blob_thread(digest.update, data))
         if digest.hexdigest() != stored.hash:
             await self._release_damaged(setting, stored)
             return False
@@ -213,9 +215,12 @@ class Transfers:
 
     async def _copy_parts(self, bucket: Bucket, stored: StoredObject) -> None:
         hash, size = stored.hash, stored.size
-        async for offset, data in _read_parts(bucket, stored, self.local.received(hash, _SENDER)):
-            is_last = offset + PART_BYTES >= size
+
+        async def store(offset: int, part: memoryview) -> None:
+            data, is_last = cast("bytes", part), offset + PART_BYTES >= size
             await on_blob_thread(self.local.append, hash, offset, data, is_last, _SENDER, size)
+
+        await _read_parts(bucket, stored, self.local.received(hash, _SENDER), store)
 
     async def read_trailer(self, hash: str, *, with_outline: bool) -> Trailer | None:
         """Reads only the end of an object. Returns None if that takes the whole blob."""
@@ -228,7 +233,9 @@ class Transfers:
         except BucketUnavailable:
             return None  # The object may be missing, or another server may have a copy.
         tail = Tail(stored.tail_size, stored.tail_hash)
-        return await on_blob_thread(read_tail, data, tail, stored.size, with_outline=with_outline)
+        return await on_blob_thread(
+            lambda: read_tail(bytes(data), tail, stored.size, with_outline=with_outline)
+        )
 
     def is_uploading(self, hash: str) -> bool:
         return hash in self._uploads.tasks
@@ -250,12 +257,11 @@ class Transfers:
 
 
 async def _read_parts(
-    bucket: Bucket, stored: StoredObject, start: int
-) -> AsyncIterator[tuple[int, bytes]]:
-    """Yields the parts of an object in order, each with its offset."""
-    offsets = range(start, stored.size, PART_BYTES)
-    for first in range(0, len(offsets), PARALLEL_PARTS):
-        some = offsets[first : first + PARALLEL_PARTS]
-        parts = await asyncio.gather(*(bucket.read(stored.name, at, stored.size) for at in some))
-        for part in zip(some, parts, strict=True):
-            yield part
+    bucket: Bucket,
+    stored: StoredObject,
+    start: int,
+    use: Callable[[int, memoryview], Awaitable[None]],
+) -> None:
+    """Passes the parts of an object to `use` in order, each with its offset."""
+    read = partial(bucket.read, stored.name, size=stored.size)
+    await read_ahead(range(start, stored.size, PART_BYTES), read, use, PARALLEL_PARTS)
