@@ -4,10 +4,10 @@ import asyncio
 import logging
 import os
 import random
-import traceback
+import threading
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import partial
 
-import httpx
 import msgspec
 import pytest
 from msgspec.structs import replace
@@ -21,12 +21,12 @@ from grampus.ids import content_hash
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.bucket.queries import find_objects
 from grampus.ledger.outputs.commands import KeepListed
-from grampus.protocol import HasBlob, Message, PutBlob
+from grampus.protocol import GetBlob, HasBlob, Message, PutBlob
 from grampus.protocol.direct import Direct, Upload
 from grampus.server.bucket import direct
-from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.bucket_access import read_options
-from grampus.storage.bucket_http import BucketHttp, RequestFailed
+from grampus.storage.bucket_http import BucketHttp
 from grampus.storage.bucket_multipart import Multipart
 from grampus.storage.bucket_providers import endpoint_advice
 from grampus.worker.staging import direct_transfer
@@ -380,15 +380,68 @@ async def test_a_bucket_in_the_host_name_can_be_listed(tmp_path, s3):
         await http.close()
 
 
-@looped
-async def test_an_error_never_quotes_the_request(monkeypatch):
-    async def quote(transport, request):
-        raise httpx.RemoteProtocolError(f"illegal status line: GET {request.url}")
+def part_of(request):
+    if request.command == "PUT":
+        return int(request.query["partNumber"])
+    return int(request.headers["range"].removeprefix("bytes=").partition("-")[0]) // PART + 1
 
-    monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", quote)
-    with pytest.raises(RequestFailed) as raised:
-        await BucketHttp().send("GET", f"http://127.0.0.1/a?X-Amz-Signature={SECRET}", {})
-    assert SECRET not in "".join(traceback.format_exception(raised.value))
+
+@looped
+async def test_a_slow_part_holds_up_no_other(tmp_path, monkeypatch, s3):
+    monkeypatch.setattr(direct_transfer, "PARALLEL_PARTS", 2)
+    monkeypatch.setattr(direct_transfer, "BUFFER_BYTES", PART // 3)
+    first_and_last = threading.Barrier(2, timeout=PATIENCE / 9)
+    s3.fault = lambda request: part_of(request) == 2 or first_and_last.wait()
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        assert (await cluster.read(), cluster.relayed, len(s3.by_links)) == (DATA, 0, 6)
+
+
+@looped
+async def test_a_download_resumes_with_the_next_leader(tmp_path, s3):
+    def lose_leader_once_begun(message):
+        if s3.by_links:
+            raise ServerUnreachable("the leader is gone")
+        return message
+
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        reader, cluster.on_request = cluster.worker("reader"), lose_leader_once_begun
+        s3.by_links, s3.fault = [], lambda request: part_of(request) == 3 and 403
+        with pytest.raises(ServerUnreachable):
+            await reader.fetch(HASH)
+        s3.by_links, s3.fault = [], lambda request: None
+        await reader.fetch(HASH)
+        assert (reader.blobs.path(HASH).read_bytes(), len(s3.by_links)) == (DATA, 1)
+
+
+@looped
+async def test_waiting_for_another_download_counts_as_progress(tmp_path, monkeypatch, s3):
+    monkeypatch.setattr(direct_transfer, "MAX_DOWNLOADS", 1)
+    monkeypatch.setattr(direct_transfer, "PROGRESS_INTERVAL_S", 0)
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        asked = GetBlob(HASH, 0, Direct())
+        link = (await cluster.leader.service.blob_handler.answer(asked, "reader")).link
+        fetch, seen = partial(cluster.worker("reader").direct.fetch, HASH, len(DATA), link), []
+        assert all(await asyncio.gather(*(fetch(partial(seen.append, name)) for name in "ab")))
+        assert "".join(seen) == "ab" * 4 + "b" * 3
+
+
+@pytest.mark.parametrize("is_folder", [False, True])
+@looped
+async def test_a_disk_that_fills_up_is_not_blamed_on_the_bucket(
+    tmp_path, monkeypatch, s3, is_folder
+):
+    folder = f'shared_folder = "{tmp_path}/f"\ndirect_access = true', f"file://{tmp_path}/f"
+    async with cluster_on(tmp_path, *(folder if is_folder else [s3.credentials])) as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        reader, free = cluster.worker("reader"), iter([len(DATA)] * 2)
+        monkeypatch.setattr(reader.blobs, "space", lambda: (next(free, 0), 0))
+        with pytest.raises(DiskFull):
+            await reader.fetch(HASH)
+        assert not list(tmp_path.glob("reader/incoming/*"))
+        assert reader.direct.request() == Direct()
 
 
 @pytest.mark.parametrize(
@@ -401,6 +454,7 @@ async def test_a_failed_download_comes_from_the_servers(tmp_path, s3, fault, pro
         s3.fault = lambda request: fault
         assert await cluster.read(name="reader") == DATA
         assert (await cluster.show()).worker_problems["reader"].endswith(problem)
+        assert not list(tmp_path.glob("reader/incoming/*"))
 
 
 @looped

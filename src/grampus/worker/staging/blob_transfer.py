@@ -151,9 +151,12 @@ class BlobTransfer:
             return piece
         if piece.link is None:
             await self._store(hash, offset, piece.data, size)
-        elif not await self.direct.fetch(hash, size, piece.link, partial(self._store, hash)):
-            return await self._fetch_piece(hash, request, self.direct.refusal(), streams)
-        return piece
+            return piece
+        on_progress = partial(self._on_progress, hash, size)
+        async with self._making_room(size):
+            if await self.direct.fetch(hash, size, piece.link, on_progress):
+                return piece
+        return await self._fetch_piece(hash, request, self.direct.refusal(), streams)
 
     async def _store(self, hash: str, offset: int, data: bytes, size: int) -> None:
         if not data and offset < size:

@@ -6,41 +6,43 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TypeVar
+from functools import partial
 
 from msgspec.structs import replace
 
 from grampus.domain.cluster.bucket import SMALL_BYTES
 from grampus.domain.values.tail import Tail, find_tail
-from grampus.errors import InvalidInput
 from grampus.protocol import BlobPiece, GetBlob, HasBlob
 from grampus.protocol.direct import UPLOAD_PART_BYTES, BucketLink, Direct, Upload
 from grampus.storage.blob_store import LocalBlobStore
-from grampus.storage.bucket_http import Answer, BucketHttp, RequestFailed
+from grampus.storage.blob_threads import on_blob_thread
+from grampus.storage.bucket_http import BUFFER_BYTES, Answer, BucketHttp, RequestFailed
+from grampus.storage.read_ahead import read_ahead
 from grampus.worker.staging import shared_folder
+from grampus.worker.staging.download_file import DownloadFile
 
 log = logging.getLogger("grampus.worker")
-T = TypeVar("T")
 
 READ_PART_BYTES = 8 << 20
 #: Number of parts that one transfer moves at a time.
 PARALLEL_PARTS = 4
-#: Number of downloads, and of parts of all uploads, that are in memory at a time.
+#: Number of parts that a download may be ahead of its hash, which reads them from the page cache.
+UNHASHED_PARTS = 16
+#: Number of downloads, and of parts of all uploads, at a time. Each moving part has one buffer.
 MAX_DOWNLOADS, MAX_SENT_PARTS = 4, 6
 #: Delays before a part is tried again with a new link, in seconds. Throttling gets four minutes.
 RETRY_DELAYS_S = (0.1, 1.0)
 THROTTLED_DELAYS_S = (0.5, 1.0, 2.0, 5.0, *[10.0] * 23)
 #: How long the worker uses the servers after a failure, in seconds. It doubles with each one.
 MIN_PAUSE_S, MAX_PAUSE_S = 30.0, 900.0
+PROGRESS_INTERVAL_S = 1.0
 #: Number of uploads that are remembered.
 MAX_UPLOADS = 1_000
 
 Ask = Callable[[HasBlob | GetBlob], Awaitable[BlobPiece]]
-#: Stores a piece of a blob. It gets the offset, the data and the size of the blob.
-StorePiece = Callable[[int, bytes, int], Awaitable[None]]
 
 
 class _NoLink(Exception):
@@ -59,7 +61,7 @@ class _Progress:
 
 
 class DirectTransfer:
-    """Its methods raise GrampusError if the leader fails. Repeating an upload then continues it."""
+    """Its methods raise GrampusError if the leader fails. Repeating the call then resumes."""
 
     def __init__(self, blobs: LocalBlobStore, ask: Ask) -> None:
         self._blobs, self._ask, self._http = blobs, ask, BucketHttp()
@@ -67,6 +69,8 @@ class DirectTransfer:
         self._uploads: dict[str, _Progress] = {}
         self._uploading: dict[str, asyncio.Event] = {}
         self._downloads = asyncio.Semaphore(MAX_DOWNLOADS)
+        self._on_progress: list[Callable[[], None]] = []
+        self._progress_due = 0.0
         self._sent_parts = asyncio.Semaphore(MAX_SENT_PARTS)
         self._problem, self._has_worked = "", False
         self._pause_s, self._paused_until = 0.0, 0.0
@@ -79,46 +83,68 @@ class DirectTransfer:
         """Returns what a request should carry after a transfer has failed."""
         return Direct(self._problem, is_paused=True)
 
-    async def fetch(self, hash: str, size: int, link: BucketLink, store: StorePiece) -> bool:
-        """Returns False if the blob has to come from the servers."""
+    async def fetch(
+        self, hash: str, size: int, link: BucketLink, on_progress: Callable[[], None]
+    ) -> bool:
+        """Returns False if the blob has to come from the servers. While it waits for its turn, the
+        progress of others counts as its own. Also raises OSError."""
+        on_progress()
+        self._on_progress.append(on_progress)
+        try:
+            async with self._downloads:
+                return not self.request().is_paused and await self._fetch(hash, size, link)
+        finally:
+            self._on_progress.remove(on_progress)
+
+    async def _fetch(self, hash: str, size: int, link: BucketLink) -> bool:
+        file = await on_blob_thread(DownloadFile, self._blobs, hash, size)
+        try:
+            await self._download(hash, size, link, file)
+            self._on_success()
+            return True
+        except RequestFailed as error:
+            self._on_failure(f"can't read from the bucket: {error}")
+        except (_NoLink, FileNotFoundError):
+            pass  # The file is gone if it has expired, or a cancelled try has completed it.
+        except OSError:
+            await on_blob_thread(file.discard)
+            raise
+        await on_blob_thread(file.discard)
+        return False
+
+    async def _download(self, hash: str, size: int, link: BucketLink, file: DownloadFile) -> None:
+        connections = asyncio.Semaphore(PARALLEL_PARTS)
 
         async def renew() -> BucketLink:
             nonlocal link
             link = await self._link(GetBlob(hash, 0, direct=self.request()))
             return link
 
-        async def read(offset: int) -> bytes:
-            length = min(READ_PART_BYTES, size - offset)
-            if link.url.startswith("file://"):
-                data = await shared_folder.read(link.url, offset, length)
-            else:
-                wanted = {"range": f"bytes={offset}-{offset + length - 1}"}
-                data = (await self._send("GET", link, renew, wanted, limit=length)).body
-            if len(data) != length:
-                raise RequestFailed("an object has the wrong size")
-            return data
+        async def read(offset: int) -> int:
+            end = min(offset + READ_PART_BYTES, size)
+            write = partial(file.write, offset, end)
 
-        try:
-            async with self._downloads:
-                if self.request().is_paused:
-                    return False
-                offsets = range(0, size, READ_PART_BYTES)
-                for first in range(0, len(offsets), PARALLEL_PARTS):
-                    some = offsets[first : first + PARALLEL_PARTS]
-                    for offset, data in zip(some, await _all(map(read, some)), strict=True):
-                        await store(offset, data, size)
-            self._on_success()
-            return True
-        except RequestFailed as error:
-            self._on_failure(f"can't read from the bucket: {error}")
-        except InvalidInput:
-            self._on_failure("can't read from the bucket: an object doesn't match its hash")
-        except _NoLink:
-            pass
-        finally:
-            # Bytes from the bucket must not spoil a download from the servers.
-            self._blobs.discard_upload(hash)
-        return False
+            async def get(link: BucketLink) -> Answer:
+                headers = link.headers | {"range": f"bytes={offset}-{end - 1}"}
+                return await self._http.send("GET", link.url, headers, ca=link.ca, receive=write)
+
+            async with connections:
+                if link.url.startswith("file://"):
+                    await shared_folder.read(link.url, offset, end, write)
+                else:
+                    await self._send(get, link, renew)
+            return end
+
+        async def use(offset: int, end: int) -> None:
+            await on_blob_thread(file.hash_until, end)
+            now = asyncio.get_running_loop().time()
+            if now >= self._progress_due:
+                self._progress_due = now + PROGRESS_INTERVAL_S
+                for on_progress in self._on_progress:
+                    on_progress()
+
+        await read_ahead(range(file.start, size, READ_PART_BYTES), read, use, UNHASHED_PARTS)
+        await on_blob_thread(file.complete)
 
     async def upload(self, hash: str) -> bool:
         """Returns True if the blob is stored durably, and False if it has to go to the servers."""
@@ -165,12 +191,7 @@ class DirectTransfer:
                 del self._uploads[next(iter(self._uploads))]
             self._uploads[hash] = progress
         if progress.sent is None:
-            numbers = range(1, -(-size // UPLOAD_PART_BYTES) + 1)
-            left = [number for number in numbers if number not in progress.etags]
-            for first in range(0, len(left), PARALLEL_PARTS):
-                some = left[first : first + PARALLEL_PARTS]
-                await _all(self._send_part(hash, progress, number) for number in some)
-            progress.sent = tuple(progress.etags[number] for number in numbers)
+            progress.sent = await self._send_parts(hash, progress)
         self._problem = ""
         if not await self.is_uploaded(hash):
             raise RequestFailed("the leader doesn't find the upload there, or can't read it")
@@ -182,18 +203,48 @@ class DirectTransfer:
             return find_tail(file)
         return None
 
+    async def _send_parts(self, hash: str, progress: _Progress) -> tuple[str, ...]:
+        """Returns all ETags. After an error, the parts on their way finish, and no other begins."""
+        numbers = range(1, -(-progress.size // UPLOAD_PART_BYTES) + 1)
+        left = [number for number in reversed(numbers) if number not in progress.etags]
+
+        async def keep_sending() -> None:
+            try:
+                while left:
+                    await self._send_part(hash, progress, left.pop())
+            finally:
+                left.clear()
+
+        senders = [keep_sending() for _ in range(PARALLEL_PARTS)]
+        for error in await asyncio.gather(*senders, return_exceptions=True):
+            if error is not None:
+                raise error
+        return tuple(progress.etags[number] for number in numbers)
+
     async def _send_part(self, hash: str, progress: _Progress, number: int) -> None:
-        def read() -> tuple[bytes, bytes]:
-            data = self._blobs.read(hash, (number - 1) * UPLOAD_PART_BYTES, UPLOAD_PART_BYTES)
-            return data, hashlib.md5(data, usedforsecurity=False).digest()
+        """It reads the part twice, because the link is signed for its checksum."""
+
+        def pieces() -> Iterator[bytes]:
+            end = min(number * UPLOAD_PART_BYTES, progress.size)
+            for offset in range((number - 1) * UPLOAD_PART_BYTES, end, BUFFER_BYTES):
+                yield self._blobs.read(hash, offset, min(BUFFER_BYTES, end - offset))
+
+        def checksum() -> bytes:
+            digest = hashlib.md5(usedforsecurity=False)
+            for piece in pieces():
+                digest.update(piece)
+            return digest.digest()
+
+        async def put(link: BucketLink) -> Answer:
+            return await self._http.send("PUT", link.url, link.headers, pieces(), ca=link.ca)
 
         async def renew() -> BucketLink:
             asked = Direct(self._problem, False, progress.size, progress.upload, number, md5)
             return await self._link(HasBlob(hash, direct=asked))
 
         async with self._sent_parts:
-            data, md5 = await asyncio.to_thread(read)
-            answer = await self._send("PUT", await renew(), renew, {}, data)
+            md5 = await on_blob_thread(checksum)
+            answer = await self._send(put, await renew(), renew)
         progress.etags[number] = answer.etag
 
     async def _link(self, request: HasBlob | GetBlob) -> BucketLink:
@@ -203,20 +254,15 @@ class DirectTransfer:
 
     async def _send(
         self,
-        method: str,
+        request: Callable[[BucketLink], Awaitable[Answer]],
         link: BucketLink,
         renew: Callable[[], Awaitable[BucketLink]],
-        headers: dict[str, str],
-        body: bytes = b"",
-        limit: int = 0,
     ) -> Answer:
         """Repeats a request that fails, each time with a new link: the last may have expired."""
         delays, throttled = iter(RETRY_DELAYS_S), iter(THROTTLED_DELAYS_S)
         while True:
             try:
-                return await self._http.send(
-                    method, link.url, link.headers | headers, body, ca=link.ca, limit=limit
-                )
+                return await request(link)
             except RequestFailed as error:
                 delay = next(throttled if error.is_throttled else delays, None)
                 if delay is None or (error.has_no_route and not self._has_worked):
@@ -236,13 +282,3 @@ class DirectTransfer:
 
     async def close(self) -> None:
         await self._http.close()
-
-
-async def _all(work: Iterable[Awaitable[T]]) -> list[T]:
-    """Unlike a plain `gather`, it leaves nothing running when it raises."""
-    results = list[T]()
-    for result in await asyncio.gather(*work, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
-        results.append(result)
-    return results

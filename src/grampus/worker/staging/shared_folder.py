@@ -6,10 +6,11 @@ import asyncio
 import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from grampus.storage.bucket_http import RequestFailed
+from grampus.storage.bucket_http import BUFFER_BYTES, Receive, RequestFailed
 
 T = TypeVar("T")
 
@@ -21,13 +22,17 @@ _STEP_BYTES = 64 << 20
 _THREADS = ThreadPoolExecutor(8, thread_name_prefix="grampus-shared-folder")
 
 
-async def read(url: str, offset: int, length: int) -> bytes:
-    def step() -> bytes:
-        with open(url.removeprefix("file://"), "rb") as file:
-            file.seek(offset)
-            return file.read(length)
+async def read(url: str, offset: int, end: int, receive: Receive) -> None:
+    """Errors of `receive` pass unchanged."""
 
-    return await _run(step)
+    def pieces() -> Iterator[memoryview]:
+        buffer = memoryview(bytearray(BUFFER_BYTES))
+        with _explained(), open(url.removeprefix("file://"), "rb") as file:
+            file.seek(offset)
+            while count := file.readinto(buffer[: end - file.tell()]):
+                yield buffer[:count]
+
+    await _run(lambda: receive(pieces()))
 
 
 async def write(url: str, pieces: Iterator[bytes]) -> None:
@@ -51,10 +56,11 @@ async def write(url: str, pieces: Iterator[bytes]) -> None:
         finally:
             os.close(folder)
 
-    await _run(lambda: path.touch(exist_ok=False))
-    while await _run(step):
-        pass
-    await _run(seal)
+    with _explained():
+        await _run(lambda: path.touch(exist_ok=False))
+        while await _run(step):
+            pass
+        await _run(seal)
 
 
 async def _run(step: Callable[[], T]) -> T:
@@ -63,5 +69,11 @@ async def _run(step: Callable[[], T]) -> T:
             return await asyncio.get_running_loop().run_in_executor(_THREADS, step)
     except TimeoutError:
         raise RequestFailed("the shared folder didn't respond in time") from None
+
+
+@contextmanager
+def _explained() -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         raise RequestFailed(f"{error.strerror} in the shared folder") from None
