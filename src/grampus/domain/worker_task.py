@@ -7,8 +7,6 @@ from the entries of `required_version.NEW_FEATURES`, so this module contains no 
 
 from __future__ import annotations
 
-import re
-
 import msgspec
 
 from grampus.domain import workflow
@@ -26,25 +24,35 @@ _FIRST_STATED_VERSION = 5
 _MISSING_OUTPUTS_VERSION = 5
 _STATED_FEATURES = tuple(new for new in NEW_FEATURES if new.version >= _FIRST_STATED_VERSION)
 _UNSENT = {name: getattr(PLAIN_TASK, name) for name, each in TASK_OPTIONS.items() if not each.sent}
+#: A task alone uses no feature of these.
+_OUTSIDE_OF_TASKS = ("Workflow", "Schedule", "Service", "Notify")
+#: The field of a task, or of an approval, that holds each struct without a tag.
+_HOLDERS = {"Airflow": "airflow", "Endpoint": "endpoint", "Param": "fields", "Schema": "fields"}
 
 
-def _trace_of(feature: Feature) -> str | None:
-    """Returns a text that the JSON of a task contains if it uses a feature; None for features of
-    workflows, their params and schedules."""
+def _trace_of(feature: Feature) -> str:
+    """Returns a text that the JSON of a task contains if it uses a feature."""
     struct, _, name = feature.field.partition(".")
     if struct == "Template":
         return name.partition("=")[2]
     if struct in ("Task", "Python"):
         return f'"{name.partition("=")[0]}":'
+    if struct in _HOLDERS:
+        return f'"{_HOLDERS[struct]}":'
     tag = getattr(workflow, struct).__struct_config__.tag
-    return None if tag is None else f'"type":"{tag}"'
+    return "" if tag is None else f'"type":"{tag}"'
 
 
-#: Texts of which every task with a reported feature contains one. Most tasks contain none, and this
-#: search is much faster than checking each feature.
-_TRACES = re.compile(
-    "|".join(re.escape(found) for new in _STATED_FEATURES if (found := _trace_of(new))).encode()
-)
+def _group_by_trace() -> dict[str, list[Feature]]:
+    groups: dict[str, list[Feature]] = {}
+    for feature in _STATED_FEATURES:
+        if feature.field.partition(".")[0] not in _OUTSIDE_OF_TASKS:
+            groups.setdefault(_trace_of(feature), []).append(feature)
+    return groups
+
+
+#: Searching for the traces is much faster than checking each feature, and most tasks have few.
+_BY_TRACE = _group_by_trace()
 
 
 def for_worker(task: Task) -> Task:
@@ -70,7 +78,6 @@ def needed_definitions(task: Task, may_miss: bool = False) -> int:
         used = references_of(given)
         if len(used.needed) < len(used.tasks) or not otherwise_named(task).isdisjoint(used.tasks):
             least = _MISSING_OUTPUTS_VERSION
-    written = msgspec.json.encode(given)
-    if not _TRACES.search(written):
-        return least
-    return max(least, newest_used(_STATED_FEATURES, Workflow("", (given,))))
+    written = msgspec.json.encode(given).decode()
+    possible = [new for trace, group in _BY_TRACE.items() if trace in written for new in group]
+    return max(least, newest_used(possible, Workflow("", (given,))))
