@@ -49,6 +49,7 @@ SELECT dependents FROM backfill WHERE id = ? AND NOT EXISTS (
 )
 """
 _CHANGE_LINKS = (RunSubmitted, RunStarted, RunRetried, RunDeleted, WorkflowApplied, WorkflowDeleted)
+_OBSERVED = frozenset({*_CHANGE_LINKS, RunFinished, TaskFinished})
 
 
 class RunTick(NamedTuple):
@@ -68,7 +69,9 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
     #: The run of the previous event, and its tick.
     run, of_run, has_links = "", None, tx.version >= LINK_VERSION
     for event in events:
-        if has_links and isinstance(event, _CHANGE_LINKS):
+        if type(event) not in _OBSERVED:
+            continue
+        if has_links and type(event) in _CHANGE_LINKS:
             _update_links(tx, event)
         if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
