@@ -3,6 +3,7 @@
 import asyncio
 import os
 import random
+import zlib
 from types import SimpleNamespace
 
 import pytest
@@ -89,6 +90,23 @@ async def test_a_blob_is_replicated_while_it_arrives_and_only_a_majority_is_wait
 
 
 @looped
+async def test_wrong_bytes_reach_no_other_server(tmp_path, monkeypatch):
+    async with streaming(tmp_path, servers=2) as (worker, leader, follower):
+        worker.blobs.path(worker.blobs.put(DATA)).write_bytes(b"?" + DATA[1:])
+        with monkeypatch.context() as patch:
+            patch.setattr(worker.blobs, "intact_size", lambda hash: SIZE)
+            leader.wire.holds_after = 2.5 * MIB
+            remote = Remote(leader.address, leader.answer)
+            push = asyncio.create_task(worker.streams.push(remote, HASH))
+            await until(follower.arriving)
+            leader.wire.release.set()
+            await push
+        assert leader.store.size(HASH) == follower.store.size(HASH) == -1
+        await worker.upload(worker.blobs.put(DATA))
+        assert has(follower.store)
+
+
+@looped
 async def test_a_link_that_is_cut_again_and_again_resumes_in_both_directions(tmp_path):
     async with streaming(tmp_path) as (worker, leader):
         leader.wire.cuts_after = 1.2 * MIB
@@ -154,7 +172,9 @@ async def test_wrong_bytes_and_a_full_disk_store_nothing(tmp_path, monkeypatch):
     async with streaming(tmp_path) as (worker, leader):
         remote, file = Remote(leader.address, leader.answer), tmp_path / "file"
         file.write_bytes(DATA[:-1] + b"?")
-        await worker.streams.push_arriving(remote, HASH, SIZE, file)
+        checksum = asyncio.Future()
+        checksum.set_result(zlib.crc32(file.read_bytes()))  # A worker's word doesn't count.
+        await worker.streams.push_arriving(remote, movers.Arrival(HASH, SIZE, file, checksum))
         assert leader.wire.carried > SIZE
         assert (leader.store.size(HASH), leader.arriving()) == (-1, 0)
 

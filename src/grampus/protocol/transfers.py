@@ -137,6 +137,9 @@ class OpenStream(Struct, frozen=True, array_like=True, tag="open-stream"):
     uploads: bool = False
     #: If set, the sender wants no stream, but says why it uses pieces instead.
     problem: str = ""
+    #: The sender is a server at which the blob is still arriving. Once it has checked the hash, it
+    #: ends the stream with a checksum of the same bytes.
+    is_forwarded: bool = False
 
 
 class StreamGrant(Struct, frozen=True, array_like=True, tag="stream-grant"):

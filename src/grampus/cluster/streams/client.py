@@ -12,13 +12,12 @@ import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
-from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from grampus.cluster.streams.jobs import STALL_S, Job, Report
-from grampus.cluster.streams.movers import Movers
+from grampus.cluster.streams.movers import Arrival, Movers
 from grampus.errors import NotFound, ProtocolError
 from grampus.protocol import Message, OpenStream, StreamGrant
 from grampus.rpc.address import CannotResolve, address, resolve
@@ -68,20 +67,16 @@ class StreamClient:
         async with self._turn_to_push(remote):
             await self._transfer(remote, OpenStream(hash, size, uploads=True), send, lambda: None)
 
-    async def push_arriving(self, remote: Remote, hash: str, size: int, path: Path) -> None:
-        """Tries once to send a blob that is still arriving at `path`."""
-
-        async def send(job: Job, connection: socket.socket) -> Report:
-            source = self._blobs.path(hash) if self._blobs.size(hash) >= 0 else path
-            return await self.movers.send(job, connection, source)
-
+    async def push_arriving(self, remote: Remote, arrival: Arrival) -> None:
+        """Tries once to send a blob that is still arriving."""
+        send = partial(self.movers.forward, arrival=arrival)
         # It goes at the pace of its upload, which may be slow. So one turn stays free for others.
         if self._is_paused(remote) or self._arriving[remote.address] >= MAX_PUSHES - 1:
             return
         self._arriving[remote.address] += 1
         try:
             async with self._turn_to_push(remote):
-                asked = OpenStream(hash, size, uploads=True)
+                asked = OpenStream(arrival.hash, arrival.size, uploads=True, is_forwarded=True)
                 if (grant := await _wait_for_grant(remote, asked, lambda: None)) is not None:
                     await _use(remote, asked, grant, send)
         finally:

@@ -9,11 +9,10 @@ import socket
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from grampus.cluster.streams.detours import Detours
 from grampus.cluster.streams.jobs import STALL_S, Job, Report
-from grampus.cluster.streams.movers import Movers
+from grampus.cluster.streams.movers import Arrival, Movers
 from grampus.protocol import OpenStream, StreamGrant
 from grampus.rpc.subject import SERVER, WORKER
 from grampus.rpc.wire.tickets import TICKET_BYTES
@@ -30,14 +29,13 @@ TICKET_S = 30.0
 #: How long a stream that its sender has given up may store what has arrived, in seconds.
 DRAIN_S = 5.0
 
-#: Passes a blob on to the other servers while it arrives. It gets the hash, the size and the file.
-Forward = Callable[[str, int, Path], AbstractContextManager[None]]
+#: Passes a blob on to the other servers while it arrives.
+Forward = Callable[[Arrival], AbstractContextManager[None]]
 
 
 @dataclass(eq=False)
 class _Stream:
     job: Job
-    forwards: bool
     ticket: bytes = field(default_factory=lambda: os.urandom(TICKET_BYTES))
     #: Only for an upload.
     partial: PartialBlob | None = None
@@ -53,7 +51,7 @@ class StreamGrants:
         self._is_closed = False
         self.detours = Detours()
         #: Set by the owner.
-        self.forward: Forward = lambda hash, size, path: nullcontext()
+        self.forward: Forward = lambda arrival: nullcontext()
 
     async def answer(
         self, asked: OpenStream, role: str, name: str, *, forwards: bool = False
@@ -61,7 +59,8 @@ class StreamGrants:
         """Raises DiskFull and InvalidInput."""
         job = Job(
             hash=asked.hash, size=asked.size, sends=not asked.uploads, secret=os.urandom(32),
-            caller=f"{role}/{name}", stall_s=STALL_S,
+            caller=f"{role}/{name}", stall_s=STALL_S, forwards=forwards,
+            is_forwarded=asked.is_forwarded and role == SERVER,
         )  # fmt: skip
         await self._end_earlier(job)
         if asked.problem:
@@ -75,7 +74,7 @@ class StreamGrants:
         taken = sum(each.job.caller.startswith(f"{role}/") for each in self._streams.values())
         if taken >= MAX_STREAMS[role]:
             return StreamGrant(is_busy=True)
-        return await self._grant(_Stream(job, forwards), is_result=role == WORKER)
+        return await self._grant(_Stream(job), is_result=role == WORKER)
 
     async def _grant(self, stream: _Stream, is_result: bool) -> StreamGrant:
         job = stream.job
@@ -139,8 +138,12 @@ class StreamGrants:
         job, partial = stream.job, stream.partial
         if partial is None:
             return await self._movers.send(job, connection, self._blobs.path(job.hash))
-        with self.forward(job.hash, job.size, partial.path) if stream.forwards else nullcontext():
-            return await self._movers.receive(job, connection, partial)
+        arrival = Arrival(job.hash, job.size, partial.path, asyncio.Future())
+        with self.forward(arrival) if job.forwards else nullcontext():
+            report = await self._movers.receive(job, connection, partial)
+            if not report.error:
+                arrival.checksum.set_result(report.checksum)
+            return report
 
     async def wait_for_arrival(self, hash: str) -> None:
         """Waits for the streams that bring this blob from other servers, if there are any."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import struct
+
 from msgspec import Struct
 
 #: Only larger blobs are streamed, in bytes. Below that, a new connection costs more than it saves.
@@ -10,6 +12,8 @@ STREAM_BYTES = 8 << 20
 STALL_S = 30.0
 #: The longest message between a node and its mover, in bytes.
 MESSAGE_BYTES = 64 * 1024
+#: The end of a forwarded stream. Its sender reads it from a pipe, which is its third descriptor.
+CHECKSUM = struct.Struct(">I")
 
 
 class Credentials(Struct, frozen=True):
@@ -31,6 +35,10 @@ class Job(Struct, frozen=True, kw_only=True):
     secret: bytes
     #: The node that was given the grant, as `ROLE/NAME`. It is "" at the end that has connected.
     caller: str = ""
+    #: The receiver's node passes the blob on, so the final report has a checksum.
+    forwards: bool = False
+    #: See `OpenStream.is_forwarded`.
+    is_forwarded: bool = False
     #: A receiver stops before its disk has fewer free bytes than this.
     keep_free: int = 0
     stall_s: float = STALL_S
@@ -46,3 +54,5 @@ class Report(Struct, frozen=True, kw_only=True):
     error: str = ""
     #: True if the received bytes must not be kept: they are wrong, or the disk needs their room.
     discards: bool = False
+    #: The CRC-32 of the received blob, if `Job.forwards` is set.
+    checksum: int = 0

@@ -18,13 +18,15 @@ def serve(node: socket.socket) -> None:
         node.send(msgspec.msgpack.encode(report))
 
     while True:
-        message, descriptors, _, _ = socket.recv_fds(node, MESSAGE_BYTES, 2)
+        message, descriptors, _, _ = socket.recv_fds(node, MESSAGE_BYTES, 3)
         if not message:
             return
         job, credentials = msgspec.msgpack.decode(message, type=tuple[Job, Credentials])
-        with socket.socket(fileno=descriptors[0]) as connection:
-            final = StreamEnd(job, descriptors[1], send).run(connection, credentials)
-        os.close(descriptors[1])
+        plain, file, *pipe = descriptors
+        with socket.socket(fileno=plain) as connection:
+            final = StreamEnd(job, file, send, *pipe).run(connection, credentials)
+        for descriptor in (file, *pipe):
+            os.close(descriptor)
         send(final)
 
 

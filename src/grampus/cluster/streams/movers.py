@@ -11,12 +11,12 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from grampus.cluster.streams.jobs import MESSAGE_BYTES, Credentials, Job, Report
+from grampus.cluster.streams.jobs import CHECKSUM, MESSAGE_BYTES, Credentials, Job, Report
 from grampus.rpc.subject import SERVER
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
@@ -31,6 +31,17 @@ IDLE_S = 60.0
 SILENCE_FACTOR = 3
 #: If the processor is scarce, Raft comes first. A worker's movers rank with its tasks instead.
 SERVER_NICENESS = 10
+
+
+class Arrival(NamedTuple):
+    """A blob that a server is receiving."""
+
+    hash: str
+    size: int
+    #: The growing file.
+    path: Path
+    #: Set once the blob is checked and stored.
+    checksum: asyncio.Future[int]
 
 
 class _Mover:
@@ -83,6 +94,19 @@ class Movers:
     async def send(self, job: Job, connection: socket.socket, path: Path) -> Report:
         return await self._run(job, connection, path, lambda position: None)
 
+    async def forward(self, job: Job, connection: socket.socket, arrival: Arrival) -> Report:
+        """Sends a blob while it arrives, and then its checksum."""
+        path = arrival.path if arrival.path.exists() else self.blobs.path(job.hash)
+        reader, writer = os.pipe()
+        with open(reader, "rb"), open(writer, "wb", buffering=0) as pipe:
+
+            def pass_on(checksum: asyncio.Future[int]) -> None:
+                if not pipe.closed:
+                    pipe.write(CHECKSUM.pack(checksum.result()))
+
+            arrival.checksum.add_done_callback(pass_on)
+            return await self._run(job, connection, path, lambda position: None, reader)
+
     async def receive(
         self,
         job: Job,
@@ -109,12 +133,17 @@ class Movers:
         return report
 
     async def _run(
-        self, job: Job, connection: socket.socket, path: Path, advance: Callable[[int], None]
+        self,
+        job: Job,
+        connection: socket.socket,
+        path: Path,
+        advance: Callable[[int], None],
+        *pipe: int,
     ) -> Report:
         report, mover = Report(), None
         try:
             mover = self._take()
-            self._give(mover, job, connection, path)
+            self._give(mover, job, connection, path, *pipe)
             while not report.is_final:
                 report = await mover.next_report(SILENCE_FACTOR * job.stall_s)
                 if report.position >= 0:
@@ -128,11 +157,13 @@ class Movers:
             elif mover is not None:
                 mover.kill()
 
-    def _give(self, mover: _Mover, job: Job, connection: socket.socket, path: Path) -> None:
+    def _give(
+        self, mover: _Mover, job: Job, connection: socket.socket, path: Path, *pipe: int
+    ) -> None:
         file = os.open(path, os.O_RDONLY if job.sends else os.O_RDWR)
         try:
             message = msgspec.msgpack.encode((job, self._credentials))
-            socket.send_fds(mover.channel, [message], [connection.fileno(), file])
+            socket.send_fds(mover.channel, [message], [connection.fileno(), file, *pipe])
         finally:
             os.close(file)
 

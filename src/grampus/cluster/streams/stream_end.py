@@ -1,16 +1,17 @@
 """Sends or receives one blob over a TLS connection, with blocking calls and a single buffer.
 
 The end that has connected sends the grant's secret. The receiver then names the offset at which it
-continues, and the sender sends the rest of the blob, without any framing.
+continues, and the sender sends the rest of the blob, without any framing. A forwarded stream ends
+with a checksum.
 """
 
 from __future__ import annotations
 
 import errno
-import fcntl
-import hashlib
 import hmac
+import mmap
 import os
+import select
 import socket
 import ssl
 import struct
@@ -19,15 +20,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from grampus.cluster.streams.jobs import Credentials, Job, Report
+from grampus.cluster.streams.jobs import CHECKSUM, Credentials, Job, Report
+from grampus.cluster.streams.received_file import ReceivedFile, WrongBytes
 from grampus.rpc.subject import SERVER, read_subject
 from grampus.rpc.tls_context import node_context
 from grampus.rpc.tls_errors import tls_fault
 from grampus.system.disk_space import FULL_DISK
 
 BUFFER_BYTES = 1 << 20
-#: The file is synced after this many bytes. One huge sync at the end would hold up the log.
-SYNC_BYTES = 32 << 20
 #: How often a sender looks whether a file that is still arriving has grown, in seconds.
 GROWTH_POLL_S = 0.02
 REPORT_INTERVAL_S = 1.0
@@ -36,34 +36,37 @@ _OFFSET = struct.Struct(">q")
 _NOT_YET = -1
 
 
-class _WrongBytes(OSError):
-    """The received bytes don't match the hash."""
-
-
 class StreamEnd:
-    def __init__(self, job: Job, file: int, report: Callable[[Report], object]) -> None:
+    def __init__(
+        self,
+        job: Job,
+        file: int,
+        report: Callable[[Report], object],
+        checksum_pipe: int | None = None,
+    ) -> None:
         self._job, self._file, self._report = job, file, report
-        self._buffer = memoryview(bytearray(BUFFER_BYTES))
-        self._digest = hashlib.sha256()
+        self._checksum_pipe = checksum_pipe
+        self._buffer = memoryview(mmap.mmap(-1, BUFFER_BYTES))  # Aligned, for direct writes.
         self._position, self._report_due = -1, 0.0
 
     def run(self, plain: socket.socket, credentials: Credentials) -> Report:
         """Returns the final report. Without an error, a received file is checked and synced."""
+        checksum = 0
         try:
             with self._secure(plain, credentials) as connection:
                 self._check_other_end(connection, credentials.cluster)
                 if self._job.sends:
                     self._send(connection)
                 else:
-                    self._receive(connection)
+                    checksum = self._receive(connection)
         except OSError as error:
             return Report(
                 position=self._position,
                 is_final=True,
                 error=self._explain(error),
-                discards=isinstance(error, _WrongBytes) or error.errno in (*FULL_DISK, errno.EIO),
+                discards=isinstance(error, WrongBytes) or error.errno in (*FULL_DISK, errno.EIO),
             )
-        return Report(position=self._position, is_final=True)
+        return Report(position=self._position, is_final=True, checksum=checksum)
 
     def _explain(self, error: OSError) -> str:
         if isinstance(error, TimeoutError):
@@ -105,6 +108,8 @@ class StreamEnd:
             self._write(connection, piece)
             sent += len(piece)
             self._advance(offset)  # Only the next try would tell how much has arrived.
+        if self._checksum_pipe is not None:
+            connection.sendall(self._wait_for_checksum(self._checksum_pipe))
         # The receiving node closes the connection once it has stored the blob, or refused it.
         connection.recv(1)
 
@@ -123,41 +128,29 @@ class StreamEnd:
             time.sleep(GROWTH_POLL_S)
         return self._buffer[:count]
 
-    def _receive(self, connection: ssl.SSLSocket) -> None:
-        # A mover that was killed in an earlier try may still be in its last write.
-        fcntl.flock(self._file, fcntl.LOCK_EX)
-        offset = self._hash_earlier_bytes(connection)
-        connection.sendall(_OFFSET.pack(offset))
-        synced = offset
-        while offset < self._job.size:
-            piece = self._read(connection, min(BUFFER_BYTES, self._job.size - offset))
-            self._store(piece)
-            offset += len(piece)
-            self._advance(offset)
-            if offset - synced >= SYNC_BYTES:
-                os.fdatasync(self._file)
-                synced = offset
-        if self._digest.hexdigest() != self._job.hash:
-            raise _WrongBytes("the bytes don't match their hash")
-        os.fsync(self._file)
+    def _wait_for_checksum(self, pipe: int) -> bytes:
+        if not select.select([pipe], [], [], self._job.stall_s)[0]:
+            raise TimeoutError
+        if not (checksum := os.read(pipe, CHECKSUM.size)):
+            raise OSError("the blob hasn't arrived here")
+        return checksum
 
-    def _hash_earlier_bytes(self, connection: ssl.SSLSocket) -> int:
-        """Reads the file to its end, and returns its size."""
-        offset = 0
-        while count := os.readv(self._file, [self._buffer]):
-            self._digest.update(self._buffer[:count])
-            offset += count
+    def _receive(self, connection: ssl.SSLSocket) -> int:
+        """Returns `Report.checksum`."""
+        job, file = self._job, ReceivedFile(self._job, self._file)
+        for _ in file.read_earlier_bytes(self._buffer):
             connection.sendall(_OFFSET.pack(_NOT_YET))
-            self._advance(offset)
-        return offset
-
-    def _store(self, piece: memoryview) -> None:
-        disk = os.fstatvfs(self._file)
-        if disk.f_bavail * disk.f_frsize - len(piece) < self._job.keep_free:
-            raise OSError(errno.ENOSPC, "the disk is almost full")
-        self._digest.update(piece)
-        while piece:
-            piece = piece[os.write(self._file, piece) :]
+            self._advance(file.size)
+        connection.sendall(_OFFSET.pack(file.size))
+        while file.size < job.size:
+            file.append(self._read(connection, min(BUFFER_BYTES, job.size - file.size)))
+            self._advance(file.size)
+        os.fsync(self._file)
+        checksum = None
+        if job.is_forwarded:
+            (checksum,) = CHECKSUM.unpack(self._read(connection, CHECKSUM.size))
+        file.check(checksum)
+        return file.checksum
 
     def _read(self, connection: ssl.SSLSocket, count: int) -> memoryview:
         """Returns exactly `count` bytes, which are valid until the buffer is used again."""

@@ -9,11 +9,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from pathlib import Path
 
 from grampus.cluster.streams.client import Remote, StreamClient
 from grampus.cluster.streams.grants import StreamGrants
-from grampus.cluster.streams.movers import Movers
+from grampus.cluster.streams.movers import Arrival, Movers
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.errors import GrampusError, Overloaded, ServerUnreachable
@@ -57,25 +56,25 @@ class BlobStreams:
         await self._client.pull(self._remote(source), hash, size)
 
     @contextmanager
-    def _forward(self, hash: str, size: int, path: Path) -> Iterator[None]:
-        started = list[_Copy]()
+    def _forward(self, arrival: Arrival) -> Iterator[None]:
+        hash, started = arrival.hash, list[_Copy]()
         for to in self._replica.members.conf[0]:
             if self._peers.is_connected(to) and (to, hash) not in self._copies:
                 with suppress(GrampusError):
-                    copy = self._start(to, hash, partial(self._push_early, to, hash, size, path))
+                    copy = self._start(to, hash, partial(self._push_early, to, arrival))
                     self._early.add(copy)
                     started.append(copy)
         try:
             yield
         finally:
-            if self._movers.blobs.size(hash) < 0:
+            if not arrival.checksum.done():
                 for copy in started:
                     copy.cancel()
 
-    async def _push_early(self, to: int, hash: str, size: int, path: Path) -> None:
-        found = await self._request(to, HasBlob(hash, streams=True))
+    async def _push_early(self, to: int, arrival: Arrival) -> None:
+        found = await self._request(to, HasBlob(arrival.hash, streams=True))
         if isinstance(found, BlobPiece) and found.streams:
-            await self._client.push_arriving(self._remote(to), hash, size, path)
+            await self._client.push_arriving(self._remote(to), arrival)
 
     def _start(self, to: int, hash: str, work: Callable[[], Awaitable[None]]) -> _Copy:
         if self._is_closed:
