@@ -98,7 +98,7 @@ class Movers:
         """Sends a blob while it arrives, and then its checksum."""
         path = arrival.path if arrival.path.exists() else self.blobs.path(job.hash)
         reader, writer = os.pipe()
-        with open(reader, "rb"), open(writer, "wb", buffering=0) as pipe:
+        with os.fdopen(reader, "rb"), os.fdopen(writer, "wb", buffering=0) as pipe:
 
             def pass_on(checksum: asyncio.Future[int]) -> None:
                 if not pipe.closed:
