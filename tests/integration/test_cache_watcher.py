@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from grampus.system.clocks import mentioned_clock
-from grampus.tasks.cache import watcher
+from grampus.tasks.cache import import_tracer, watcher
 from grampus.tasks.cache.system_calls import CALLS, MACHINES, call_names
 from grampus.worker.cache import records
 from grampus.worker.cache.file_contents import Content, FileContents, NotCacheable
@@ -247,3 +247,22 @@ def test_mentions_of_the_clock():
         assert mentioned_clock(text)
     for text in ("time.monotonic()", "snow(1)", "today = day", "runtime()", "ls -l"):
         assert not mentioned_clock(text)
+
+
+TRACED_IMPORT = """
+import os, subprocess, threading
+from grampus.tasks.cache import import_tracer
+os.path.exists("first"), os.path.exists("second")
+(thread := threading.Thread(target=os.path.exists, args=["thread"])).start()
+subprocess.run(["/bin/sh", "-c", "test -e child; exec /bin/sh -c 'test -e replaced'"])
+thread.join()
+import_tracer.pause(True), os.path.exists("paused"), import_tracer.pause(False)
+os.path.exists("resumed")
+print(*sorted(import_tracer.finish()["own_paths"]))
+"""
+
+
+def test_a_traced_import_shows_the_calls_of_all_its_threads_and_programs(tmp_path):
+    argv = import_tracer.argv([sys.executable, "-P", "-c", TRACED_IMPORT])
+    printed = subprocess.check_output(argv, cwd=tmp_path, text=True, timeout=60)
+    assert printed == "/child /first /replaced /resumed /second /thread\n"

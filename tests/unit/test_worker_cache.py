@@ -5,6 +5,7 @@ import json
 import os
 import re
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -17,15 +18,18 @@ from grampus.domain.workflow import Python, Shell, Task
 from grampus.protocol import Invocation
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.clocks import mentioned_clock
+from grampus.tasks.cache import library_notes, watcher
+from grampus.tasks.cache.observer import Observer
 from grampus.tasks.cache.stamps import listing, stamp, version
 from grampus.tasks.launch import Process, PythonEnvironment
-from grampus.worker.cache import file_contents
+from grampus.worker.cache import file_contents, hash_ahead, records
 from grampus.worker.cache.file_contents import FileContents, NotCacheable
 from grampus.worker.cache.records import PROJECT, Files, Observed
 from grampus.worker.cache.source_code import used_code
 from grampus.worker.cache.surroundings import make_record, surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
 from tests.checkouts import write_files
+from tests.waiting import until
 
 DAY = 86_400_000
 OFFER = CacheOffer({}, b"salt", expires=False)
@@ -610,3 +614,55 @@ def test_linking_a_library_into_another_environment_does_not_change_it(attempt, 
     kind, now = seen(path)[path]
     with_earlier_ctime = now.rpartition(":")[0] + ":1"
     assert attempt.change(attempt.record(paths={path: (kind, with_earlier_ctime)})) == ""
+
+
+def spy(monkeypatch, owner, name):
+    monkeypatch.setattr(owner, name, mock := Mock(wraps=getattr(owner, name)))
+    return mock
+
+
+def test_a_record_looks_at_each_path_once_and_hashes_each_file_once(attempt, monkeypatch):
+    monkeypatch.setattr(file_contents, "time_to_settle", lambda status: 0)
+    path = attempt.write("large.so", "x" * 600_000)
+    os.symlink(path, f"{path}.1")
+    stamps = spy(monkeypatch, records, "stamp")
+    hashes = spy(monkeypatch, file_contents.hashlib, "file_digest")
+    attempt.record(paths=seen(path) | seen(f"{path}.1") | seen(f"{path}.2"))
+    assert (stamps.call_count, hashes.call_count) == (3, 1)
+
+
+@pytest.mark.parametrize("name", ["data.csv", "code.py"])
+def test_a_file_that_changes_while_it_is_recorded_forbids_storing(attempt, monkeypatch, name):
+    paths = seen(attempt.write(name, "1"))
+    monkeypatch.setattr(records, "stamp", lambda path: (stamp(path), attempt.write(name, "22"))[0])
+    with pytest.raises(NotCacheable, match="changed"):
+        attempt.record(paths=paths)
+
+
+@pytest.mark.parametrize("name", ["é", "\udce9"])
+def test_any_file_name_survives_the_report_and_the_record(attempt, name):
+    paths = seen(attempt.write(name, "1"))
+    assert Observed.decode(watcher._encode({"paths": paths})).paths == paths
+    record = attempt.record(paths=paths)
+    assert record.decode(record.encode()) == record
+
+
+def test_libraries_are_hashed_while_the_task_runs(attempt, worker, monkeypatch):
+    attempt.worker.mkdir(parents=True)
+    monkeypatch.setenv("GRAMPUS_OUTPUT", f"{attempt.worker}/attempts/slot0.output")
+    monkeypatch.setattr(hash_ahead, "IDLE_POLLS", 10_000)
+    monkeypatch.setattr(hash_ahead, "MAX_FILE_BYTES", 1)
+    python = PythonEnvironment(f"{attempt.folder}/env/bin/python", "/packages")
+    around, project = attempt.around(python=python), str(attempt.project)
+    process = Process(**dict.fromkeys(Process.__struct_fields__) | {"argv": [], "cwd": project})
+    worker.cache.watch("stem", Miss({}, "", around), process, project, project, [])
+    hashes, observer = spy(monkeypatch, file_contents, "_describe"), Observer(project, [], None)
+    later = [attempt.write("data", "1"), attempt.write("site-packages/huge", "22")]
+    ahead = [attempt.write(f"{top}/site-packages/a.py", "1") for top in ("env", "other")]
+    for path in later + ahead:
+        observer.add(path, True)
+    until(lambda: hashes.call_count >= 2)
+    monkeypatch.setattr(hash_ahead, "IDLE_POLLS", 0)
+    until(lambda: not (attempt.worker / library_notes.NOTES).exists())
+    make_record(worker.cache._contents, around, Observed(**observer.result()), False)
+    assert [call.args[0] for call in hashes.call_args_list] == ahead + later

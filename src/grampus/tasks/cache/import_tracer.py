@@ -90,8 +90,9 @@ def _trace(server: int, report: int) -> NoReturn:
             and ptrace(_INTERRUPT, server, 0, 0) == 0
         ):
             os.write(report, b" ")
-            observer = Observer(os.getcwd(), [], watcher.read_memory)
-            _follow(observer)
+            memory = _Memory()
+            observer = Observer(os.getcwd(), [], memory.read)
+            _follow(observer, memory)
             observed = json.dumps(observer.result()).encode()
             if not os.fork():  # The server can only read once its tracer has gone.
                 with open(report, "wb") as pipe:
@@ -101,14 +102,38 @@ def _trace(server: int, report: int) -> NoReturn:
         os._exit(code)
 
 
-def _follow(observer: Observer) -> None:
+class _Memory:
+    """Like `watcher.read_memory`, but keeps the file open for as long as one thread makes calls."""
+
+    _thread = _descriptor = 0
+
+    def read(self, thread: int, address: int, size: int) -> bytes:
+        if thread != self._thread:
+            self.close()
+            self._thread, self._descriptor = thread, os.open(f"/proc/{thread}/mem", os.O_RDONLY)
+        return os.pread(self._descriptor, size, address)
+
+    def close(self) -> None:
+        if self._thread:
+            os.close(self._descriptor)
+        self._thread = 0
+
+
+def _follow(observer: Observer, memory: _Memory) -> None:
     machine, ptrace = os.uname().machine, watcher.LIBC.ptrace
     names, architecture = call_names(machine), MACHINES[machine][1]
     call = ctypes.create_string_buffer(88)
     unpack = struct.Struct("B3xI16x7Q").unpack_from
     request = _NEXT_CALL
+    in_call = 0  # The thread that has entered a call at the last stop.
     while not observer.doubt and _DONE not in observer.hints:
         thread, status = os.waitpid(-1, watcher.ALL_THREADS)
+        is_returning, in_call = thread == in_call, 0
+        if status >> 8 != _AT_CALL or not os.WIFSTOPPED(status):
+            memory.close()  # After an exec or an exit, a thread's number stands for other memory.
+        elif is_returning:
+            ptrace(request, thread, 0, 0)
+            continue
         if not os.WIFSTOPPED(status):
             continue
         event, number = status >> 16, os.WSTOPSIG(status)
@@ -116,6 +141,7 @@ def _follow(observer: Observer) -> None:
             if ptrace(watcher.GET_CALL, thread, len(call), call) <= 0:
                 raise OSError("the system call can't be read")
             phase, used_architecture, called, *arguments = unpack(call)
+            in_call = thread if phase == _ENTERING and request == _NEXT_CALL else 0
             if phase != _ENTERING:
                 pass
             elif used_architecture != architecture or called >= FIRST_UNKNOWN:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from grampus.tasks.cache.hints import HINT, INSTALLED_PROJECT
+from grampus.tasks.cache.library_notes import note_if_library
 from grampus.tasks.cache.stamps import (
     ABSENT,
     SPECIAL,
@@ -155,13 +156,15 @@ class Observer:
                 self.add(f"{compiled[1]}/{compiled[2]}.py", is_read)
         elif f"{path}/".startswith(self._private):
             self._add_private(path, is_read)
-        elif not is_machine_state(path):
+        elif (is_read or path not in self._paths) and not is_machine_state(path):
             path = _EMPTY_STEPS.sub("", path) or "/"
             if not (path in self._paths or self._is_above_private(path) or self._was_absent(path)):
                 kind, status = stamp(path)
                 if status is not None and (wait := time_to_settle(status)):
                     time.sleep(wait)
                 self._paths[path] = kind, version(status)
+                if status is not None:
+                    note_if_library(path)
             if is_read and path.endswith(".py") and INSTALLED_PROJECT in path:
                 self.hints.setdefault("read", set()).add(path)
             if is_read and self._paths.get(path, ("",))[0].endswith(SPECIAL):

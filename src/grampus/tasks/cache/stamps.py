@@ -50,10 +50,12 @@ def version(status: os.stat_result | None) -> str:
 
 def is_untouched(path: str, before: str, status: os.stat_result | None) -> bool:
     """Returns True if nobody has written a file since it had the version `before`."""
+    if before == (now := version(status)):
+        return True
     if "/site-packages/" in path or "/environments/packages-" in path:
         # uv links the same files into other environments, which sets their change time.
-        return before.rpartition(":")[0] == version(status).rpartition(":")[0]
-    return before == version(status)
+        return before.rpartition(":")[0] == now.rpartition(":")[0]
+    return False
 
 
 def time_to_settle(status: os.stat_result) -> float:

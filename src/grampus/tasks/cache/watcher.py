@@ -201,6 +201,13 @@ def watch(settings: str, earlier: dict[str, Any] | None = None) -> bool:
     _follow(child, settings, earlier)
 
 
+def _encode(result: dict[str, object]) -> bytes:
+    if msgspec := sys.modules.get("msgspec"):  # A fork has it, along with thousands of paths.
+        with suppress(UnicodeEncodeError):
+            return bytes(msgspec.json.encode(result))
+    return json.dumps(result).encode()
+
+
 def _follow(child: int, settings: str, earlier: dict[str, Any] | None) -> NoReturn:
     report, own, cwd, ignored = json.loads(settings)
     ignored += filter(None, map(os.environ.get, _CHANNELS))
@@ -216,8 +223,8 @@ def _follow(child: int, settings: str, earlier: dict[str, Any] | None) -> NoRetu
     if not tracer.has_seen_calls:
         observer.doubt = "its worker can't watch tasks, which needs ptrace, seccomp and Linux 5.3"
     if code == 0:
-        with suppress(OSError), open(report, "w") as file:  # Without it, nothing is cached.
-            file.write(json.dumps(observer.result()))
+        with suppress(OSError), open(report, "wb") as file:  # Without it, nothing is cached.
+            file.write(_encode(observer.result()))
     if code < 0:
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         with suppress(OSError):

@@ -8,6 +8,7 @@ import re
 from typing import NamedTuple
 
 from grampus.system.clocks import mentioned_clock
+from grampus.tasks.cache.library_notes import LIBRARY
 from grampus.tasks.cache.stamps import is_untouched, is_within, real_path, time_to_settle, version
 from grampus.worker.cache.clock_use import Outline, outline_of
 from grampus.worker.cache.source_code import (
@@ -19,11 +20,6 @@ from grampus.worker.cache.source_code import (
 _MAX_REMEMBERED = 100_000
 #: Larger files are not taken for code.
 _MAX_CODE_BYTES = 512 * 1024
-_LIBRARY = re.compile(
-    r"/(site-packages|dist-packages|node_modules|lib(64)?/python3[^/]*)/"
-    r"|^(/usr)?/(s?bin|lib\w*|share)/"
-    r"|/environments/packages-[0-9a-f]+/"  # The worker's copy of the libraries that Grampus needs.
-)
 #: These get at a module in the same way as an import, but use more of it.
 _READS_SOURCE = re.compile(
     r"get_?source|linecache|(pkgutil|loader_*)\.get_data|tokenize\.open|runpy"
@@ -69,6 +65,8 @@ class FileContents:
         `environment` is the Python environment that the file belongs to. Installers write that path
         into scripts and `.pth` files, where it doesn't count."""
         key = path, version(status), use, environment
+        if status.st_size > _MAX_CODE_BYTES:  # Only its bytes count, whichever link leads to it.
+            key = real_path(path), version(status), None, ""
         if known := self._known.get(key):
             return known
         is_settled = not time_to_settle(status)
@@ -120,7 +118,7 @@ def _describe(path: str, data: bytes, use: ModuleUse | None) -> Content:
         return Content(digest)  # Grampus itself sends hints about what the task uses.
     text = data.decode("latin-1")
     is_code = _CODE.search(path) or text.startswith("#!")
-    if not is_code or _LIBRARY.search(path):
+    if not is_code or LIBRARY.search(path):
         return Content(digest, mentioned_variables(text))
     reads_source = bool(_READS_SOURCE.search(text))
     content = Content(digest, mentioned_variables(text), reads_source=reads_source)

@@ -10,6 +10,7 @@ import json
 import os
 import zlib
 from functools import cache
+from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -18,6 +19,9 @@ from grampus.domain.cache.keys import first_difference
 from grampus.tasks.cache.hints import INSTALLED_PROJECT
 from grampus.tasks.cache.stamps import ABSENT, is_untouched, is_within, listing, stamp, version
 from grampus.worker.cache.file_contents import Content, FileContents, ModuleUse, NotCacheable
+
+T = TypeVar("T")
+_Stamp = tuple[str, os.stat_result | None]
 
 #: Beyond this many bytes, the largest outside files are compared by their `version`.
 MAX_HASHED_BYTES = 1 << 30
@@ -37,6 +41,10 @@ class Observed(Struct, frozen=True):
     hints: dict[str, list[str]] = {}
     uses_network: bool = False
 
+    @staticmethod
+    def decode(data: bytes) -> Observed:
+        return _decode(data, Observed)
+
 
 class Record(Struct, forbid_unknown_fields=True):
     """What a result depends on besides its key."""
@@ -53,12 +61,22 @@ class Record(Struct, forbid_unknown_fields=True):
     unseen: str = ""
 
     def encode(self) -> bytes:
-        # Only `json` takes file names that aren't UTF-8.
-        return zlib.compress(json.dumps(msgspec.structs.asdict(self)).encode())
+        try:
+            data = msgspec.json.encode(self)
+        except UnicodeEncodeError:  # Only `json` takes file names that aren't UTF-8.
+            data = json.dumps(msgspec.structs.asdict(self)).encode()
+        return zlib.compress(data, 1)
 
     @staticmethod
     def decode(data: bytes) -> Record:
-        return msgspec.convert(json.loads(zlib.decompress(data)), Record)
+        return _decode(zlib.decompress(data), Record)
+
+
+def _decode(data: bytes, kind: type[T]) -> T:
+    try:
+        return msgspec.json.decode(data, type=kind)
+    except msgspec.DecodeError:  # See `Record.encode`.
+        return msgspec.convert(json.loads(data), kind)
 
 
 class Files:
@@ -105,7 +123,8 @@ class Files:
     def add_outside(self, observed: Observed) -> None:
         """Records all other paths. They must be as the attempt first saw them, which rules out both
         side effects and inputs that changed midway."""
-        sizes = {path: _unchanged_size(path, seen) for path, seen in observed.paths.items()}
+        stamps = {path: _unchanged(path, seen) for path, seen in observed.paths.items()}
+        sizes = [(status.st_size if status else 0, path) for path, (_, status) in stamps.items()]
         # These come first, because a package explains a miss better than one of its files.
         for path in sorted(observed.listings):
             if path.endswith(("/site-packages", "/dist-packages")):
@@ -114,11 +133,16 @@ class Files:
         knows_imports = self._record.imports and "child" not in observed.hints
         modules = self._installed_modules(observed) if knows_imports else set()
         total = 0
-        for path in sorted(sizes, key=lambda path: (sizes[path], path)):
-            total += sizes[path]
+        for size, path in sorted(sizes):
+            total += size
             how = "content" if total <= MAX_HASHED_BYTES else "version"
-            self._add("module" if path in modules else how, self._name(path))
-            _unchanged_size(path, observed.paths[path])
+            how, name = "module" if path in modules else how, self._name(path)
+            kind, status = stamps[path]
+            if status and (now := self._contents.current_status(path, status)) is not status:
+                if not is_untouched(path, observed.paths[path][1], now):
+                    raise NotCacheable(f"{path} changed while it ran")
+                status = now
+            self._record.paths.append((how, name, self._describe(how, name, path, (kind, status))))
         for path, names in sorted(observed.listings.items()):
             is_searched = knows_imports and path not in observed.hints.get("listed", ())
             if is_searched and is_within(self._name(path), _INSTALLED_PROJECT):
@@ -133,7 +157,9 @@ class Files:
     def _installed_modules(self, observed: Observed) -> set[str]:
         """Returns the files of workspace members that the attempt has only imported."""
         installed = [
-            each for each in observed.paths if is_within(self._name(each), _INSTALLED_PROJECT)
+            each
+            for each in observed.paths
+            if INSTALLED_PROJECT in each and is_within(self._name(each), _INSTALLED_PROJECT)
         ]
         modules = set(filter(self._is_imported, installed))
         for path in modules:
@@ -160,11 +186,16 @@ class Files:
         if how == "imports":
             return _digest([each for each in listing(path) if self._is_importable(each)])
         kind, status = stamp(path)
+        status = status and self._contents.current_status(path, status)
+        return self._describe(how, name, path, (kind, status))
+
+    def _describe(self, how: str, name: str, path: str, stamped: _Stamp) -> str:
+        """Returns the state that a path had when it was stamped, never a later one."""
+        kind, status = stamped
         if kind.startswith("folder") and name.startswith((PROJECT, f"{_INSTALLED_PROJECT}/")):
             return "folder"
         if status is None:
             return without_roots(kind, self._roots)
-        status = self._contents.current_status(path, status)
         if how == "version":
             return f"{kind} {_boot_id()} {version(status)}"
         use = None if how == "content" else ModuleUse(self._record.functions, how == "home")
@@ -186,7 +217,7 @@ class Files:
 
     def _name(self, path: str) -> str:
         for placeholder, folder in self._roots.items():
-            if is_within(path, folder):
+            if path.startswith(folder) and is_within(path, folder):
                 return placeholder + path.removeprefix(folder)
         return path
 
@@ -211,12 +242,12 @@ def _describe_packages(before: set[str], now: set[str]) -> str:
     return f"the package {min(new or old)} was {'installed' if new else 'removed'}"
 
 
-def _unchanged_size(path: str, seen: tuple[str, str]) -> int:
+def _unchanged(path: str, seen: tuple[str, str]) -> _Stamp:
     kind, status = stamp(path)
     if kind != seen[0] or not is_untouched(path, seen[1], status):
         change = "was created" if seen[0] == ABSENT else "changed"
         raise NotCacheable(f"{path} {change} while it ran")
-    return 0 if status is None else status.st_size
+    return kind, status
 
 
 def _digest(names: list[str]) -> str:

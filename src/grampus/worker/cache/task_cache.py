@@ -32,7 +32,8 @@ from grampus.system.side_work import log_failure
 from grampus.tasks.cache import watcher
 from grampus.tasks.launch import Process
 from grampus.worker.cache.file_contents import FileContents, NotCacheable
-from grampus.worker.cache.records import PROJECT, Files, Observed, Record
+from grampus.worker.cache.hash_ahead import HashAhead
+from grampus.worker.cache.records import ENVIRONMENT, PROJECT, Files, Observed, Record
 from grampus.worker.cache.surroundings import Surroundings, make_record
 
 T = TypeVar("T")
@@ -76,6 +77,7 @@ class TaskCache:
         """`folder` is the worker's. `folder_of` returns the private folder for a stem."""
         self._transfer, self._folder_of = transfer, folder_of
         self._contents = FileContents(str(folder))
+        self._ahead = HashAhead(folder, self._contents)
         # A network disk that hangs must not take the threads that other attempts need.
         self._threads = ThreadPoolExecutor(2, "cache")
 
@@ -135,6 +137,7 @@ class TaskCache:
             settings = str(folder / _REPORT), own, process.cwd, ignored
             argv = watcher.argv(*settings, process.argv)
             process = replace(process, argv=argv, watcher=json.dumps(settings))
+            self._ahead.expect(roots.get(ENVIRONMENT, ""))
         (folder / _MISS).write_bytes(msgspec.json.encode(miss))
         return process
 
@@ -181,7 +184,7 @@ class TaskCache:
         report = self._folder_of(stem) / _REPORT
         if report.stat().st_size > _MAX_REPORT_BYTES:
             raise NotCacheable("it listed too many files")
-        observed = msgspec.convert(json.loads(report.read_bytes()), Observed)
+        observed = Observed.decode(report.read_bytes())
         record = make_record(self._contents, miss.around, observed, has_warnings)
         names = _printable("\n".join(f"{name} {state}" for _, name, state in record.paths))
         if mask(names) != names:
