@@ -19,12 +19,14 @@ import time
 import uuid
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 from benchmarks.deploy import write_project
 from benchmarks.node import COMPILED, running
 from benchmarks.node_cost import python_of
-from grampus.experiments.views.listing import summarize
+from grampus.experiments.page_marks import read_marks, start_marking
+from grampus.experiments.views.listing import KeptPages, summarize
 from grampus.sdk.deploying.reading import load_project, open_project
 
 TABLES = """
@@ -53,7 +55,7 @@ def load(workflows: int, folder: Path) -> float:
     return cpu_time(lambda: load_project(open_project(folder)))
 
 
-def list_experiment(runs: int, folder: Path) -> float:
+def list_experiment(runs: int, folder: Path, is_first: bool = True) -> float:
     with closing(sqlite3.connect(folder / "copy.db")) as sql:
         sql.executescript("PRAGMA cache_size = -32768;" + TABLES)
         for n in range(runs):
@@ -62,7 +64,14 @@ def list_experiment(runs: int, folder: Path) -> float:
             metrics = [(name, n / 7, id) for name in "abcdefghij"]
             sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, 0, ?)", metrics)
         sql.commit()
-        return cpu_time(lambda: summarize(sql, {1: "sweep"}))
+        start_marking(sql)
+        list((kept := KeptPages()).read(sql, read_marks(sql)))
+
+        def change_and_list() -> None:
+            sql.execute("UPDATE runs SET start_time = start_time + 1 WHERE rowid = ?", (runs // 2,))
+            summarize((KeptPages() if is_first else kept).read(sql, read_marks(sql)), {1: "sweep"})
+
+        return cpu_time(change_and_list)
 
 
 def compare_submit(commit: str) -> None:
@@ -81,7 +90,11 @@ def compare_submit(commit: str) -> None:
 
 
 def main() -> None:
-    for unit, size, measure in (("workflows", 80, load), ("runs", 5000, list_experiment)):
+    for unit, size, measure in (
+        ("workflows", 80, load),
+        ("runs, a server's first list", 5000, list_experiment),
+        ("runs, after one has changed", 5000, partial(list_experiment, is_first=False)),
+    ):
         with tempfile.TemporaryDirectory() as one, tempfile.TemporaryDirectory() as other:
             small, large = measure(size, Path(one)), measure(10 * size, Path(other))
         print(f"{size} {unit}: {small:.2f} s; ten times as many: {large / small:.1f} times as long")

@@ -21,6 +21,7 @@ if __name__ == "__main__":
 from grampus.experiments import messages
 from grampus.experiments.answers import Answers
 from grampus.experiments.messages import LENGTH, Message, Reply
+from grampus.experiments.page_marks import read_marks, start_marking
 from grampus.experiments.retention import expire
 from grampus.experiments.schema import open_database
 from grampus.experiments.task_runs import add_attempt
@@ -29,6 +30,7 @@ from grampus.experiments.task_runs import add_attempt
 class Engine:
     def __init__(self, folder: Path) -> None:
         self._db = open_database(folder)
+        start_marking(self._db.sql)
         self._answers = Answers(self._db)
         self._dump: Iterator[bytes] = iter(())
 
@@ -37,6 +39,8 @@ class Engine:
         match message:
             case messages.Locate():
                 reply.body = os.fsencode(db.path)
+            case messages.ReadMarks():
+                reply.body = msgpack.encode(read_marks(db.sql))
             case messages.Clear():
                 db.clear()
             case messages.Apply():

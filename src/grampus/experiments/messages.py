@@ -24,6 +24,10 @@ class Locate(Struct, tag=True):
     """Asks for the position. The body of the reply is the path of the database."""
 
 
+class ReadMarks(Struct, tag=True):
+    """Asks for the result of `page_marks.read_marks`, as msgpack."""
+
+
 class Clear(Struct, tag=True):
     """Empties the database."""
 
@@ -66,7 +70,7 @@ class Expire(Struct, tag=True):
     registry: Registry
 
 
-Message = Locate | Clear | Apply | Dump | Call | AddCurves | Expire
+Message = Locate | ReadMarks | Clear | Apply | Dump | Call | AddCurves | Expire
 
 
 class RegistryChange(Struct):

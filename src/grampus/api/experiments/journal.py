@@ -21,6 +21,7 @@ from grampus.domain.tracking.mlflow_address import NO_MLFLOW
 from grampus.errors import NotFound, Overloaded, Refused
 from grampus.experiments import messages
 from grampus.experiments.messages import EMPTY, TORN, Message, Reply
+from grampus.experiments.views.listing import KeptPages
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import EXPERIMENT_VERSION
 from grampus.ledger.experiments import queries
@@ -85,6 +86,7 @@ class Journal:
         self.file = folder
         #: Held while a list of experiments is read, which takes a thread.
         self.listing = asyncio.Lock()
+        self.listed_pages = KeptPages()
         #: Names the version of MLflow with which the copy has caught up once.
         self._built_file = folder / "built-by"
         self.is_rebuilding = False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -13,7 +14,8 @@ from grampus.api.experiments.journal import WAIT_S, Journal
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
 from grampus.errors import Overloaded
-from grampus.experiments.views.listing import summarize, visible_experiments
+from grampus.experiments.messages import ReadMarks
+from grampus.experiments.views.listing import Page, summarize, visible_experiments
 
 
 async def list_experiments(journal: Journal, caller: Caller) -> bytes:
@@ -25,8 +27,10 @@ async def list_experiments(journal: Journal, caller: Caller) -> bytes:
         raise Overloaded("too many lists of experiments are being read: try again") from None
     try:
         async with journal.turn():
+            marks = msgspec.msgpack.decode((await journal.ask(ReadMarks())).body)
             snapshot = await asyncio.to_thread(_open_snapshot, journal.file)
-        return await asyncio.to_thread(_read, snapshot, caller)
+        pages = journal.listed_pages.read(snapshot, marks)
+        return await asyncio.to_thread(_read, snapshot, pages, caller)
     except sqlite3.DatabaseError as error:
         raise Overloaded(f"this server can't read its copy of the experiments: {error}") from None
     finally:
@@ -41,7 +45,7 @@ def _open_snapshot(file: Path) -> sqlite3.Connection:
     return snapshot
 
 
-def _read(snapshot: sqlite3.Connection, caller: Caller) -> bytes:
+def _read(snapshot: sqlite3.Connection, pages: Iterator[Page], caller: Caller) -> bytes:
     with closing(snapshot):
         visible = visible_experiments(snapshot, lambda name: caller.may(Role.VIEWER, name))
-        return msgspec.json.encode(summarize(snapshot, visible))
+        return msgspec.json.encode(summarize(pages, visible))
