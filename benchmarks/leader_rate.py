@@ -17,7 +17,7 @@ from benchmarks.workers import PATIENCE, Fleet
 from benchmarks.workflows import fan_out, spread
 from grampus.sdk.loading.load import Loaded
 
-ROUNDS = 3
+ROUNDS = 9
 
 
 def rate(fleet: Fleet, tasks: int) -> float:
