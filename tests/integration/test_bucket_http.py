@@ -72,6 +72,7 @@ async def test_a_body_passes_through_one_buffer_on_a_thread(monkeypatch, respons
         (CHUNKS, "the connection failed"),
         (OK + b"\r\nhello!", "its response is too long"),
         (b"HTTP/1.1 307 Moved\r\nlocation: /b\r\n\r\n", "it responded with 307"),
+        (HELLO.replace(b"200", b"300"), "it responded with 300"),
     ],
 )
 @looped

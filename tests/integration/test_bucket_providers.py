@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import socket
 import ssl
 import threading
 import traceback
@@ -266,6 +267,19 @@ def test_a_worker_trusts_the_authority_that_comes_with_its_link(tmp_path, privat
         asyncio.run(read(b""))
     assert "X-Amz" not in "".join(traceback.format_exception(error.value))
     assert asyncio.run(read((tmp_path / "ca.pem").read_bytes())).etag == "e"
+
+
+@pytest.mark.parametrize(("port", "signed"), [("", ""), (":443", ""), (":80", ":80")])
+def test_the_host_header_is_the_signed_one(tmp_path, monkeypatch, private_mock, port, signed):
+    found = socket.getaddrinfo(*private_mock.server_address, type=socket.SOCK_STREAM)
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *asked: found)
+    handler, hosts = private_mock.RequestHandlerClass, []
+    get = handler.do_GET
+    monkeypatch.setattr(handler, "do_GET", lambda it: hosts.append(it.headers["host"]) or get(it))
+    http, ca = BucketHttp(), (tmp_path / "ca.pem").read_bytes()
+    asyncio.run(http.send("GET", f"https://127.0.0.1{port}/object", {}, ca=ca))
+    asyncio.run(http.close())
+    assert hosts == [f"127.0.0.1{signed}"]
 
 
 @pytest.mark.parametrize("kind", ["account_key", "sas_key", "service_account"])
