@@ -14,12 +14,13 @@ from grampus.cluster import blob_upload
 from grampus.cluster.streams import client, detours, grants, movers
 from grampus.cluster.streams.client import Remote, StreamClient
 from grampus.consensus.membership.status import MemberLoad, advice_on_streams
-from grampus.errors import InvalidInput, Refused
+from grampus.errors import InvalidInput, NotFound, Refused
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, OpenStream, PutBlob
 from grampus.rpc.tls import NodeTls
 from grampus.scheduler.workers import blob_handler
 from grampus.server.maintenance import blob_replication
+from grampus.storage import blob_checks
 from grampus.storage.blob_store import DiskFull
 from tests.looped import looped_within
 from tests.movers import movers_below
@@ -104,6 +105,24 @@ async def test_wrong_bytes_reach_no_other_server(tmp_path, monkeypatch):
         assert leader.store.size(HASH) == follower.store.size(HASH) == -1
         await worker.upload(worker.blobs.put(DATA))
         assert has(follower.store)
+
+
+@looped
+async def test_a_sender_finds_damage_that_came_after_its_last_check(tmp_path, monkeypatch):
+    # A failing disk changes a file's bytes, but not its times.
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    async with streaming(tmp_path, servers=2) as (worker, leader, follower):
+        worker.blobs.path(worker.blobs.put(DATA)).write_bytes(b"?" + DATA[1:])
+        with pytest.raises(NotFound, match="damaged"):
+            await worker.upload(HASH)
+        assert leader.detours() == {}
+
+        follower.store.put(DATA)
+        leader.store.path(leader.store.put(DATA)).write_bytes(b"?" + DATA[1:])
+        await worker.fetch(HASH)
+        assert has(worker.blobs)
+        assert has(leader.store)
+        assert leader.detours() == {}
 
 
 @looped

@@ -30,6 +30,9 @@ class BlobChecks:
         if len(self._checks) > _MAX_REMEMBERED:
             self._checks.popitem(last=False)
 
+    def forget(self, hash: str) -> None:
+        self._checks.pop(hash, None)
+
     def carry_over(self, hash: str, before: os.stat_result, after: os.stat_result) -> None:
         """Keeps the check of a file whose times the store itself has changed."""
         if self.holds(hash, before):

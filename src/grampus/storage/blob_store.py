@@ -136,6 +136,11 @@ class LocalBlobStore:
             return self._checks.holds(hash, os.stat(self._name(hash)))
         return False
 
+    def distrust(self, hash: str) -> None:
+        """Makes the next use of the blob check it again."""
+        with self._checks_lock:
+            self._checks.forget(hash)
+
     def intact_size(self, hash: str) -> int:
         """Like `size`, but first sets the blob aside if it is damaged."""
         if not self.is_checked(hash):

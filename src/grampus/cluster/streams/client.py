@@ -61,11 +61,16 @@ class StreamClient:
 
     async def push(self, remote: Remote, hash: str) -> None:
         """Sends a blob of the local store."""
-        if (size := await on_blob_thread(self._blobs.intact_size, hash)) < 0:
-            raise NotFound(f"there is no blob {hash}: it is missing, or was damaged")
+        size = await self._require_intact(hash)
         send = partial(self.movers.send, path=self._blobs.path(hash))
         async with self._turn_to_push(remote):
             await self._transfer(remote, OpenStream(hash, size, uploads=True), send, lambda: None)
+
+    async def _require_intact(self, hash: str) -> int:
+        """Returns the size of a local blob. Raises NotFound."""
+        if (size := await on_blob_thread(self._blobs.intact_size, hash)) < 0:
+            raise NotFound(f"there is no blob {hash}: it is missing, or was damaged")
+        return size
 
     async def push_arriving(self, remote: Remote, arrival: Arrival) -> None:
         """Tries once to send a blob that is still arriving."""
@@ -115,6 +120,10 @@ class StreamClient:
         # Only the server's answer tells that an upload is complete: it grants no further stream.
         while (grant := await _wait_for_grant(remote, asked, on_wait)) is not None:
             if failures == MAX_FAILURES:
+                if not report.error:
+                    # All bytes were sent in vain, so this node's disk may have changed them.
+                    self._blobs.distrust(asked.hash)
+                    await self._require_intact(asked.hash)
                 problem = report.error or "the server didn't store the bytes"
                 await self._give_up(remote, asked, problem, pauses=furthest < 0)
                 return

@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 
 from grampus.cluster.streams.detours import Detours
-from grampus.cluster.streams.jobs import STALL_S, Job, Report
+from grampus.cluster.streams.jobs import STALL_S, WRONG_HASH, Job, Report
 from grampus.cluster.streams.movers import Arrival, Movers
 from grampus.protocol import OpenStream, StreamGrant
 from grampus.rpc.subject import SERVER, WORKER
@@ -63,6 +63,10 @@ class StreamGrants:
             is_forwarded=asked.is_forwarded and role == SERVER,
         )  # fmt: skip
         await self._end_earlier(job)
+        if asked.problem == WRONG_HASH:
+            # Streams work, but this server's disk may have changed the blob since its last check.
+            self._blobs.distrust(job.hash)
+            return StreamGrant()
         if asked.problem:
             self.detours.add(job.caller, asked.problem, asyncio.get_running_loop().time())
             await on_blob_thread(self._blobs.discard_stream, job.hash, job.caller)

@@ -14,6 +14,8 @@ STALL_S = 30.0
 MESSAGE_BYTES = 64 * 1024
 #: The end of a forwarded stream. Its sender reads it from a pipe, which is its third descriptor.
 CHECKSUM = struct.Struct(">I")
+#: A receiver's error. Servers recognize it in `OpenStream.problem`, so don't reword it.
+WRONG_HASH = "the bytes don't match their hash"
 
 
 class Credentials(Struct, frozen=True):

@@ -10,7 +10,7 @@ import zlib
 from collections.abc import Iterator
 from contextlib import suppress
 
-from grampus.cluster.streams.jobs import Job
+from grampus.cluster.streams.jobs import WRONG_HASH, Job
 
 #: The file is synced after this many bytes. One huge sync at the end would hold up the log.
 SYNC_BYTES = 32 << 20
@@ -58,7 +58,7 @@ class ReceivedFile:
             if checksum != self.checksum:
                 raise WrongBytes("the bytes don't match their checksum")
         elif self._digest.hexdigest() != self._job.hash:
-            raise WrongBytes("the bytes don't match their hash")
+            raise WrongBytes(WRONG_HASH)
 
     def _count(self, piece: memoryview) -> None:
         self.size += len(piece)
