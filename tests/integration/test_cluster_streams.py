@@ -91,6 +91,21 @@ async def test_a_blob_is_replicated_while_it_arrives_and_only_a_majority_is_wait
 
 
 @looped
+async def test_a_stored_blob_does_not_wait_for_a_slow_upload_of_itself(tmp_path, monkeypatch):
+    for module in (client, grants):
+        monkeypatch.setattr(module, "STALL_S", 3600)
+    async with streaming(tmp_path, servers=2) as (worker, leader, follower):
+        leader.wire.holds_after = 1.5 * MIB
+        slow = asyncio.create_task(worker.upload(worker.blobs.put(DATA)))
+        await until(follower.arriving)
+        await leader.replicator.replicate(leader.store.put(DATA))
+        assert has(follower.store)
+        assert not slow.done()
+        leader.wire.release.set()
+        await slow
+
+
+@looped
 async def test_wrong_bytes_reach_no_other_server(tmp_path, monkeypatch):
     async with streaming(tmp_path, servers=2) as (worker, leader, follower):
         worker.blobs.path(worker.blobs.put(DATA)).write_bytes(b"?" + DATA[1:])

@@ -38,12 +38,14 @@ class BlobStreams:
         #: By server and hash.
         self._copies: dict[tuple[int, str], _Copy] = {}
         #: The copies that began while their blob was arriving.
-        self._early: set[_Copy] = set()
+        self._early: dict[_Copy, Arrival] = {}
         self._is_closed = False
 
     async def push(self, to: int, hash: str) -> None:
         """Streams a stored blob to a server that offers it. Raises GrampusError or TimeoutError."""
         if (early := self._copies.get((to, hash))) is not None and early in self._early:
+            if not self._early[early].checksum.done():
+                early.cancel()  # It follows a slower upload of the same bytes.
             await asyncio.wait([early])
         copy = self._copies.get((to, hash))
         if copy is None:
@@ -62,7 +64,7 @@ class BlobStreams:
             if self._peers.is_connected(to) and (to, hash) not in self._copies:
                 with suppress(GrampusError):
                     copy = self._start(to, hash, partial(self._push_early, to, arrival))
-                    self._early.add(copy)
+                    self._early[copy] = arrival
                     started.append(copy)
         try:
             yield
@@ -92,7 +94,7 @@ class BlobStreams:
 
         def forget(copy: _Copy) -> None:
             del self._copies[to, hash]
-            self._early.discard(copy)
+            self._early.pop(copy, None)
 
         copy = self._copies[to, hash] = self._tasks.create_task(run())
         copy.add_done_callback(forget)
