@@ -208,14 +208,14 @@ class DirectTransfer:
         numbers = range(1, -(-progress.size // UPLOAD_PART_BYTES) + 1)
         left = [number for number in reversed(numbers) if number not in progress.etags]
 
-        async def keep_sending() -> None:
+        async def send_remaining() -> None:
             try:
                 while left:
                     await self._send_part(hash, progress, left.pop())
             finally:
                 left.clear()
 
-        senders = [keep_sending() for _ in range(PARALLEL_PARTS)]
+        senders = [send_remaining() for _ in range(PARALLEL_PARTS)]
         for error in await asyncio.gather(*senders, return_exceptions=True):
             if error is not None:
                 raise error
