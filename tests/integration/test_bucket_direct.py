@@ -397,8 +397,9 @@ async def test_a_slow_part_holds_up_no_other(tmp_path, monkeypatch, s3):
         assert (await cluster.read(), cluster.relayed, len(s3.by_links)) == (DATA, 0, 6)
 
 
+@pytest.mark.parametrize("has_link", [True, False])
 @looped
-async def test_a_download_resumes_with_the_next_leader(tmp_path, s3):
+async def test_a_download_resumes_with_the_next_leader_or_frees_its_room(tmp_path, s3, has_link):
     def lose_leader_once_begun(message):
         if s3.by_links:
             raise ServerUnreachable("the leader is gone")
@@ -411,8 +412,12 @@ async def test_a_download_resumes_with_the_next_leader(tmp_path, s3):
         with pytest.raises(ServerUnreachable):
             await reader.fetch(HASH)
         s3.by_links, s3.fault = [], lambda request: None
+        if not has_link:
+            cluster.on_request = partial(replace, direct=None)
+        reader.blobs.space = lambda: (len(DATA), 0)
         await reader.fetch(HASH)
-        assert (reader.blobs.path(HASH).read_bytes(), len(s3.by_links)) == (DATA, 1)
+        assert (reader.blobs.path(HASH).read_bytes(), len(s3.by_links)) == (DATA, int(has_link))
+        assert not list(tmp_path.glob("reader/incoming/*"))
 
 
 @looped
@@ -425,7 +430,9 @@ async def test_waiting_for_another_download_counts_as_progress(tmp_path, monkeyp
         link = (await cluster.leader.service.blob_handler.answer(asked, "reader")).link
         fetch, seen = partial(cluster.worker("reader").direct.fetch, HASH, len(DATA), link), []
         assert all(await asyncio.gather(*(fetch(partial(seen.append, name)) for name in "ab")))
-        assert "".join(seen) == "ab" * 4 + "b" * 3
+        s3.fault = lambda request: 500
+        assert not await fetch(partial(seen.append, "a failure is no progress"))
+        assert "".join(seen) == "ab" * 3 + "a" + "b" * 4
 
 
 @pytest.mark.parametrize("is_folder", [False, True])

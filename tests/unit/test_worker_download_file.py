@@ -60,6 +60,16 @@ def test_a_part_of_another_size_leaves_no_trace(tmp_path, pieces):
     assert blobs.path(HASH).read_bytes() == b"abcdef"
 
 
+@pytest.mark.parametrize(("free", "kept"), [(6, 0), (99, 1)])
+def test_a_broken_download_from_the_servers_gives_way_if_room_is_short(tmp_path, free, kept):
+    blobs = LocalBlobStore(tmp_path)
+    blobs.append(HASH, 0, b"a", False, size=6)
+    blobs.book_stream(HASH, "", 6)
+    blobs.space = lambda: (free, 0)
+    DownloadFile(blobs, HASH, 6)
+    assert blobs.received(HASH) == kept
+
+
 @looped
 async def test_reading_ahead_is_bounded_and_ends_with_an_error():
     parts, used = [], []

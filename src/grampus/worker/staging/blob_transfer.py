@@ -13,6 +13,7 @@ from weakref import WeakValueDictionary
 
 from grampus.cluster.blob_upload import upload_blob
 from grampus.cluster.streams.client import Remote, StreamClient
+from grampus.domain.cluster.bucket import SMALL_BYTES
 from grampus.domain.run import BLOB_LIMIT
 from grampus.errors import NotFound, ProtocolError, ServerUnreachable
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, OpenStream, PutBlob
@@ -147,6 +148,8 @@ class BlobTransfer:
             raise NotFound(f"the server does not have the blob {hash}")
         if size > BLOB_LIMIT:
             raise ProtocolError(f"the blob {hash} is too large")
+        if direct is not None and piece.link is None and size > SMALL_BYTES:
+            await self.direct.discard(hash)
         if piece.streams and streams:
             return piece
         if piece.link is None:

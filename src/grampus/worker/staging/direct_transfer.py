@@ -22,7 +22,7 @@ from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.bucket_http import BUFFER_BYTES, Answer, BucketHttp, RequestFailed
 from grampus.storage.read_ahead import read_ahead
 from grampus.worker.staging import shared_folder
-from grampus.worker.staging.download_file import DownloadFile
+from grampus.worker.staging.download_file import DownloadFile, discard_download
 
 log = logging.getLogger("grampus.worker")
 
@@ -88,13 +88,19 @@ class DirectTransfer:
     ) -> bool:
         """Returns False if the blob has to come from the servers. While it waits for its turn, the
         progress of others counts as its own. Also raises OSError."""
-        on_progress()
         self._on_progress.append(on_progress)
         try:
             async with self._downloads:
-                return not self.request().is_paused and await self._fetch(hash, size, link)
+                if self.request().is_paused or not await self._fetch(hash, size, link):
+                    return False
         finally:
             self._on_progress.remove(on_progress)
+        on_progress()
+        return True
+
+    async def discard(self, hash: str) -> None:
+        """Frees the room of an unfinished download."""
+        await on_blob_thread(discard_download, self._blobs, hash)
 
     async def _fetch(self, hash: str, size: int, link: BucketLink) -> bool:
         file = await on_blob_thread(DownloadFile, self._blobs, hash, size)
@@ -107,9 +113,9 @@ class DirectTransfer:
         except (_NoLink, FileNotFoundError):
             pass  # The file is gone if it has expired, or a cancelled try has completed it.
         except OSError:
-            await on_blob_thread(file.discard)
+            await self.discard(hash)
             raise
-        await on_blob_thread(file.discard)
+        await self.discard(hash)
         return False
 
     async def _download(self, hash: str, size: int, link: BucketLink, file: DownloadFile) -> None:

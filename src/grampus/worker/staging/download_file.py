@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 
-from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.bucket_http import BUFFER_BYTES, RequestFailed
 
 #: The file is synced after this many bytes. One huge sync at the end would hold up other writers.
@@ -23,7 +23,12 @@ class DownloadFile:
     def __init__(self, blobs: LocalBlobStore, hash: str, size: int) -> None:
         """Books the room, or takes over the file of an earlier try."""
         self._blobs, self._hash = blobs, hash
-        self._partial = blobs.book_stream(hash, _SENDER, size)
+        try:
+            self._partial = blobs.book_stream(hash, _SENDER, size)
+        except DiskFull:  # A broken download from the servers may hold the room.
+            blobs.discard_upload(hash)
+            blobs.discard_stream(hash, "")
+            self._partial = blobs.book_stream(hash, _SENDER, size)
         #: The offset at which this try begins.
         self.start = self._synced = self._partial.size
 
@@ -66,5 +71,6 @@ class DownloadFile:
             os.fsync(file.fileno())
         self._blobs.complete_stream(self._hash, _SENDER, self._partial)
 
-    def discard(self) -> None:
-        self._blobs.discard_stream(self._hash, _SENDER)
+
+def discard_download(blobs: LocalBlobStore, hash: str) -> None:
+    blobs.discard_stream(hash, _SENDER)
