@@ -232,7 +232,8 @@ def advice_on_streams(
     if not detours:
         return []
     return [
-        f"Large data takes a slower path, because these nodes can't stream: {', '.join(detours)}."
+        "In the last hour, large data took a slower path, because these nodes couldn't stream:"
+        f" {', '.join(detours)}."
         " Streams need this release on both sides, and any proxy in front of the node port must"
         " pass plain TCP."
     ]
