@@ -14,7 +14,7 @@ from grampus.cluster import blob_upload
 from grampus.cluster.streams import client, detours, grants, movers
 from grampus.cluster.streams.client import Remote, StreamClient
 from grampus.consensus.membership.status import MemberLoad, advice_on_streams
-from grampus.errors import InvalidInput, NotFound, Refused
+from grampus.errors import InvalidInput, NotFound, NotLeader, Refused, ServerUnreachable
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, OpenStream, PutBlob
 from grampus.rpc.tls import NodeTls
@@ -229,6 +229,21 @@ async def test_wrong_bytes_and_a_full_disk_store_nothing(tmp_path, monkeypatch):
         assert leader.in_pieces == 0
 
 
+@pytest.mark.parametrize("size", [SIZE, MIB], ids=["stream", "pieces"])
+@looped
+async def test_a_server_without_room_to_fetch_a_blob_says_so(tmp_path, monkeypatch, size):
+    async with streaming(tmp_path, servers=2) as (worker, leader, follower):
+        hash, replica = follower.store.put(DATA[:size]), leader.replicator._replica
+        monkeypatch.setattr(leader.store, "space", lambda: (MIB, MIB))
+        replica.is_leader, replica.leader_address = True, "s2:8470"
+        with pytest.raises(ServerUnreachable, match=r"server s1 .* disk is almost full"):
+            await worker.fetch(hash)
+        assert not await leader.replicator.fetch(hash)
+        replica.is_leader = False
+        with pytest.raises(NotLeader, match="disk is almost full"):
+            await worker.fetch(hash)
+
+
 @looped
 async def test_a_stream_needs_the_ticket_the_secret_and_the_certificate_of_its_grant(tmp_path):
     async with streaming(tmp_path) as (worker, leader):
@@ -302,4 +317,5 @@ def test_the_status_names_the_nodes_that_cannot_stream():
     loads = {"a": MemberLoad(0, 0, detours={"worker w1": "the connection was closed"})}
     (advice,) = advice_on_streams(rows, loads.get)
     assert "worker w1 with a (the connection was closed)." in advice
+    assert advice.startswith("In the last hour")  # The cause may have been fixed since.
     assert advice_on_streams(rows[1:], loads.get) == []

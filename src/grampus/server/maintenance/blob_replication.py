@@ -38,7 +38,7 @@ from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message
 from grampus.server.maintenance.blob_sender import PIECE_TIMEOUT_S, BlobSender
 from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.server.maintenance.worker_search import WorkerSearch
-from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.blob_uploads import BlobFiles
 
@@ -177,14 +177,21 @@ class BlobReplicator:
 
     async def fetch(self, hash: str) -> bool:
         """Fetches a blob unless it is in the local store. Returns False if no connected server has
-        it."""
-        return await self._find(hash) is None
+        it, or if there is no room for it."""
+        try:
+            return await self._find(hash) is None
+        except DiskFull as error:
+            log.info("blob %s could not be fetched: %s", hash[:12], error)
+            return False
 
     async def require(self, hash: str) -> None:
         """Fetches a blob into the local store. Raises NotFound if it is lost, ServerUnreachable
         while a server that may have it cannot be asked, and NotLeader if a worker may have it: only
         the leader has connections to workers. Clients then ask the leader."""
-        silent = await self._find(hash, ask_workers=True)
+        try:
+            silent = await self._find(hash, ask_workers=True)
+        except DiskFull as error:
+            raise self._without_room(error) from None
         if silent is None:
             return
         leader = None if self._replica.is_leader else self._replica.leader_address
@@ -201,9 +208,17 @@ class BlobReplicator:
             )
         raise NotFound(f"no server has the blob {hash}")
 
+    def _without_room(self, error: DiskFull) -> GrampusError:
+        """Returns an error that makes the caller ask the leader, or try again."""
+        own = self._replica.members.find(self._replica.id)
+        server = f"server {own.name}" if own else "the server"
+        text = f"{server} can't store a copy, because {error}"
+        leader = None if self._replica.is_leader else self._replica.leader_address
+        return NotLeader(text, leader) if leader else ServerUnreachable(text)
+
     async def _find(self, hash: str, ask_workers: bool = False) -> list[str] | None:
         """Returns None if the blob is in the local store now, otherwise the names of the servers
-        that could not be asked."""
+        that could not be asked. Raises DiskFull."""
         arrived = asyncio.get_running_loop().time()
         if (search := self._searches.get(hash)) is None:
             self._searches[hash] = search = _Search()
@@ -238,6 +253,8 @@ class BlobReplicator:
             stream = None if self.streams is None else partial(self.streams.pull, member.id)
             try:
                 return await self._fetch_from(request, hash, transfer, stream)
+            except DiskFull:
+                raise
             except (GrampusError, TimeoutError) as error:
                 silent.append(member.name)
                 log.info(
@@ -277,6 +294,8 @@ class BlobReplicator:
                 if await self._fetch_from(ask, hash, asyncio.Lock()):
                     log.warning("no server has blob %s: fetched it from worker %s", hash[:12], name)
                     return None
+            except DiskFull:
+                raise
             except (GrampusError, TimeoutError) as error:
                 # The blob exists, so it does not count as lost.
                 log.info("worker %s has blob %s, but did not send it: %s", name, hash[:12], error)
