@@ -23,6 +23,7 @@ from grampus import models, task, workflow
 
 #: The area is in 100 m², the distance in 10 km, and the rent in thousands.
 FEATURES = ["area", "distance"]
+BATCH = Path("state/batch.parquet")
 
 
 @task(writes={"rent_training": "training"})
@@ -61,17 +62,33 @@ def check_drift() -> list[str]:
 
 
 @task(reads={"rent.records": "traffic", "rent_labels": "labels"}, writes={"rent_learned": "state"})
+def choose_batch() -> None:
+    """Sets aside the requests that have got their label since the last batch.
+
+    A model skips a batch that it has learned, but only an identical one. So this is a separate
+    task, which stores the batch before `learn` starts, and leaves it alone until `learn` succeeds.
+    """
+    if BATCH.exists():
+        print("the last batch is unfinished, so newer labels wait for the next run")
+        return
+    chosen = Path("state/ids.txt")
+    known = chosen.read_text().splitlines() if chosen.exists() else []
+    # A request counts once it has a rent, and only with its first one.
+    labels = pd.read_parquet("labels").dropna(subset="rent").drop_duplicates("id")
+    new = read_traffic().merge(labels[~labels.id.isin(known)], on="id")
+    if not new.empty:
+        print("mean error:", (new.output - new.rent).abs().groupby(new.version).mean().to_dict())
+        new[[*FEATURES, "rent"]].to_parquet(BATCH)
+        chosen.write_text("\n".join([*known, *new.id]))
+
+
+@task(writes={"rent_learned": "state"})
 def learn() -> str:
-    """Updates the model with the requests that have got their label since the last time."""
-    learned = Path("state/ids.txt")
-    known = learned.read_text().splitlines() if learned.exists() else []
-    labeled = read_traffic().merge(pd.read_parquet("labels"), on="id")
-    new = labeled[~labeled.id.isin(known)]
-    if new.empty:
+    if not BATCH.exists():
         return "no new labels"
-    print("mean error:", (new.output - new.rent).abs().groupby(new.version).mean().to_dict())
-    update = models.update("rent@prod", new[FEATURES], new.rent)
-    learned.write_text("\n".join(labeled.id))
+    batch = pd.read_parquet(BATCH)
+    update = models.update("rent@prod", batch[FEATURES], batch.rent)
+    BATCH.unlink()
     return str(update)
 
 
@@ -82,4 +99,4 @@ def rent_train():
 
 @workflow
 def rent_learn():
-    return {"drifted": check_drift(), "model": learn()}
+    return {"drifted": check_drift(), "model": learn.options(after=choose_batch())()}
