@@ -129,7 +129,9 @@ def test_a_folder_is_read_recursively_only_as_a_project(grampus):
     assert "grampus init" in grampus("deploy", 2)
     done = grampus("workflow apply . --source shop -o json")
     assert changes(done) == {"orders": "new", "top": "files"}
-    assert "--take-over" in grampus("deploy --source other", 4)
+    refusal = grampus("deploy --source other", 4)
+    assert "--take-over" in refusal
+    assert "To keep both, rename this one" in refusal
 
 
 def test_init_overwrites_nothing_and_its_test_passes(grampus):

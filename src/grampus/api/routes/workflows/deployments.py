@@ -157,7 +157,7 @@ async def _deploy(
     results = dict(zip(members, outcome.members, strict=False))
     for index, result in results.items():
         if isinstance(result, str):
-            problems.add_refusal(index, result)
+            problems.add_refusal(index, _with_both_remedies(result))
     if problems.found:
         return problems.answer(request)
     if outcome.refusals and not (dry_run and results):
@@ -173,6 +173,15 @@ async def _deploy(
         source=deployment.source, dry_run=dry_run, items=changes, refusals=outcome.refusals
     )
     return respond(answer)
+
+
+def _with_both_remedies(refusal: str) -> str:
+    """The ledger's text is released, and only fits if the other project's workflow is the same."""
+    return refusal.replace(
+        ": to move it, add --take-over",
+        ", and names are unique across projects. To keep both, rename this one. To replace the"
+        " other, add --take-over",
+    )
 
 
 def _may_configure(uploads: Uploads, dry_run: bool) -> bool:
