@@ -48,12 +48,24 @@ def test_workflows_are_listed_shown_paused_and_deleted(grampus: Call, client: Cl
     assert client.run(run).state == "QUEUED"
     assert grampus("workflow", "delete", "etl", "--yes")[0] == 4
     assert "still paused" not in grampus("workflow", "resume", "other")[2]
+    assert "paused" not in grampus("workflow", "list")[1]
     client.pause_schedule("other")
+    assert "ACTIVE, schedule paused " in grampus("workflow", "list")[1].splitlines()[2]
     assert "grampus schedule resume other" in grampus("workflow", "resume", "other")[2]
     assert grampus("workflow", "resume", "etl") == (0, "", "etl is resumed\n")
     assert client.run(run).state == "RUNNING"
     assert grampus("workflow", "delete", "other", "--yes")[:2] == (0, "")
     assert [w.name for w in client.workflows()] == ["etl"]
+
+
+def test_the_list_names_the_paused_ones_of_several_schedules(grampus: Call, client: Client) -> None:
+    schedules = dict.fromkeys(("asia", "eu", "us"), Schedule(cron="0 6 * * *"))
+    client.apply_loaded(Loaded(Workflow("report", TASKS[:1], schedules=schedules)))
+    for name, state in ("eu", "schedule eu paused"), ("us", "schedules eu, us paused"):
+        client.pause_schedule(f"report/{name}")
+        _, etl, report = grampus("workflow", "list")[1].splitlines()
+        assert f"ACTIVE, {state} " in report
+        assert "paused" not in etl
 
 
 def test_versions_are_listed_newest_first(grampus: Call, client: Client) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from enum import StrEnum
 from itertools import groupby, islice
 from pathlib import Path
@@ -19,11 +20,12 @@ from grampus.cli.output import note, print_json, print_line, print_table
 from grampus.cli.project import deploy as project
 from grampus.cli.project import history
 from grampus.cli.task_names import workflow_name
-from grampus.errors import UsageError
+from grampus.errors import Forbidden, UsageError
 from grampus.system.project_root import is_project
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import WorkflowInfo, WorkflowVersion
+    from grampus.sdk.client import Client
     from grampus.sdk.loading.loaded import Loaded
 
 app = CommandGroup("workflow")
@@ -156,6 +158,7 @@ def list_(
 
     with connect() as client:
         found = list(client.workflows(tags=split_commas(tag), owners=split_commas(owner)))
+        paused = _paused_schedules(client) if found and output is Format.text else {}
     if output is Format.json:
         print_json(found)
         return
@@ -171,6 +174,8 @@ def list_(
     for each in found:
         active, tasks = str(each.active_runs), str(len(each.definition.get("tasks", ())))
         state = "PAUSED" if each.paused else "ACTIVE"
+        if each.name in paused:
+            state += f", {paused[each.name]} paused"
         if each.outdated:
             state += f", {each.outdated:,} outdated"
         named = each.definition.get("schedules", {})
@@ -189,6 +194,20 @@ def list_(
         "SCHEDULE",
     )
     print_table(head, rows)
+
+
+def _paused_schedules(client: Client) -> dict[str, str]:
+    """Returns words such as "schedule" or "schedules eu, us", by workflow."""
+    names: dict[str, list[str]] = {}
+    with suppress(Forbidden):  # A token may be limited to other operations.
+        for each in client.schedules():
+            if each.paused:
+                workflow, _, name = each.name.partition("/")
+                names.setdefault(workflow, []).append(name)
+    return {
+        workflow: f"{'schedules' if len(own) > 1 else 'schedule'} {', '.join(own)}".rstrip()
+        for workflow, own in names.items()
+    }
 
 
 @app.command()
