@@ -2,6 +2,10 @@
 
 import pytest
 
+from grampus.errors import InvalidInput
+from grampus.gateway.core.visitors.site import Site
+from grampus.http_client.connections import Response
+from grampus.http_client.problems import raise_problem
 from tests.integration.gateway_ground import Service, answer, bearer, gateway
 from tests.looped import gateway_looped as looped
 
@@ -102,3 +106,16 @@ def test_every_answer_has_the_id_of_its_request(form):
             assert got.headers["x-request-id"] == "its-own"
 
     test()
+
+
+@looped
+async def test_a_client_of_the_api_is_told_that_it_has_the_wrong_port():
+    async with gateway() as ground:
+        await ground.add(Service("delay"))
+        assert (await ground.ask(f"GET /services/delay/api/v1/runs\n{TOKEN}")).status == 200
+        for is_workbench, purpose in (False, "services"), (True, "the Workbench"):
+            ground.set_site(Site(is_workbench=is_workbench))
+            for request in ("GET /api/v1/kv/a", f"POST /api/v1/runs\n{TOKEN}"):
+                got = await ground.ask(request)
+                with pytest.raises(InvalidInput, match=f"port is for {purpose}.*--server"):
+                    raise_problem(Response(got.status, {}, got.body))

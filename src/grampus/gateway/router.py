@@ -27,6 +27,7 @@ from grampus.gateway.core.answers import (
     redirect,
     send_to,
     stopped,
+    wrong_port,
 )
 from grampus.gateway.core.credentials import (
     Caller,
@@ -267,6 +268,8 @@ class GatewayRouter:
         """Returns who sends the request if they may open the service, or else the answer. Returns
         the token if the server has to check it first."""
         site, headers, target = self._site, request.headers, request.target
+        if target.startswith(b"/api/v1/"):
+            return wrong_port(is_workbench=site.is_workbench)
         if site.is_workbench and service != WORKBENCH:
             if target == b"/":
                 return send_to(f"{service_path(WORKBENCH)}/", "This is the port of the Workbench")

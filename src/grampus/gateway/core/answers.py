@@ -179,6 +179,15 @@ def login_needed(reason: str, service: str) -> Answer:
     )
 
 
+def wrong_port(*, is_workbench: bool) -> Answer:
+    """Returns the answer to a request for the API, as JSON, which its clients print. They would
+    take a 404 for a missing key or run."""
+    purpose = "the Workbench" if is_workbench else "services (at /services/NAME/)"
+    advice = "In --server or GRAMPUS_SERVER, use the port of the server's --listen, 8470 by default"
+    answer = Answer(400, f"this port is for {purpose}, not for the Grampus API", (advice,))
+    return replace(answer, data=_error(answer))
+
+
 def not_allowed(reason: str) -> Answer:
     return Answer(
         403,
