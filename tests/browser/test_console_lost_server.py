@@ -128,3 +128,5 @@ def test_page_finds_the_next_server(tabs: Tabs, tmp_path: Path) -> None:
             members = page.get_by_role("region", name="Servers")
             expect(members).to_contain_text("2 of 3 voters responding")
             expect(members.get_by_text("Leader", exact=True)).to_have_count(1)
+            page.set_viewport_size({"width": 390, "height": 844})
+            expect(members.get_by_title("a", exact=True)).to_be_visible()

@@ -10,7 +10,7 @@ export function Grow({ cluster }: { cluster: Cluster }) {
   const join = /^(127\.|localhost|\[::1\]|$)/.test(address) ? "HOST:PORT" : address
   return (
     <section className="grow">
-      <h2>What this means</h2>
+      <h2>If this machine fails</h2>
       <p>
         While this machine is off, no workflow starts, and nothing can be read or changed. If its
         disk is lost, all runs, schedules and keys are lost with it, except those in a backup:

@@ -34,9 +34,11 @@ function MemberRow({ member, cluster }: { member: Member; cluster: Cluster }) {
             <span className="members-leader">Leader</span>
           )}
         </h3>
-        <p className="quiet">
-          {role}, {state}
-        </p>
+        {!isAlone(cluster) && (
+          <p className="quiet">
+            {role}, {state}
+          </p>
+        )}
       </div>
       <div className="members-lag">
         {!isAlone(cluster) && <p>{describeLag(member)}</p>}

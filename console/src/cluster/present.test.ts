@@ -139,3 +139,18 @@ test("a server with a full disk gets no check mark", () => {
   const marks = ["a", "b"].map((name) => markOf({ name, state: "follows" } as Member, conditions))
   expect(marks).toEqual(["ADVICE", "SUCCEEDED"])
 })
+
+test("advice that a condition already gives is shown once", () => {
+  const conditions = [
+    { cause: "server S3 was shut down", remedy: "start it again" },
+    { cause: "there is no leader; s2 is silent", remedy: "start the others" },
+  ] as HealthCondition[]
+  const repeated = [
+    "Server S3 was shut down. Start it again",
+    "There is no leader. Start the others",
+  ]
+  const others = ["Server s2 was shut down. Start it again", "Two voters tolerate no failure."]
+  expect(adviceToShow(cluster(three, { conditions, advice: [...repeated, ...others] }))).toEqual(
+    others,
+  )
+})

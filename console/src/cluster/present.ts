@@ -47,9 +47,13 @@ export const isAlone = ({ members }: Cluster): boolean => members.length === 1
 export const isNode = (cluster: Cluster): boolean =>
   isAlone(cluster) && cluster.advice.some((text) => text.includes("--init"))
 
-/** The advice without that on adding servers, which a lone server's page explains in full. */
-export const adviceToShow = (cluster: Cluster): string[] =>
-  cluster.advice.filter((text) => !(isAlone(cluster) && text.includes("grampus server start")))
+/** The advice without what the page explains elsewhere: its conditions, and how to add servers. */
+export function adviceToShow(cluster: Cluster): string[] {
+  const causes = cluster.conditions.map(({ cause }) => cause.replace(/;.*/s, "").toLowerCase())
+  return cluster.advice
+    .filter((text) => !causes.some((cause) => text.toLowerCase().startsWith(cause)))
+    .filter((text) => !(isAlone(cluster) && text.includes("grampus server start")))
+}
 
 /** The voters in the order of their names, and how many of them writes need. */
 export function majority(cluster: Cluster): { votes: boolean[]; needed: number } {

@@ -42,7 +42,6 @@ export function ClusterPage() {
         </header>
         <Members cluster={data} />
       </section>
-      <WorkerTiles cluster={data} />
       {data.conditions.length > 0 && (
         <section className="cluster-problems" aria-label="Problems">
           {data.conditions.map((each) => (
@@ -51,6 +50,7 @@ export function ClusterPage() {
         </section>
       )}
       {advice.length > 0 && <Advice sentences={advice} />}
+      <WorkerTiles cluster={data} />
       {alone && <Grow cluster={data} />}
       <Facts cluster={data} />
     </main>
