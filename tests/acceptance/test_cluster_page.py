@@ -23,6 +23,17 @@ PAGE = Path(__file__).parents[2] / "docs" / "operations/cluster.md"
 STAYS = re.compile(r"grampus (server|worker) start .*--name (\w+)")
 #: They change nothing, or are refused: they may be said again until the answer is as on the page.
 AGAIN = re.compile(r"grampus (--stale )?(cluster (status|members|recover|restore)|kv)")
+#: The parts of the pages' output that differ from run to run.
+VARYING = (
+    r"/home/you|\d{4}-\d\d-\d\d [\d:]{8}",
+    r"\b[a-z2-7]{16}\b",  # IDs
+    r"(?<=term )\d+|(?<=entry )\d+|(?<=up to )\d+|(?<=version   )\d+|^\d+$",
+    r"\d+(?= (entries|applied|slots))",
+    r"(?<=for )\d+s|\d+ s(?= ago)",
+    r"(?<=follows  |silent   )\d+|\d+ %|[\d.]+ GiB",  # members
+    r"(no server responds at \S+ )?Connection refused",  # It may have been reset instead.
+    r"^s\d(?= leads in place)|[\d.]+(?= m?s  )|(?<=  )\d+$",  # the drill
+)
 
 
 class Shell:
@@ -85,7 +96,8 @@ def test_the_page_about_clusters_is_true(shell: Shell) -> None:
         page = page.replace(f"127.0.0.1:{port}", f"127.0.0.1:{free}")
     commands = commands_of(page)
     assert len(commands) > 20
-    for command, wanted in commands:
+    for command, shown in commands:
+        wanted = re.sub("|".join(VARYING), "…", shown, flags=re.MULTILINE)
         end = time.monotonic() + PATIENCE
         while not comes_out(wanted, out := _said(shell, command)):
             assert AGAIN.match(command), (command, out, wanted)

@@ -13,12 +13,15 @@ import pytest
 from tests.acceptance.node import Ground
 from tests.acceptance.test_cluster_from_secret import Peers
 from tests.monitoring import samples, unpack, used_metrics
+from tests.pages import comes_out, commands_of
 from tests.ports import free_port
 from tests.promises.analytics import fill_experiment, write_files
 from tests.promises.production import FILES
 from tests.receivers import receiving
 from tests.unit.cli_caller import caller
 from tests.waiting import PATIENCE, until
+
+SECURITY_PAGE = Path(__file__).parents[2] / "docs/operations/security.md"
 
 
 @pytest.fixture(scope="module")
@@ -43,6 +46,7 @@ def grampus(ground, tmp_path, monkeypatch, capfd):
     def run(line):
         code, out, err = call(*shlex.split(line))
         assert code == 0, out + err
+        run.stderr = err
         return out.strip() or err.strip()
 
     return run
@@ -314,6 +318,8 @@ def test_a_cluster_is_maintained(cluster, grampus):
     assert "ca.pem" in grampus("cluster expiry")
     copy = cluster.folder_of("c") / "tls/ca.pem"
     old, new = copy.read_text(), grampus("cluster renew-ca")
+    ((_, shown),) = commands_of(SECURITY_PAGE.read_text())
+    assert comes_out(re.sub(r"\d+", "…", shown), grampus.stderr)
     assert new not in old
     until(lambda: new in copy.read_text())
     check_tools_without_a_leader(cluster, grampus)

@@ -51,6 +51,7 @@ def test_the_user_page_is_true(ground: Ground, client: Client) -> None:
         words = [f"{folder}/{word}" if word in FILES else word for word in words]
         done = ground.cli(*words, timeout=120)
         assert done.returncode == 0, done.stderr
+        wanted = re.sub(r"\d+ B|\S+(?= ago)|\byou\b", "…", wanted)
         assert comes_out(wanted, done.stdout), (command, done.stdout)
     assert "rows = 3" in Path(folder, "executed.ipynb").read_text()
     page = PAGE.read_text()

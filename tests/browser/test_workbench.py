@@ -16,6 +16,7 @@ from playwright.sync_api import Browser, BrowserContext, Page
 
 from tests.acceptance.node import Ground, Node
 from tests.browser.conftest import PICTURES
+from tests.pages import comes_out, commands_of
 from tests.ports import free_port
 from tests.waiting import until
 
@@ -156,6 +157,8 @@ def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -
     assert ground.cli("note", "put", str(note)).returncode == 0
     opened = ground.cli("workbench", "a.ipynb", "--no-browser", timeout=PATIENCE)
     assert opened.returncode == 0, opened.stderr
+    ((_, wanted),) = commands_of((Path(__file__).parents[2] / "docs/data/workbench.md").read_text())
+    assert comes_out(wanted.replace("8472", "…"), opened.stderr + opened.stdout)
     page = browser.new_page(viewport={"width": 1200, "height": 900})
     try:
         page.goto(opened.stdout.strip(), timeout=PATIENCE * 1000)
