@@ -432,6 +432,8 @@ async def test_waiting_for_another_download_counts_as_progress(tmp_path, monkeyp
         assert all(await asyncio.gather(*(fetch(partial(seen.append, name)) for name in "ab")))
         s3.fault = lambda request: 500
         assert not await fetch(partial(seen.append, "a failure is no progress"))
+        s3.fault = lambda request: None
+        assert not await fetch(partial(seen.append, "nor is the pause after it"))
         assert "".join(seen) == "ab" * 3 + "a" + "b" * 4
 
 
