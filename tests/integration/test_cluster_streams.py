@@ -103,6 +103,7 @@ async def test_a_stored_blob_does_not_wait_for_a_slow_upload_of_itself(tmp_path,
         assert not slow.done()
         leader.wire.release.set()
         await slow
+        assert not leader.streams._early
 
 
 @looped
