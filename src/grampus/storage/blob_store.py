@@ -355,7 +355,13 @@ class LocalBlobStore:
                 os.unlink(path)
 
     def append(
-        self, hash: str, offset: int, data: bytes, last: bool, by: str = "", size: int = 0
+        self,
+        hash: str,
+        offset: int,
+        data: bytes | memoryview,
+        last: bool,
+        by: str = "",
+        size: int = 0,
     ) -> None:
         """Appends a part of a transfer. The parts arrive in order, and the `last` one completes the
         blob. If the disk is full, the parts before it are deleted, because the log needs space.

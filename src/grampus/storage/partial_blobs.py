@@ -26,7 +26,7 @@ class PartialBlob:
         self.digest, self.size = hashlib.sha256(), 0
         self.active_at = time.monotonic()
 
-    def write(self, offset: int, data: bytes, last: bool) -> None:
+    def write(self, offset: int, data: bytes | memoryview, last: bool) -> None:
         """Adds a piece, except for the bytes that are here already: a sender may repeat one that it
         gave up on. Raises InvalidInput if there would be a gap."""
         if offset > self.size:

@@ -13,7 +13,6 @@ import os
 from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
-from typing import cast
 
 from grampus.clock import Clock
 from grampus.domain.cluster.bucket import SMALL_BYTES as SMALL_BYTES
@@ -216,8 +215,8 @@ class Transfers:
     async def _copy_parts(self, bucket: Bucket, stored: StoredObject) -> None:
         hash, size = stored.hash, stored.size
 
-        async def store(offset: int, part: memoryview) -> None:
-            data, is_last = cast("bytes", part), offset + PART_BYTES >= size
+        async def store(offset: int, data: memoryview) -> None:
+            is_last = offset + PART_BYTES >= size
             await on_blob_thread(self.local.append, hash, offset, data, is_last, _SENDER, size)
 
         await _read_parts(bucket, stored, self.local.received(hash, _SENDER), store)
