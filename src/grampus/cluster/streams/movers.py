@@ -30,7 +30,7 @@ IDLE_S = 60.0
 #: A mover is killed after this many times `Job.stall_s` without a report. Its disk may hang.
 SILENCE_FACTOR = 3
 #: If the processor is scarce, Raft comes first. A worker's movers rank with its tasks instead.
-SERVER_NICENESS = 10
+SERVER_NICENESS = 5
 
 
 class Arrival(NamedTuple):
