@@ -13,7 +13,7 @@ from stream_nodes import streaming
 from grampus.cluster import blob_upload
 from grampus.cluster.streams import client, detours, grants, movers
 from grampus.cluster.streams.client import Remote, StreamClient
-from grampus.consensus.membership.status import MemberLoad, advice_on_streams
+from grampus.consensus.membership.status import MemberLoad, advice_on_streams, advice_on_version
 from grampus.errors import InvalidInput, NotFound, NotLeader, Refused, ServerUnreachable
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, OpenStream, PutBlob
@@ -320,3 +320,11 @@ def test_the_status_names_the_nodes_that_cannot_stream():
     assert "worker w1 with a (the connection was closed)." in advice
     assert advice.startswith("In the last hour")  # The cause may have been fixed since.
     assert advice_on_streams(rows[1:], loads.get) == []
+
+
+@pytest.mark.parametrize(("version", "is_slower"), [(0, False), (10, True), (11, False)])
+def test_the_status_says_that_an_older_server_cannot_stream(version, is_slower):
+    versions = {"a": 12, "b": version}
+    rows = [SimpleNamespace(name=n, role="voter", apply_version=v) for n, v in versions.items()]
+    (advice,) = advice_on_version(rows, 10, ("b",))
+    assert ("slower path" in advice) == is_slower
