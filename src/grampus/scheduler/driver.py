@@ -270,15 +270,15 @@ class SchedulerDriver:
         deleted, has_deleted_workflow = [], False
         lost: dict[tuple[str, str], list[str]] = {}
         for event in events:
-            if isinstance(event, RunFinished):
+            if type(event) is RunFinished:
                 self._assignments.forget_run(event.run)
-            elif isinstance(event, RunDeleted):
+            elif type(event) is RunDeleted:
                 deleted.append(event.run)
-            elif isinstance(event, WorkflowDeleted):
+            elif type(event) is WorkflowDeleted:
                 has_deleted_workflow = True
-            elif isinstance(event, WorkerMarkedSilent):
+            elif type(event) is WorkerMarkedSilent:
                 log.warning("worker %s is unreachable: it has sent no heartbeat", event.worker)
-            elif isinstance(event, AttemptFinished) and event.state == AttemptState.LOST:
+            elif type(event) is AttemptFinished and event.state == AttemptState.LOST:
                 name = f"{event.run}/{event.task}.{event.attempt}"
                 lost.setdefault((event.worker, event.error), []).append(name)
         for (worker, why), names in lost.items():

@@ -68,11 +68,11 @@ class SessionDriver:
     def on_commit(self, index: int, events: Sequence[object]) -> None:
         """Passes begun, revoked and ended sessions to the core."""
         for event in events:
-            if isinstance(event, SessionBegan):
+            if type(event) is SessionBegan:
                 self._inbox.append(SessionAdded(event.session, event.ttl))
-            elif isinstance(event, SessionOver):
+            elif type(event) is SessionOver:
                 self._inbox.append(SessionRemoved(event.revision, event.session))
-            elif isinstance(event, SessionRevoked):
+            elif type(event) is SessionRevoked:
                 self._inbox.append(Revoked(event.session))
 
     async def keep_alive(self, session: int) -> None:
