@@ -118,7 +118,7 @@ class RunNotifier:
         for fact in facts:
             if isinstance(fact, Event):
                 self._last_change = index
-                self.access_changes += type(fact) is AccessChanged
+                self.access_changes += isinstance(fact, AccessChanged)
                 for waiter in self._waiters.get(fact.run, ()):
                     if waiter.is_woken_by(fact):
                         waiter.wake()

@@ -93,11 +93,11 @@ class ServerGateway:
         """Wakes the gateway if events change endpoints. This runs for every commit, so it mostly
         checks only the types of events."""
         for fact in facts:
-            if type(fact) in (EndpointChanged, ServiceChanged) or (
-                type(fact) is AttemptFinished and (fact.session, fact.n) in self._known
+            if isinstance(fact, (EndpointChanged, ServiceChanged)) or (
+                isinstance(fact, AttemptFinished) and (fact.session, fact.n) in self._known
             ):
                 self._changed.set()
-            elif type(fact) is AccessChanged:
+            elif isinstance(fact, AccessChanged):
                 self._access_changed.set()
 
     def status(self) -> GatewayStatus:

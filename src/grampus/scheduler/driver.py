@@ -270,15 +270,15 @@ class SchedulerDriver:
         deleted, has_deleted_workflow = [], False
         lost: dict[tuple[str, str], list[str]] = {}
         for event in events:
-            if type(event) is RunFinished:
+            if isinstance(event, RunFinished):
                 self._assignments.forget_run(event.run)
-            elif type(event) is RunDeleted:
+            elif isinstance(event, RunDeleted):
                 deleted.append(event.run)
-            elif type(event) is WorkflowDeleted:
+            elif isinstance(event, WorkflowDeleted):
                 has_deleted_workflow = True
-            elif type(event) is WorkerMarkedSilent:
+            elif isinstance(event, WorkerMarkedSilent):
                 log.warning("worker %s is unreachable: it has sent no heartbeat", event.worker)
-            elif type(event) is AttemptFinished and event.state == AttemptState.LOST:
+            elif isinstance(event, AttemptFinished) and event.state == AttemptState.LOST:
                 name = f"{event.run}/{event.task}.{event.attempt}"
                 lost.setdefault((event.worker, event.error), []).append(name)
         for (worker, why), names in lost.items():

@@ -68,11 +68,11 @@ class SessionDriver:
     def on_commit(self, index: int, events: Sequence[object]) -> None:
         """Passes begun, revoked and ended sessions to the core."""
         for event in events:
-            if type(event) is SessionBegan:
+            if isinstance(event, SessionBegan):
                 self._inbox.append(SessionAdded(event.session, event.ttl))
-            elif type(event) is SessionOver:
+            elif isinstance(event, SessionOver):
                 self._inbox.append(SessionRemoved(event.revision, event.session))
-            elif type(event) is SessionRevoked:
+            elif isinstance(event, SessionRevoked):
                 self._inbox.append(Revoked(event.session))
 
     async def keep_alive(self, session: int) -> None:
