@@ -8,6 +8,7 @@ The experiment is in tables with the columns and indexes of MLflow's that the li
 
 from __future__ import annotations
 
+import multiprocessing
 import os
 import resource
 import sqlite3
@@ -18,6 +19,7 @@ import tempfile
 import time
 import uuid
 from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -25,10 +27,12 @@ from pathlib import Path
 from benchmarks.deploy import write_project
 from benchmarks.node import COMPILED, running
 from benchmarks.node_cost import python_of
+from benchmarks.workflows import spread
 from grampus.experiments.page_marks import read_marks, start_marking
 from grampus.experiments.views.listing import KeptPages, summarize
 from grampus.sdk.deploying.reading import load_project, open_project
 
+ROUNDS, SUBMITS = 5, 21
 TABLES = """
 CREATE TABLE runs (
     run_uuid TEXT PRIMARY KEY, experiment_id, status, lifecycle_stage, user_id, start_time
@@ -39,12 +43,16 @@ CREATE INDEX by_run ON latest_metrics (run_uuid);
 
 
 def cpu_time(work: Callable[[], object]) -> float:
-    times = []
-    for _ in range(3):
-        began = time.process_time()
-        work()
-        times.append(time.process_time() - began)
-    return statistics.median(times)
+    began = time.process_time()
+    work()
+    return time.process_time() - began
+
+
+def afresh(measure: Callable[[int, Path], float], size: int) -> float:
+    """Measures in a fork, because the caches of an earlier round would favor the small size."""
+    forking = multiprocessing.get_context("fork")
+    with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(1, forking) as fork:
+        return fork.submit(measure, size, Path(folder)).result()
 
 
 def load(workflows: int, folder: Path) -> float:
@@ -80,13 +88,13 @@ def compare_submit(commit: str) -> None:
         (job := Path(folder, "job")).mkdir()
         env = {**os.environ, **COMPILED, "GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": node.token}
         times: dict[str, list[float]] = {name: [] for name in pythons}
-        for name in [*pythons] * 7:
+        for name in [*pythons] * SUBMITS:
             command = [pythons[name], "-m", "grampus.cli.main", "submit", "--", "true"]
             before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
             subprocess.run(command, env=env, cwd=job, capture_output=True, check=True)
             times[name].append(sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before)
-    old, new = map(statistics.median, times.values())
-    print(f"submit: {new:.2f} s, which is {new / old:.2f} of {commit}")
+    ratios = [new / old for old, new in zip(*times.values(), strict=True)]
+    print(f"submit: {spread(times['this'])} s, which is {spread(ratios)} of {commit}")
 
 
 def main() -> None:
@@ -95,9 +103,12 @@ def main() -> None:
         ("runs, a server's first list", 5000, list_experiment),
         ("runs, after one has changed", 5000, partial(list_experiment, is_first=False)),
     ):
-        with tempfile.TemporaryDirectory() as one, tempfile.TemporaryDirectory() as other:
-            small, large = measure(size, Path(one)), measure(10 * size, Path(other))
-        print(f"{size} {unit}: {small:.2f} s; ten times as many: {large / small:.1f} times as long")
+        with tempfile.TemporaryDirectory() as folder:
+            measure(2, Path(folder))  # Imports what it needs.
+        pairs = [(afresh(measure, size), afresh(measure, 10 * size)) for _ in range(ROUNDS)]
+        took = statistics.median(small for small, _ in pairs)
+        ratio = spread([large / small for small, large in pairs], 1)
+        print(f"{size} {unit}: {took:.2f} s; ten times as many: {ratio} times as long")
     for commit in sys.argv[1:]:
         compare_submit(commit)
 
