@@ -185,20 +185,22 @@ def measure(python: str, has_bucket: bool, results: int, megabytes: int) -> Figu
         if has_bucket:
             client.set_storage("s3://team/grampus")
         run_wide(client, 1, 2)  # Warms up the workers and the bucket's client.
-        leader = client.cluster().leader
+        term = client.cluster().term
         before = usage(processes)
         run_wide(client, results, megabytes)
         took = time.perf_counter() - before.at
         if not has_bucket:
             wait_for_copies(folder, results * megabytes * 10**6)
         after, copies = usage(processes), list[float]()
+        if client.cluster().term != term:
+            raise SystemExit("the leader has changed: measure again on a quiet machine")
         with putting(client) as latencies:
             run_wide(client, max(results // 4, 1), megabytes)
         with putting(client) as control:
             while sum(copies) < CONTROL_S:
                 copies.append(copy_seconds(results, megabytes))
-        if leader is None or client.cluster().leader != leader:
-            raise SystemExit("the leader has changed: measure again on a quiet machine")
+        if elections := client.cluster().term - term:
+            print(f"{elections} elections took place during the puts, so their p99 means little")
         return Figures(
             run=took,
             nodes=after.nodes - before.nodes,
