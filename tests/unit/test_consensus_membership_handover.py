@@ -107,3 +107,14 @@ def test_hundreds_of_workers_that_reconnect_slowly_do_not_move_the_lead(gets_thr
             known.on_registered(f"other{now}", now)
 
     assert handed_over_after([f"w{n}" for n in range(400)], [], one_in_six_seconds) == after
+
+
+def test_a_starved_server_offers_to_lead_only_after_lasting_complaints():
+    cool_down = CoolDown()
+    for began in (100_000, 200_000):
+        offers = []
+        for now in range(began, began + 40_000, 10_000):
+            cool_down.on_complaint(now)
+            assert cool_down.offers(now)
+            offers.append(cool_down.offers(now, is_starved=True))
+        assert offers == [False, False, False, True]

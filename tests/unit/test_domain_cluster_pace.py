@@ -2,6 +2,7 @@
 
 import pytest
 
+from grampus.consensus.raft.tick_divider import TickDivider
 from grampus.domain.cluster.lease import DEFAULT_LEASE_MS, MIN_LEASE_MS, fence_of
 from grampus.domain.cluster.pace import SMALL_CLUSTER, WorkerPace, barrier_gap_s, patience
 from grampus.scheduler.core.leases import UNREACHABLE_AFTER_MS
@@ -77,3 +78,33 @@ def test_workers_with_attempts_return_before_the_others():
 
 def test_only_servers_with_many_workers_wait_longer_for_each_other():
     assert [patience(n) for n in (0, 100, 101, 201, 10_000)] == [1, 1, 2, 3, 3]
+
+
+@pytest.mark.parametrize("workers", [2, 30])
+def test_a_worker_waits_longer_while_responses_are_slow(workers):
+    pace = pace_of(workers)
+    usual = pace.response_timeout(None)
+    pace.on_response(0.1)
+    assert pace.response_timeout(None) == usual
+    pace.on_response(0.4)
+    pace.on_response(0.01)
+    assert 3 < pace.response_timeout(None) < 4
+    assert pace.response_timeout(10_000) == 2.5
+    pace.on_response(4)
+    assert pace.response_timeout(None) == 4.5
+    for _ in range(100):
+        pace.on_response(0.01)
+    assert pace.response_timeout(None) == usual
+
+
+def test_a_server_is_patient_only_while_many_of_its_ticks_are_late():
+    divider = TickDivider()
+    divider.on_woken(late_s=60)
+    assert divider.patience() == 1
+    for late_s in [0.05, 0] * 50:
+        divider.on_woken(late_s)
+    assert [divider.on_tick() for _ in range(3)] == [False, False, True]
+    assert divider.needs_heartbeat(0)
+    for _ in range(50):
+        divider.on_woken(0.01)
+    assert divider.patience() == 1

@@ -303,6 +303,7 @@ class ServerLink:
             # One slow read barrier must not make hundreds of workers connect again.
             return await self._ping(connection, may_repeat=False)
         if connection is self._control:
+            self._pace.on_response((self._ticks() - sent) / 1000)
             self._skew = 0
             if isinstance(pong, Pong) and pong.now and self._now is not None:
                 self._skew = worker_skew(pong.now, self._now(), self._ticks() - sent)

@@ -12,6 +12,8 @@ that follower if all of this holds:
   take longer to reconnect, so this rule holds for longer the more of them complain.
 - The follower has not itself handed over while workers kept complaining. If every leader is
   equally unreachable, the lead therefore goes round once and then stays.
+- The follower isn't starved of processor time, or the complaints have lasted long. On a starved
+  machine, connections time out at random, and another leader would do no better.
 
 This module does no I/O. Times are in ms since boot.
 """
@@ -28,6 +30,8 @@ from grampus.domain.scalars.duration import format_duration
 #: Time between the first and the last complaint from which a worker counts as cut off: more than
 #: one failed connection. A worker that would move the lead alone needs the longer time.
 PERSISTENCE_MS, LONE_PERSISTENCE_MS = 2_500, 4_000
+#: How long complaints must last before a starved server offers to lead.
+STARVED_PERSISTENCE_MS = 30_000
 #: A complaint is forgotten after this time. A server that has handed over offers to lead again
 #: when no worker has complained for this time, or else after `COOL_DOWN_MS`.
 QUIET_MS, COOL_DOWN_MS = 15_000, 10 * 60_000
@@ -122,17 +126,19 @@ class CoolDown:
 
     def __init__(self) -> None:
         self._handed_over: int | None = None
-        self._last_complaint = 0
+        self._first_complaint = self._last_complaint = 0
 
     def on_handed_over(self, now: int) -> None:
         self._handed_over = self._last_complaint = now
 
     def on_complaint(self, now: int) -> None:
         if now - self._last_complaint > QUIET_MS:
-            self._handed_over = None
+            self._handed_over, self._first_complaint = None, now
         self._last_complaint = now
 
-    def offers(self, now: int) -> bool:
+    def offers(self, now: int, is_starved: bool = False) -> bool:
+        if is_starved and now - self._first_complaint < STARVED_PERSISTENCE_MS:
+            return False
         return self._handed_over is None or now - self._handed_over >= COOL_DOWN_MS
 
 

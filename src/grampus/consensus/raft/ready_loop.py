@@ -175,6 +175,7 @@ class ReadyLoop:
             self._ticks += 1
             self._wake.set()
             now = self._loop.time()
+            self.divider.on_woken(now - due)
             if now - due > TICK_MS / 1000:
                 self._state.log_disk.on_delay(due, now)
             self._proposals.expire(now)

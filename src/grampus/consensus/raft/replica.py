@@ -181,7 +181,12 @@ class RaftReplica:
 
     def set_patience(self, patience: Callable[[], int]) -> None:
         """`patience` returns the factor by which timeouts are longer: see `tick_divider`."""
-        self._ready_loop.divider.patience = patience
+        self._ready_loop.divider.patience_for_workers = patience
+
+    @property
+    def is_starved(self) -> bool:
+        """Whether this server lacks processor time."""
+        return self._ready_loop.divider.is_starved
 
     def subscribe(self, listener: Listener) -> None:
         self._ready_loop.listeners.append(listener)

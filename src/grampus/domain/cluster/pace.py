@@ -1,8 +1,8 @@
 """Decides how often workers talk to the leader and how long they wait for it, by their number.
 
 One thread of the leader answers all workers and runs Raft. So in a large cluster each worker sends
-less, does not reconnect in the same moment as all others, and waits longer for an answer. Nothing
-here changes a cluster of up to SMALL_CLUSTER workers.
+less, does not reconnect in the same moment as all others, and waits longer for an answer. In a
+cluster of up to SMALL_CLUSTER workers, only slow responses change anything.
 
 None of this affects the safety of leases, which count from confirmed keep-alives whenever they are
 sent. But a worker has to be confirmed again before 60 % of a lease are over. So a worker's interval
@@ -37,6 +37,11 @@ URGENT_PART = 0.25
 MAX_STRAIN = 32.0
 #: What a confirmed keep-alive leaves of that factor, and at least of the number of workers.
 DECAY = 0.9
+#: A worker waits this many times as long as the slowest recent response took. Connecting again
+#: would cost a starved server far more than answering.
+SLOW_RESPONSE_FACTOR = 8
+#: What each further response leaves of the slowest one.
+SLOW_RESPONSE_DECAY = 0.95
 
 
 def slowdown(workers: int) -> float:
@@ -64,6 +69,7 @@ class WorkerPace:
         #: The number of workers in the cluster; 0 if it is unknown.
         self.workers = 0
         self._strain = 1.0
+        self._slowest_s = 0.0
 
     @property
     def is_large(self) -> bool:
@@ -74,6 +80,10 @@ class WorkerPace:
         new leader has only some of them at first, so the number falls slowly."""
         self.workers = max(workers, int(self.workers * DECAY))
         self._strain = max(1.0, self._strain * DECAY)
+
+    def on_response(self, took_s: float) -> None:
+        """Handles the round trip of a keep-alive."""
+        self._slowest_s = max(took_s, self._slowest_s * SLOW_RESPONSE_DECAY)
 
     def on_failed(self) -> None:
         """Handles a keep-alive without a response, or a failed round through all servers. The
@@ -102,10 +112,10 @@ class WorkerPace:
 
     def response_timeout(self, lease: int | None) -> float:
         """Returns how long a server may take to answer a keep-alive, or to begin a handshake."""
-        if not self.is_large:
-            return RESPONSE_TIMEOUT_S
-        more = max(self.spread(lease), _within(RESPONSE_TIMEOUT_S * (self._strain - 1), lease))
-        return min(RESPONSE_TIMEOUT_S + more, MAX_RESPONSE_TIMEOUT_S)
+        more = max(0.0, SLOW_RESPONSE_FACTOR * self._slowest_s - RESPONSE_TIMEOUT_S)
+        if self.is_large:
+            more = max(more, self.spread(lease), RESPONSE_TIMEOUT_S * (self._strain - 1))
+        return min(RESPONSE_TIMEOUT_S + _within(more, lease), MAX_RESPONSE_TIMEOUT_S)
 
 
 def _within(seconds: float, lease: int | None) -> float:

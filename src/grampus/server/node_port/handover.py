@@ -99,7 +99,8 @@ class Handover:
         leader, term = replica.members.find(replica.leader_id), replica.term
         if not workers or not leader or self._peers.apply_version_of(leader.id) < REPORT_VERSION:
             return
-        report = WorkersCutOff(replica.id, workers, self._cool_down.offers(self._clock.ticks()))
+        offers = self._cool_down.offers(self._clock.ticks(), replica.is_starved)
+        report = WorkersCutOff(replica.id, workers, offers)
         answer = await self._peers.request(leader.id, report, REPORT_TIMEOUT_S)
         if not isinstance(answer, TakeOver) or not answer.workers or replica.term != term:
             return
