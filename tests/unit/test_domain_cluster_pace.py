@@ -89,12 +89,25 @@ def test_a_worker_waits_longer_while_responses_are_slow(workers):
     pace.on_response(0.4)
     pace.on_response(0.01)
     assert 3 < pace.response_timeout(None) < 4
-    assert pace.response_timeout(10_000) == 2.5
+    assert pace.response_timeout(DEFAULT_LEASE_MS) > 3
+    assert pace.response_timeout(MIN_LEASE_MS) == usual
     pace.on_response(4)
     assert pace.response_timeout(None) == 4.5
     for _ in range(100):
         pace.on_response(0.01)
     assert pace.response_timeout(None) == usual
+
+
+def test_a_quick_connection_ends_the_longer_waits():
+    """Otherwise a leader behind a firewall would use up the lease with a few tries."""
+    pace = pace_of(2)
+    pace.on_connected(1.0)
+    assert pace.response_timeout(None) == 1.5
+    pace.on_response(0.6)
+    pace.on_connected(1.0)
+    assert pace.response_timeout(None) == 4.5
+    pace.on_connected(0.02)
+    assert pace.response_timeout(None) == 1.5
 
 
 def test_a_server_is_patient_only_while_many_of_its_ticks_are_late():

@@ -202,6 +202,7 @@ class ClusterNode:
         )  # fmt: skip
         self._node_port = self._make_node_port()
         replica.set_patience(self._node_port.patience)
+        services.leadership.is_starved = lambda: replica.is_starved
         self._keep_alives = KeepAliveForwarder(
             keys, replica, identity, group, None if encryption is None else encryption.nodes
         )

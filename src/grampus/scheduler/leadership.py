@@ -19,7 +19,7 @@ from typing import Any, Protocol
 
 from grampus.clock import Clock
 from grampus.consensus.interfaces import Replica, Stopped
-from grampus.domain.cluster.pace import barrier_gap_s, patience
+from grampus.domain.cluster.pace import MAX_PATIENCE, barrier_gap_s, patience
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded, first_error
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import BeginLeadership, Command, Refusal
@@ -82,10 +82,12 @@ class Leadership:
         self._background_tasks = background_tasks
         self._driver: SchedulerDriver | None = None
         self._services: Sequence[LeaderService] = ()
+        #: Set by the owner in a cluster. Returns True while this server lacks processor time.
+        self.is_starved: Callable[[], bool] = lambda: False
         self._barrier = SharedBarrier(
             replica.read_barrier,
             lambda: barrier_gap_s(self._count_workers()),
-            lambda: patience(self._count_workers()),
+            lambda: MAX_PATIENCE if self.is_starved() else patience(self._count_workers()),
         )
         #: Set while the scheduler accepts inputs, and so while workers can register.
         self._open = asyncio.Event()

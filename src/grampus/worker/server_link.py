@@ -471,6 +471,7 @@ class ServerLink:
     async def _connect(self, lane: str, address: Address) -> Peer:
         hello = Hello(PROTOCOL_VERSION, lane, "worker", self._name, self._cluster, self._credential)
         frame = CONTROL_FRAME if lane == "control" else BULK_FRAME
+        began = self._ticks()
         connection, welcome = await connect(
             *address,
             self._codec,
@@ -482,6 +483,7 @@ class ServerLink:
             tls=self._tls,
             patient=True,
         )
+        self._pace.on_connected((self._ticks() - began) / 1000)
         try:
             if isinstance(welcome, Welcome) and not self._histories.accept(
                 welcome.history, welcome.revision

@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import math
 
+from grampus.domain.cluster.lease import DEFAULT_LEASE_MS
+
 SMALL_CLUSTER = 20
 #: With more workers than this, regular messages become rarer in proportion.
 FULL_RATE_WORKERS = 100
@@ -85,6 +87,10 @@ class WorkerPace:
         """Handles the round trip of a keep-alive."""
         self._slowest_s = max(took_s, self._slowest_s * SLOW_RESPONSE_DECAY)
 
+    def on_connected(self, took_s: float) -> None:
+        """Handles a handshake. A quick one shows that trying another server is cheap."""
+        self._slowest_s = min(took_s, self._slowest_s)
+
     def on_failed(self) -> None:
         """Handles a keep-alive without a response, or a failed round through all servers. The
         servers may be overloaded, so the worker backs off."""
@@ -112,7 +118,9 @@ class WorkerPace:
 
     def response_timeout(self, lease: int | None) -> float:
         """Returns how long a server may take to answer a keep-alive, or to begin a handshake."""
-        more = max(0.0, SLOW_RESPONSE_FACTOR * self._slowest_s - RESPONSE_TIMEOUT_S)
+        more = 0.0
+        if lease is None or lease >= DEFAULT_LEASE_MS:  # A short lease has no time to spare.
+            more = max(more, SLOW_RESPONSE_FACTOR * self._slowest_s - RESPONSE_TIMEOUT_S)
         if self.is_large:
             more = max(more, self.spread(lease), RESPONSE_TIMEOUT_S * (self._strain - 1))
         return min(RESPONSE_TIMEOUT_S + _within(more, lease), MAX_RESPONSE_TIMEOUT_S)
