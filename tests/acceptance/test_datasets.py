@@ -78,6 +78,7 @@ def ground(tmp_path):
     return Ground(tmp_path)
 
 
+@pytest.mark.rotates("containment")
 @pytest.mark.parametrize("containment", ["pid-namespace", "subreaper"])
 def test_a_killed_writer_leaves_nothing_behind(ground, containment):
     ground.env["GRAMPUS_CONTAINMENT"] = containment
@@ -265,7 +266,7 @@ GATED = (
 )
 
 
-@pytest.mark.rotates("containment", always=["pid-namespace"])
+@pytest.mark.rotates("containment")
 @pytest.mark.parametrize("containment", ["pid-namespace", "subreaper"])
 def test_a_writer_and_its_copy_outlive_the_worker(ground, containment):
     ground.env["GRAMPUS_CONTAINMENT"] = containment

@@ -356,6 +356,7 @@ def test_disconnects_an_admitted_client_that_violates_the_protocol(
 
 
 @pytest.mark.parametrize("encrypted", [False, True], ids=["plain", "tls"])
+@pytest.mark.rotates("seed")
 @pytest.mark.parametrize("seed", range(5))
 def test_leaves_nothing_behind_after_many_connections_and_aborts(
     seed: int, encrypted: bool, tmp_path: Path, caplog: pytest.LogCaptureFixture

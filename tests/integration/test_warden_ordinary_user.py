@@ -23,11 +23,14 @@ ROOT = Path(__file__).parents[2]
 #: seen and ended. For leases, for the size of output files and for imports of a warm attempt it
 #: makes no difference; a subreaper shows in some files that it finds and ends all processes.
 BY_THE_USER = ("mounts", "numbers", "process", "hidden_data")
-#: Root runs all of these for each commit, and an ordinary user one group.
+#: Root runs all of these for each commit, and an ordinary user one.
 IN_TURN = [
-    ("attempts", "endpoints"),
-    ("deaths", "succession"),
-    ("ending", "patience"),
+    ("attempts",),
+    ("endpoints",),
+    ("deaths",),
+    ("succession",),
+    ("ending",),
+    ("patience",),
     ("warm",),
     ("warm_ends",),
 ]

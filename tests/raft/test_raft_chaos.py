@@ -8,7 +8,7 @@ from tests.raft.chaos import Disk, World
 
 
 @pytest.mark.parametrize("seed", range(40))
-@pytest.mark.rotates("seed", always=range(5))
+@pytest.mark.rotates("seed")
 def test_nothing_is_lost_diverges_or_goes_back(seed: int) -> None:
     world = World(seed)
     assert world.acknowledged > 50

@@ -8,7 +8,7 @@ from tests.simulation.play import Seeds, in_turn, soaks
 
 SEEDS = Seeds(run_seed, MODULE)
 #: Together, these seeds contain every fault and rare event.
-COVERING = (1, 4)
+COVERING = (1, 2)
 
 
 def test_a_clone_never_repeats_what_its_original_still_runs() -> None:

@@ -187,6 +187,7 @@ def test_a_run_that_timed_out_cleans_up_and_can_be_retried():
     assert (world.state(), world.ran) == ("SUCCEEDED", {"a": 1, "b": 1, "cleanup": 2})
 
 
+@pytest.mark.rotates("seed")
 @pytest.mark.parametrize("seed", range(5))
 def test_a_retry_repeats_only_what_failed(seed):
     world = DynamicWorld(mapped, seed=seed)

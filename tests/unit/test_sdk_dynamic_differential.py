@@ -37,6 +37,7 @@ def test_idioms(tmp_path, body):
     assert_same(write_dynamic(tmp_path, body))
 
 
+@pytest.mark.rotates("seed", always=range(2))
 @pytest.mark.parametrize("seed", range(15))
 def test_generated_programs(tmp_path, seed):
     assert_same(write_dynamic(tmp_path, generated_dynamic(seed)))
