@@ -88,7 +88,7 @@ class BucketHttp:
     ) -> Answer:
         """Raises RequestFailed unless the response is a success, whose body goes to `receive`.
 
-        A `body` in pieces needs a content-length. Its errors and those of `receive` pass unchanged.
+        A `body` in pieces needs a content-length. Errors from it or from `receive` pass unchanged.
         After a timeout or a cancellation, their thread may still handle what has arrived."""
         with _explained():
             parts = urlsplit(url)

@@ -17,7 +17,7 @@ SYNC_BYTES = 32 << 20
 
 
 class WrongBytes(OSError):
-    """The received bytes aren't those of the blob."""
+    """The received bytes don't match the blob."""
 
 
 class ReceivedFile:

@@ -10,7 +10,7 @@ from grampus.storage.bucket_http import BUFFER_BYTES, RequestFailed
 
 #: The file is synced after this many bytes. One huge sync at the end would hold up other writers.
 SYNC_BYTES = 64 << 20
-#: Keeps these bytes apart from those of a server. No node can have this name.
+#: Keeps these bytes apart from a server's. No node can have this name.
 _SENDER = "/bucket"
 
 
