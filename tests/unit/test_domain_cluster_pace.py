@@ -121,3 +121,7 @@ def test_a_server_is_patient_only_while_many_of_its_ticks_are_late():
     for _ in range(50):
         divider.on_woken(0.01)
     assert divider.patience() == 1
+
+
+def test_each_failure_doubles_the_timeout_in_a_large_cluster():
+    assert [pace_of(21, failures).response_timeout(None) for failures in (1, 2)] == [3.0, 4.5]
