@@ -11,11 +11,14 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import psutil
 import pytest
 from cli_node import Node, published
 
+from grampus.cli.kv import foreground
+from grampus.cli.kv.lock import run
 from grampus.errors import (
     InvalidInput,
     LockLost,
@@ -229,17 +232,63 @@ def test_a_lock_passes_on_once_its_processes_have_stopped(client: Client, is_bro
     child = (
         'trap "sleep 0.2; echo told; exit" TERM; echo $$; for n in $(seq 400); do sleep 0.05; done'
     )
-    process = lock("--ttl", "10s", "job", "sh", "-c", f"sh -c '{child}'; echo next step")
-    assert process.stdout is not None
-    pid = int(process.stdout.readline())
-    if is_broken:
-        client.kv.delete(client.holders.lock("job").holder.key)
-    else:
-        process.terminate()
-    assert process.wait(PATIENCE) == (4 if is_broken else 143)
-    assert (alive(pid), client.holders.locks()) == (False, [])
-    out, err = process.communicate()
+    with lock("--ttl", "10s", "job", "sh", "-c", f"sh -c '{child}'; echo next step") as process:
+        assert process.stdout is not None
+        pid = int(process.stdout.readline())
+        if is_broken:
+            client.kv.delete(client.holders.lock("job").holder.key)
+        else:
+            process.terminate()
+        assert process.wait(PATIENCE) == (4 if is_broken else 143)
+        assert (alive(pid), client.holders.locks()) == (False, [])
+        out, err = process.communicate()
     assert (out, "somebody broke" in err) == ("told\n", is_broken)
+
+
+def held_lock(left: float = 10) -> SimpleNamespace:
+    session = SimpleNamespace(left=left, _is_revoked=True, _time_to_stop=lambda: 10)
+    return SimpleNamespace(name="job", token=1, held=True, session=session)
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_signal_during_the_start_stops_the_children_too(monkeypatch, number) -> None:
+    children = []
+    popen = subprocess.Popen
+
+    def start_slowly(*arguments, **options):
+        process = popen(*arguments, stdout=subprocess.PIPE, **options)
+        with process.stdout:
+            children.append(int(process.stdout.readline()))
+        signal.raise_signal(number)
+        return process
+
+    monkeypatch.setattr(foreground, "subprocess", SimpleNamespace(Popen=start_slowly))
+    assert run(held_lock(), 10, ["sh", "-c", "sleep 20 & echo $!; wait"]) == 128 + number
+    assert not alive(children[0])
+
+
+@pytest.mark.parametrize("is_broken", [True, False])
+def test_a_step_that_starts_just_before_the_signal_is_stopped(
+    tmp_path, monkeypatch, is_broken
+) -> None:
+    started = tmp_path / "started"
+    started.touch()
+    list_children = psutil.Process.children
+
+    def list_slowly(process, **options):
+        found = list_children(process, **options)
+        if process.ppid() == os.getpid():
+            time.sleep(0.1)
+        return found
+
+    monkeypatch.setattr(psutil.Process, "children", list_slowly)
+    steps = f"for n in $(seq 200); do sleep 20 & echo $! >> '{started}'; sleep 0.04; done"
+    if is_broken:
+        with pytest.raises(LockLost):
+            run(held_lock(left=0), 10, ["sh", "-c", steps])
+    else:
+        assert run(held_lock(), 10, ["sh", "-c", f"kill $PPID; {steps}"]) == 143
+    assert [pid for pid in started.read_text().split() if alive(int(pid))] == []
 
 
 def test_a_command_does_not_outlive_a_killed_holder(node: Node) -> None:

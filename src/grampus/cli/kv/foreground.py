@@ -41,12 +41,12 @@ def running(
     variables: dict[str, str],
     *,
     dies_with_us: bool = False,
-    before_term: Callable[[int], None] = lambda pid: None,
+    send: Callable[[subprocess.Popen[bytes], int], None] = subprocess.Popen.send_signal,
 ) -> Iterator[subprocess.Popen[bytes]]:
     """Starts the command, and passes signals on to it during the block.
 
     `dies_with_us`: on Linux, the command is killed if this process is.
-    `before_term`: called with the command's process ID before SIGTERM is passed on."""
+    `send`: passes a signal on to the command."""
     prepare = parent_death_hook() if dies_with_us and IS_LINUX else None
     process: subprocess.Popen[bytes] | None = None
     early: list[int] = []
@@ -55,9 +55,7 @@ def running(
         if process is None:
             early.append(number)
         elif number != signal.SIGINT:  # The terminal sends Ctrl-C to the command too.
-            if number == signal.SIGTERM and process.returncode is None:
-                before_term(process.pid)
-            process.send_signal(number)
+            send(process, number)
 
     with _handling_signals(pass_on):
         try:
@@ -68,7 +66,7 @@ def running(
             why = error.strerror or error
             raise UsageError(f"{command[0]} cannot be started: {why}") from None
         for number in early:
-            process.send_signal(number)
+            send(process, number)
         yield process
 
 

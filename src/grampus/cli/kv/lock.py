@@ -7,6 +7,7 @@ is broken, SIGTERM comes at once. Only the fencing token protects against detach
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import time
 from collections.abc import Sequence
@@ -29,14 +30,14 @@ def run(lock: Lock, ttl: float, command: Sequence[str]) -> int:
 
     Raises LockLost if the lock was lost before the command ended."""
     variables = {"GRAMPUS_LOCK": lock.name, "GRAMPUS_FENCING_TOKEN": str(lock.token)}
-    # A shell that dies of SIGTERM leaves its children running, so they are noted beforehand.
     stopping: list[psutil.Process] = []
 
-    def note_children(pid: int) -> None:
-        with suppress(psutil.Error):
-            stopping.extend(psutil.Process(pid).children(recursive=True))
+    def send(process: subprocess.Popen[bytes], number: int) -> None:
+        if process.poll() is None:
+            with suppress(psutil.Error):
+                stopping.extend(_signal(psutil.Process(process.pid), number))
 
-    with running(command, variables, dies_with_us=True, before_term=note_children) as process:
+    with running(command, variables, dies_with_us=True, send=send) as process:
         ended = _supervise(process, lock, ttl)
         _stop(stopping, lock, ttl)
     if ended:
@@ -72,15 +73,29 @@ def _stop(left: list[psutil.Process], lock: Lock, ttl: float) -> None:
     get SIGTERM only when it has ended."""
     asked: set[psutil.Process] = set()
     while (left := _with_descendants(left)) and lock.session._time_to_stop() >= KILL_LEFT * ttl:
-        for each in left:
+        for each in list(left):
             with suppress(psutil.Error):
                 if each not in asked and each.parent() not in left:
                     asked.add(each)
-                    each.terminate()
+                    left += _signal(each, signal.SIGTERM)
         time.sleep(POLL_INTERVAL_S)
     for each in left:
         with suppress(psutil.Error):
             each.kill()
+
+
+def _signal(process: psutil.Process, number: int) -> list[psutil.Process]:
+    """Sends a signal, and returns the descendants that the process had at that moment.
+
+    A shell that dies of the signal leaves its children running, and they can't be found afterwards.
+    It is suspended while they are listed, so that it can't start another one."""
+    process.suspend()
+    try:
+        return process.children(recursive=True)
+    finally:
+        with suppress(psutil.Error):
+            process.send_signal(number)
+            process.resume()
 
 
 def _with_descendants(processes: list[psutil.Process]) -> list[psutil.Process]:
