@@ -387,7 +387,7 @@ def _being_stopped(
     else:
         text += (
             ": its grace period is over and it is being killed; waits until all its processes are"
-            " gone"
+            " gone and any output is uploaded"
         )
     until = kill if now < kill else None
     yield Reason(code="ending", text=text, since=since, until=until, names=(last.worker,))
