@@ -263,7 +263,9 @@ def test_a_signal_during_the_start_stops_the_children_too(monkeypatch, number) -
         return process
 
     monkeypatch.setattr(foreground, "subprocess", SimpleNamespace(Popen=start_slowly))
-    assert run(held_lock(), 10, ["sh", "-c", "sleep 20 & echo $!; wait"]) == 128 + number
+    # The script ends its child, and leaves its grandchild behind.
+    script = "trap 'kill -9 $!; wait; exit 9' TERM HUP; (sleep 20 & echo $!; wait) & wait"
+    assert run(held_lock(), 10, ["sh", "-c", script]) == 9
     assert not alive(children[0])
 
 
