@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
+from grampus.cli.cluster.status import _print_members
 from grampus.consensus.members import REPLACED, Conf, MemberChange, Members
 from grampus.consensus.membership.conditions import ClusterView, advice
 from grampus.consensus.membership.policy import (
@@ -188,6 +191,14 @@ def test_a_server_that_answers_and_has_a_problem_is_named() -> None:
     why = "its disk has no room for the ledger"
     rows = member_statuses(members([1, 2, 3]), 1, close(1, 2, 3), 1000, {3: why})
     assert advice(ClusterView(rows, 3, "a", 1)) == [f"c: {why}."]
+
+
+def test_the_last_load_of_a_silent_server_is_not_shown(capsys) -> None:
+    progress, load = close(1, 2, silent=(3,)), MemberLoad(5, 1 << 30)
+    rows = member_statuses(members([1, 2, 3]), 1, progress, 1000, {}, load=lambda name: load)
+    _print_members(SimpleNamespace(members=rows))
+    _, *lines = capsys.readouterr().out.splitlines()
+    assert ["5 %" in line or "GiB" in line for line in lines] == [True, True, False]
 
 
 def test_servers_with_problems_with_logs_are_named() -> None:

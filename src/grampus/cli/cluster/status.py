@@ -83,6 +83,8 @@ def _print_members(found: ClusterInfo) -> None:
         behind = "" if each.behind is None else f"{each.behind:,}"
         cpu = "" if each.cpu is None else f"{each.cpu} %"
         free = "" if each.memory is None else f"{each.memory / 2**30:.1f} GiB"
+        if each.state == "silent":
+            cpu = free = ""  # Its last report may be old.
         rows.append(
             (each.name, each.role, each.state, behind, cpu, free, each.address, each.complaint)
         )
