@@ -135,3 +135,12 @@ async def test_the_next_address_is_tried_before_the_route_counts_as_missing(monk
             assert raised.value.has_no_route
             monkeypatch.setattr(socket, "getaddrinfo", lambda *asked: dead + look_up(*asked))
             assert (await s3.get()).body == b"hello"
+
+
+@pytest.mark.parametrize(("code", "is_refusal"), [(b"RequestTimeout", False), (b"BadDigest", True)])
+@looped
+async def test_a_timeout_of_the_store_is_no_refusal(code, is_refusal):
+    async with store(b"HTTP/1.1 400 Bad Request\r\n\r\n<Code>%s</Code>" % code) as s3:
+        with pytest.raises(RequestFailed, match=f"with 400 {code.decode()}") as raised:
+            await s3.get()
+    assert raised.value.is_refusal == is_refusal

@@ -242,6 +242,8 @@ def _read(response: HTTPResponse, receive: Receive | None) -> Answer:
         # The rest of an error can repeat the signature.
         code = re.search(rb"<Code>(\w{1,60})</Code>", body)
         reason = f"{status} {code[1].decode()}" if code else status
+        if code and code[1] == b"RequestTimeout":
+            status = 408  # S3 sends this with 400, although another try can succeed.
         raise RequestFailed(f"it responded with {reason}", status)
     is_versioned = response.headers.get("x-amz-version-id", "null") != "null"
     return Answer(bytes(body), response.headers.get("etag", ""), is_versioned)
