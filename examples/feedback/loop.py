@@ -76,6 +76,8 @@ def choose_batch() -> None:
     # A request counts once it has a rent, and only with its first one.
     labels = pd.read_parquet("labels").dropna(subset="rent").drop_duplicates("id")
     new = read_traffic().merge(labels[~labels.id.isin(known)], on="id")
+    if wrong := list(new.id[new.rent.abs() == np.inf]):  # A stored batch can't be corrected.
+        raise ValueError(f"correct the rent of these requests: {', '.join(wrong)}")
     if not new.empty:
         print("mean error:", (new.output - new.rent).abs().groupby(new.version).mean().to_dict())
         new[[*FEATURES, "rent"]].to_parquet(BATCH)

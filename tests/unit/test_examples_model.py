@@ -323,8 +323,9 @@ def test_the_feedback_loop_learns_each_label_once(dies, tmp_path, monkeypatch):
         learned[hash_data({"x": x.to_numpy(), "y": y.to_numpy()})] = list(y)
         assert dies != "after the update"
 
-    def learn(*labels):
-        pd.DataFrame({"id": map(str, labels), "rent": labels}).to_parquet("labels/all.parquet")
+    def learn(*labels, rent=None):
+        rows = pd.DataFrame({"id": map(str, labels), "rent": rent or labels})
+        rows.to_parquet("labels/all.parquet")
         loop.rent_learn.local()
 
     monkeypatch.syspath_prepend(Path(__file__).parents[2] / "examples/feedback")
@@ -339,6 +340,8 @@ def test_the_feedback_loop_learns_each_label_once(dies, tmp_path, monkeypatch):
     records = flats.add_prefix("input_").assign(id=list("1234"), row=0, status=200)
     records.assign(output=1, version=1).to_parquet("traffic/records.parquet")
 
+    with pytest.raises(Exception, match="correct the rent of these requests: 2"):
+        learn(1, 2, rent=[1, np.inf])
     with pytest.raises(Exception, match=dies):
         learn(1, 2)
     dies = "never"
