@@ -21,6 +21,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.sdk.client import Client
 from grampus.sdk.datasets import folders, parts, registry
+from grampus.storage import blob_checks
 from tests.unit.datasets_site import change
 
 BIG = random.Random(1).randbytes(40 * CHUNK_BYTES)
@@ -331,3 +332,25 @@ def test_publishing_names_unknown_datasets_and_hidden_files(grampus):
     for cursor in (b"2", b"22"):
         write("data", **{"sub/cursor": cursor})
         assert "dataset shop has its own copy of data/sub/cursor, so" in apply(report)
+
+
+def test_a_download_has_the_server_repair_a_damaged_part(node, datasets, monkeypatch):
+    # A failing disk changes a file's bytes, but not its times.
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    datasets.put("shop", "data")
+    path = node.blobs.path(max(dict(node.blobs.hashes()), key=node.blobs.size))
+    good, asked = path.read_bytes(), []
+    path.write_bytes(good[::-1])
+    # Like a server of an earlier release.
+    monkeypatch.setattr(node.blobs, "distrust", asked.append)
+    with pytest.raises(Refused, match="is damaged"):
+        datasets.get("shop", "copy")
+    assert asked == [path.name]
+    # Like a server of a cluster, which fetches another's copy.
+    monkeypatch.setattr(node.blobs, "distrust", lambda hash: path.write_bytes(good))
+    datasets.get("shop", "copy")
+    assert Path("copy/big").read_bytes() == BIG
+    path.write_bytes(good[::-1])
+    del node.blobs.distrust
+    with pytest.raises(Refused, match="is missing"):
+        datasets.get("shop", "other")

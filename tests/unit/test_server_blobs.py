@@ -31,6 +31,7 @@ from grampus.server.bucket.blobs import TieredBlobs
 from grampus.server.maintenance import blob_repair, blob_replication, blob_sender
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
+from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
 from tests.looped import busy_threads, looped
 
@@ -396,3 +397,26 @@ async def test_a_finished_upload_does_not_count_any_more(tmp_path: Path) -> None
         data = b"%d" % number
         await desk.answer(piece(content_hash(data), data, last=True), "w1", 0)
     assert list((tmp_path / "incoming").iterdir()) == []
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+@looped
+async def test_no_client_gets_all_of_a_copy_that_was_damaged_after_its_check(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_large: bool
+) -> None:
+    # A failing disk changes a file's bytes, but not its times.
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    monkeypatch.setattr("grampus.server.bucket.blobs.PIECE", 2)
+    monkeypatch.setattr("grampus.server.bucket.blobs.RECHECK_BYTES", 5 - is_large)
+    disks, here, others = three_servers(tmp_path)
+    transfers: Any = SimpleNamespace(local=here, find=AsyncMock(return_value=None))
+    blobs, hash = TieredBlobs(disks, transfers), others.stores[3].put(b"right")
+    for store in (here, others.stores[2]):
+        store.path(store.put(b"right")).write_bytes(b"night")
+    if is_large:
+        pieces = blobs.open(hash)
+        assert [await anext(pieces), await anext(pieces)] == [b"ni", b"gh"]
+        with pytest.raises(ServerUnreachable, match="damaged"):
+            await anext(pieces)
+    assert [piece async for piece in blobs.open(hash)] == [b"ri", b"gh", b"t"]
+    assert here.path(hash).read_bytes() == b"right"

@@ -5,12 +5,13 @@ import asyncio
 import pytest
 
 from grampus.domain.cluster.copying import StillCopying
-from grampus.errors import NoQuorum, ServerUnreachable
+from grampus.errors import InvalidInput, NoQuorum, NotFound, ServerUnreachable
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, PutBlob
 from grampus.rpc.wire.remote_errors import from_details, to_details
 from grampus.scheduler.workers import blob_handler
 from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.link.followers import Followers
 from grampus.worker.staging import blob_transfer
@@ -34,6 +35,7 @@ class Server:
         self.store = LocalBlobStore(folder)
         self.handler = BlobHandler(self.store, self, self)
         self.pieces = self.connections = 0
+        self.elsewhere = []
         self.breaks_after, self.bucket, self.replication = 1000, False, None
 
     async def request(self, message, within):
@@ -54,7 +56,7 @@ class Server:
             await self.replication()
 
     async def require(self, hash):
-        pass
+        self.store.put_many(self.elsewhere)
 
     async def has_bucket(self):
         return self.bucket
@@ -138,3 +140,33 @@ async def test_a_long_replication_does_not_make_the_worker_upload_again(nodes, m
         await transfer("upload", nodes)
     nodes[2].replication = None
     assert await transfer("upload", nodes) == (0, 10)
+
+
+@pytest.mark.parametrize(
+    ("size", "at", "bad"), [(5, 0, "l"), (95, 0, "l"), (95, 94, "f"), (95, 94, "lf")]
+)
+@looped
+async def test_a_server_that_sends_wrong_bytes_repairs_its_copy(nodes, monkeypatch, size, at, bad):
+    # A failing disk changes a file's bytes, but not its times.
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    (worker, *servers), data = nodes, DATA[:size]
+    for name, server in zip("lf", servers, strict=True):
+        hash, server.elsewhere = server.store.put(data), [data]
+        if name in bad:
+            server.store.path(hash).write_bytes(data[:at] + b"?" + data[at + 1 :])
+    await worker.fetch(hash)
+    for store in (worker.blobs, *(server.store for server in servers)):
+        assert store.path(hash).read_bytes() == data
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+@looped
+async def test_a_fetch_ends_if_the_copy_is_not_repaired(nodes, monkeypatch, is_released):
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    worker, leader, _ = nodes
+    leader.store.path(hash := leader.store.put(b"right")).write_bytes(b"wrong")
+    if is_released:
+        leader.store.distrust = lambda hash: None
+    with pytest.raises(InvalidInput if is_released else NotFound):
+        await worker.fetch(hash)
+    assert worker.blobs.size(hash) == -1

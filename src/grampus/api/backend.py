@@ -139,6 +139,10 @@ class BlobStore(Protocol):
         blobs it is several times faster than `open`."""
         ...
 
+    def distrust(self, hash: str) -> None:
+        """Makes the next use of the blob check this server's copy again."""
+        ...
+
     async def open_file(self, hash: str) -> BinaryIO:
         """Returns the blob as a file that the caller closes. Raises NotFound."""
         ...

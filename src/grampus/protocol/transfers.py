@@ -76,6 +76,8 @@ class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
     direct: Direct | None = None
     #: True if the sender would fetch a large blob as a stream. None from earlier releases.
     streams: bool | None = None
+    #: True if the bytes that the sender got had another hash. The server checks its copy again.
+    was_wrong: bool = False
 
 
 class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):

@@ -77,6 +77,9 @@ class BlobFiles:
 
         return await on_blob_thread(read_all)
 
+    def distrust(self, hash: str) -> None:
+        self._blobs.distrust(hash)
+
     async def open_file(self, hash: str) -> BinaryIO:
         await on_blob_thread(self._blobs.intact_size, hash)
         try:

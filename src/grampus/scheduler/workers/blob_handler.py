@@ -94,6 +94,8 @@ class BlobHandler:
         in ms. Raises InvalidInput for data at a wrong offset, NoQuorum when too few servers can
         store a blob, Refused when a worker has too many uploads, ServerUnreachable while a server
         that may have the blob cannot be asked."""
+        if isinstance(message, GetBlob) and message.was_wrong:
+            self._blobs.distrust(message.hash)
         found = await self._find(message, worker, now)
         if self.streams is not None and worker and _lacks_streams(message, found):
             at = asyncio.get_running_loop().time()

@@ -5,11 +5,12 @@ from __future__ import annotations
 import io
 import time
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import IO, Any, TypeVar, cast
 
 from msgspec import Struct
 
-from grampus.datasets.blobs import MISSING, Damaged
+from grampus.datasets.blobs import DAMAGED, MISSING, Damaged
 from grampus.domain.datasets.versions import MAX_RANGE_BYTES
 from grampus.errors import GrampusError, NotFound
 from grampus.http_client.attempt_client import AttemptClient, is_outage
@@ -50,6 +51,21 @@ class Parts:
                 raise Damaged(hash, MISSING) from None
 
         return cast("IO[bytes]", _RemoteFile(read))
+
+    def with_repairs(self, read: Callable[[], T]) -> T:
+        """Repeats `read` once for each part that it finds damaged. In between, the server checks
+        its copy of that part, and replaces it if it can."""
+        reported = set[str]()
+        while True:
+            try:
+                return read()
+            except Damaged as error:
+                if error.problem != DAMAGED or error.blob in reported:
+                    raise
+                reported.add(error.blob)
+                query, headers = {"length": 1, "run": self._run}, {"Cache-Control": "no-cache"}
+                with suppress(NotFound):
+                    self._request("GET", error.blob, query=query, headers=headers)
 
     def store(self, hash: str, data: bytes) -> None:
         """Uploads a part, unless an interrupted `put` has done so."""

@@ -99,13 +99,17 @@ class Datasets:
         if os.environ.get("GRAMPUS_RUN"):
             path = f"/api/v1{_version_path(str(stored))}/reads"
             self._transport.request("POST", path, query={"run": run})
-        fetch = Parts(self._transport, stored.name, run).fetch
-        try:
+        parts = Parts(self._transport, stored.name, run)
+
+        def download() -> None:
             if is_records(stored.name):
-                download_records(_path(folder), stored.hash, fetch, replace)
-                return stored.plain()
-            index = without_replaced(read_index(stored.content, fetch))
-            folders.download(_path(folder), index, fetch, replace, _progress(on_progress))
+                download_records(_path(folder), stored.hash, parts.fetch, replace)
+                return
+            index = without_replaced(read_index(stored.content, parts.fetch))
+            folders.download(_path(folder), index, parts.fetch, replace, _progress(on_progress))
+
+        try:
+            parts.with_repairs(download)
         except Damaged as error:
             self.version(str(stored), run=run)  # It may have expired meanwhile.
             text = describe_damage(stored.name, stored.version, error.blob, error.problem)

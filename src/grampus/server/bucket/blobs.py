@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+import hashlib
+import os
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import BinaryIO, Protocol
 
 from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.domain.model import PART_BYTES
 from grampus.domain.values.trailer import Trailer
-from grampus.errors import NotFound
+from grampus.errors import NotFound, ServerUnreachable
 from grampus.ledger.bucket.queries import find_objects, read_setting
 from grampus.scheduler.workers.blob_handler import BlobPeers
 from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
 from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.blob_uploads import PIECE, BlobFiles
+
+#: Blobs up to this size are checked before each download. For larger ones, a client might not wait
+#: that long, so they are checked on the way.
+RECHECK_BYTES = PART_BYTES
 
 
 class ServerDisks(BlobPeers, Protocol):
@@ -126,6 +133,9 @@ class TieredBlobs:
     async def read_local(self, sizes: Mapping[str, int]) -> dict[str, bytes]:
         return await self._files.read_local(sizes)
 
+    def distrust(self, hash: str) -> None:
+        self._local.distrust(hash)
+
     async def open_file(self, hash: str) -> BinaryIO:
         await self.require(hash)
         return await self._files.open_file(hash)
@@ -139,6 +149,24 @@ class TieredBlobs:
         return await self._files.read_trailer(hash, with_outline=with_outline)
 
     async def open(self, hash: str) -> AsyncIterator[bytes]:
+        """Relies on no earlier check, because most clients can't tell wrong bytes from right ones.
+        If a large copy is damaged, it raises ServerUnreachable in place of the last piece."""
+        is_large = self._local.size(hash) > RECHECK_BYTES
+        if not is_large:
+            self.distrust(hash)
         with await self.open_file(hash) as file:  # An open file survives its eviction.
-            while piece := await on_blob_thread(file.read, PIECE):
+            read = self._checking_reader(hash, file) if is_large else file.read
+            while piece := await on_blob_thread(read, PIECE):
                 yield piece
+
+    def _checking_reader(self, hash: str, file: BinaryIO) -> Callable[[int], bytes]:
+        digest, size = hashlib.sha256(), os.fstat(file.fileno()).st_size
+
+        def read(limit: int) -> bytes:
+            digest.update(piece := file.read(limit))
+            if file.tell() == size and digest.hexdigest() != hash:
+                self.distrust(hash)
+                raise ServerUnreachable(f"this server's copy of blob {hash} is damaged: try again")
+            return piece
+
+        return read

@@ -15,7 +15,7 @@ from grampus.cluster.blob_upload import upload_blob
 from grampus.cluster.streams.client import Remote, StreamClient
 from grampus.domain.cluster.bucket import SMALL_BYTES
 from grampus.domain.run import BLOB_LIMIT
-from grampus.errors import NotFound, ProtocolError, ServerUnreachable
+from grampus.errors import InvalidInput, NotFound, ProtocolError, ServerUnreachable
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, OpenStream, PutBlob
 from grampus.protocol.direct import Direct
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
@@ -100,7 +100,10 @@ class BlobTransfer:
         does not have it."""
         async with self._fetching.setdefault(hash, asyncio.Lock()):
             if not self.has(hash) and await asyncio.to_thread(self._blobs.intact_size, hash) < 0:
-                await self._fetch(hash)
+                try:
+                    await self._fetch(hash)
+                except InvalidInput:  # By now, the server has replaced a damaged copy.
+                    await self._fetch(hash)
 
     async def _fetch(self, hash: str) -> None:
         first = await self._fetch_piece(hash, self._request, self.direct.request(), streams=True)
@@ -153,7 +156,12 @@ class BlobTransfer:
         if piece.streams and streams:
             return piece
         if piece.link is None:
-            await self._store(hash, offset, piece.data, size)
+            try:
+                await self._store(hash, offset, piece.data, size)
+            except InvalidInput:
+                # The server's disk may have changed the blob since its last check.
+                await _piece(request, GetBlob(hash, size, streams=False, was_wrong=True))
+                raise
             return piece
         on_progress = partial(self._on_progress, hash, size)
         async with self._making_room(size):

@@ -331,6 +331,7 @@ async def put_part(uploads: TheUploads, name: Name, hash: Hash, request: Request
     responses={200: {"content": _BYTES}, **responses("not-found")},
 )
 async def get_part(
+    request: Request,
     backend: TheBackend,
     name: Name,
     hash: Hash,
@@ -343,6 +344,8 @@ async def get_part(
     missing = NotFound(f"dataset {name} has no part {hash}")
     if not await backend.reads.query(queries.find_own_blobs, name, [hash], run):
         raise missing
+    if request.headers.get("cache-control") == "no-cache":  # The client has got wrong bytes.
+        backend.blobs.distrust(hash)
     try:
         return Response(await read_range(backend, hash, offset, length), media_type=RAW)
     except Damaged:
