@@ -53,6 +53,7 @@ EVENTS = st.one_of(
         st.just(ENDPOINT),
     ),
     st.builds(e.PreparationDelayed, NUMBERS, st.sampled_from(["its packages", "its model"])),
+    st.builds(e.UploadFailed, NUMBERS, st.just("disk full"), st.sampled_from([0, 60_000])),
     st.builds(e.EndpointChecked, NUMBERS, st.sampled_from(["", "no answer"]), st.integers(0, 9999)),
     st.builds(e.HealthAckReceived, SESSIONS, st.tuples(st.tuples(NUMBERS, st.integers(0, 3)))),
     st.builds(e.KillReceived, SESSIONS, NUMBERS, st.just("cancelled")),

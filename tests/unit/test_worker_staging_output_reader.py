@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.run import INLINE_LIMIT
+from grampus.errors import NoQuorum
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.tasks.output import mark_returned, write_error, write_value
 from grampus.worker.core.inputs import ResultRead
@@ -23,6 +25,7 @@ from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.output.files import DEFAULT_CAP, SMALL_OUTPUT, SlotFiles
 from grampus.worker.process.shim import make_ended
 from grampus.worker.process.warden_messages import Ended
+from grampus.worker.staging import output_reader
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -169,3 +172,19 @@ def test_warns_of_failures_that_a_retry_would_hide(
     ended = Ended(1, 0, cause, exit, "", 0, 0, True, is_fork=is_fork)
     warnings = asyncio.run(reader.read(staged, ended)).warnings
     assert all(part in text for part, text in zip(expected, warnings, strict=True))
+
+
+def test_the_core_learns_how_long_an_upload_has_been_failing(monkeypatch) -> None:
+    failures = []
+
+    async def upload(hash):
+        if len(failures) < 3:
+            raise NoQuorum("no room")
+
+    monkeypatch.setattr(output_reader, "retry_delays", lambda: iter([0.011] * 3))
+    transfer = SimpleNamespace(upload=upload, blobs=SimpleNamespace(size=lambda hash: 1))
+    reader = OutputReader(None, None, transfer, None, on_upload_failed=failures.append)
+    assert asyncio.run(reader._upload(StagedAttempt(7, None, STEM, False), "hash"))
+    assert [(each.n, each.error) for each in failures] == [(7, "no room")] * 3
+    assert failures[0].failing_ms == 0
+    assert failures[2].failing_ms >= 20

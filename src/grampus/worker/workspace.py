@@ -146,6 +146,7 @@ class Workspace:
                 preparation.tracking,
                 self.shared.set_waiting,
                 self.datasets,
+                calls.handle_inputs,
             ),
             leased,
             calls.start_task,

@@ -167,6 +167,7 @@ _INPUTS: dict[str, Callable[[list[str], dict[str, str], int], e.WorkerInput]] = 
     ),
     "prepared": lambda w, g, t: e.Prepared(int(w[0]), int(g.get("port", "0"))),
     "delayed": lambda w, g, t: e.PreparationDelayed(int(w[0]), " ".join(w[1:])),
+    "upload-failed": lambda w, g, t: e.UploadFailed(int(w[0]), "disk full", int(g["for"])),
     "checked": lambda w, g, t: e.EndpointChecked(
         int(w[0]), "" if w[1:] == ["good"] else " ".join(w[1:]), t
     ),

@@ -68,6 +68,8 @@ class Attempt:
     has_notice: bool = False
     #: Known when its result has been read.
     gpu: GpuOutcome | None = None
+    #: Why the ledger wants it to end at once, even if its processes have ended already.
+    kill_reason: str | None = None
 
     @property
     def notice(self) -> int:

@@ -117,6 +117,15 @@ class PreparationDelayed(Struct, frozen=True):
     reason: str
 
 
+class UploadFailed(Struct, frozen=True):
+    """The output of ended attempt `n` could not be uploaded. The driver will try again."""
+
+    n: int
+    error: str
+    #: Time since the first failure of this upload.
+    failing_ms: int
+
+
 class EndpointChecked(Struct, frozen=True):
     """The check of an endpoint is done."""
 
@@ -247,6 +256,7 @@ WorkerInput = (
     | HealthAckReceived
     | RelayChanged
     | ResultRead
+    | UploadFailed
     | WardenReady
     | WardenLost
     | WardenStarted

@@ -13,13 +13,15 @@ from grampus.domain.run import AttemptState
 from grampus.protocol import Synced
 from grampus.worker.core.attempt import UNLAUNCHED, WITH_WARDEN, Stage
 from grampus.worker.core.attempts import Attempts
-from grampus.worker.core.inputs import AckReceived, KillReceived, SyncReceived
+from grampus.worker.core.inputs import AckReceived, KillReceived, SyncReceived, UploadFailed
 from grampus.worker.core.instructions import StepOutput
 from grampus.worker.core.journal_state import NumbersClosed
 
 #: An endpoint that answers gets TERM this many ms after its Kill: its key is gone then, but
 #: requests may still be on their way.
 LAST_REQUESTS_MS = 1_000
+#: A cancelled attempt gives up its output if the upload has failed for this long.
+CANCELLED_UPLOAD_MS = 30_000
 
 
 class Reconciler:
@@ -52,6 +54,8 @@ class Reconciler:
 
     def _kill(self, n: int, reason: str, notice: bool) -> None:
         attempt = self._attempts.live.get(n)
+        if attempt is not None and not notice:
+            attempt.kill_reason = attempt.kill_reason or reason
         if attempt is not None and attempt.stage in WITH_WARDEN:
             is_used = attempt.health is not None and attempt.health.ready
             after = LAST_REQUESTS_MS if is_used else 0
@@ -62,6 +66,21 @@ class Reconciler:
         elif n not in self._attempts.seen:
             # The report marks the number as seen: its Assign may still arrive.
             self._attempts.add_report(n, AttemptState.CANCELLED, reason)
+
+    def on_upload_failed(self, failure: UploadFailed) -> None:
+        """Keeps full disks or a lost bucket from holding up a cancel. Other attempts wait."""
+        attempt = self._attempts.live.get(failure.n)
+        if attempt is None or attempt.stage is not Stage.READING or attempt.kill_reason is None:
+            return
+        if failure.failing_ms >= CANCELLED_UPLOAD_MS:
+            attempt.end_reason = attempt.kill_reason  # For its cause.
+            self._attempts.finish(
+                attempt,
+                AttemptState.CANCELLED,
+                attempt.kill_reason,
+                warnings=(f"its output was dropped, because the upload failed: {failure.error}",),
+                ended=attempt.ended,
+            )
 
     def on_sync(self, sync: SyncReceived) -> None:
         if not self._attempts.is_current_session(sync.session, f"Sync {sync.revision}"):

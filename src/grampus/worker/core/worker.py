@@ -42,6 +42,7 @@ from grampus.worker.core.inputs import (
     Stopping,
     SyncReceived,
     TimerExpired,
+    UploadFailed,
     WardenEnded,
     WardenLost,
     WardenReady,
@@ -148,6 +149,8 @@ class WorkerCore:
                 self.warden.on_ended(notice, has_left_more)
             case ResultRead():
                 self.warden.on_result_read(item)
+            case UploadFailed():
+                self._reconciler.on_upload_failed(item)
             case AckReceived():
                 self._reconciler.on_ack(item)
             case TimerExpired():

@@ -14,7 +14,7 @@ from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.errors import GrampusError
 from grampus.system.disk_space import ROOM_TIMEOUT_S
-from grampus.worker.core.inputs import ResultRead
+from grampus.worker.core.inputs import ResultRead, UploadFailed
 from grampus.worker.output.crashes import crash_warnings, has_died
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
@@ -42,9 +42,11 @@ class OutputReader:
         tracking: AttemptTracking,
         set_waiting: Callable[[int, str], None] = lambda n, what: None,
         datasets: DatasetLending | None = None,
+        on_upload_failed: Callable[[UploadFailed], None] = lambda failure: None,
     ) -> None:
         """`set_waiting` gets the number of an attempt and what its report waits for, or ""."""
         self._set_waiting = set_waiting
+        self._on_upload_failed = on_upload_failed
         self._tracking = tracking
         self._datasets = datasets
         self._results = results
@@ -148,6 +150,7 @@ class OutputReader:
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""
         delays = retry_delays()
+        failing_since: float | None = None
         staged.blobs.add(hash)
         while True:
             try:
@@ -155,6 +158,10 @@ class OutputReader:
                 return True
             except GrampusError as error:
                 self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")
+                now = asyncio.get_running_loop().time()
+                failing_since = now if failing_since is None else failing_since
+                failing_ms = int(1000 * (now - failing_since))
+                self._on_upload_failed(UploadFailed(staged.n, str(error), failing_ms))
                 await asyncio.sleep(next(delays))
             if self._transfer.blobs.size(hash) < 0:
                 return False
