@@ -420,3 +420,11 @@ async def test_no_client_gets_all_of_a_copy_that_was_damaged_after_its_check(
             await anext(pieces)
     assert [piece async for piece in blobs.open(hash)] == [b"ri", b"gh", b"t"]
     assert here.path(hash).read_bytes() == b"right"
+    assert others.stores[2].size(hash) == -1
+    if is_large:
+        pieces = blobs.open(hash := here.put(bytes(1 << 20)))
+        monkeypatch.setattr("grampus.server.bucket.blobs.PIECE", 1 << 18)
+        await anext(pieces)
+        here.path(hash).write_bytes(b"")
+        with pytest.raises(ServerUnreachable, match="damaged"):
+            await anext(pieces)

@@ -22,6 +22,7 @@ from grampus.server.api_backend.snapshot_source import existing_objects
 from grampus.server.bucket.blobs import SingleDisk
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
+from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.bucket import MARKER, Bucket
 from grampus.storage.bucket_access import check_url, read_options
@@ -473,3 +474,15 @@ async def test_a_copy_is_not_evicted_during_its_upload(tmp_path):
         server.transfers.is_uploading = lambda hash: hash == busy
         await server.evict()
         assert [hash for hash, _ in server.local.hashes()] == [busy]
+
+
+@looped
+async def test_a_copy_that_was_damaged_after_its_check_is_not_uploaded(tmp_path, monkeypatch):
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    async with serving(tmp_path) as server:
+        server.local.path(hash := server.local.put(LARGE)).write_bytes(b"?" + LARGE[1:])
+        later = blob_checks.time.monotonic() + 60
+        monkeypatch.setattr(blob_checks, "time", SimpleNamespace(monotonic=lambda: later))
+        with pytest.raises(NoQuorum, match="damaged"):
+            await server.blobs.replicate(hash)
+        assert server.objects() == []

@@ -1,24 +1,39 @@
 """A damaged blob counts as missing for every reader, and no writer fills the disk."""
 
 import asyncio
+import hashlib
 import io
 import os
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from grampus.errors import NotFound, Refused
+from grampus.domain.values.trailer import Description, encode_trailer
+from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.ids import content_hash
-from grampus.protocol import GetBlob, PutBlob
+from grampus.protocol import BlobSizes, GetBlob, HasBlob, PutBlob
 from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.server.api_backend.snapshot_source import SnapshotSource
+from grampus.server.bucket.blobs import TieredBlobs
+from grampus.server.maintenance.blob_sender import BlobSender
 from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
 from grampus.system.disk_space import RESERVE_BYTES
 from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
+from tests.looped import looped
 
 DATA = b"1" * 1000
 HASH = content_hash(DATA)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = SimpleNamespace(now=0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(blob_checks, "time", clock)
+    return clock
 
 
 async def pieces():
@@ -69,7 +84,7 @@ def test_the_regular_check_finds_damage(damaged):
     assert damaged.size(HASH) == -1
 
 
-def test_a_worker_fetches_a_damaged_blob_again(damaged, tmp_path):
+def test_a_worker_fetches_a_damaged_blob_again(damaged, tmp_path, clock):
     server = LocalBlobStore(tmp_path / "server")
     server.put(DATA)
     transfer = BlobTransfer(damaged, lambda message, _: BlobHandler(server).answer(message))
@@ -107,9 +122,7 @@ def test_a_check_ends_with_any_change_of_the_file(field):
     assert not checks.holds("b", status())
 
 
-def test_using_a_blob_does_not_prolong_its_check(monkeypatch):
-    clock = SimpleNamespace(now=0, monotonic=lambda: clock.now)
-    monkeypatch.setattr(blob_checks, "time", clock)
+def test_using_a_blob_does_not_prolong_its_check(clock):
     checks, used = blob_checks.BlobChecks(), status(st_ctime_ns=9)
     checks.add("a", status())
     clock.now = blob_checks.VALID_S - 1
@@ -125,3 +138,116 @@ def test_the_oldest_check_is_forgotten(monkeypatch):
     for hash in "abac":
         checks.add(hash, status())
     assert [hash for hash in "abc" if checks.holds(hash, status())] == ["a", "c"]
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch, clock):
+    """A store on a failing disk, which changes a file's bytes but not its times."""
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    return LocalBlobStore(tmp_path)
+
+
+def put_and_damage(store, data):
+    store.path(hash := store.put(data)).write_bytes(data.replace(b"right", b"night"))
+    return hash
+
+
+def server_with(store, elsewhere):
+    disks = SimpleNamespace(require=AsyncMock(side_effect=lambda _: store.put_many(elsewhere)))
+    return TieredBlobs(disks, SimpleNamespace(local=store, find=AsyncMock(return_value=None)))
+
+
+async def as_file(store, hash, elsewhere):
+    with await server_with(store, elsewhere).open_file(hash) as file:
+        return file.read()
+
+
+async def as_trailer(store, hash, elsewhere):
+    return (await server_with(store, elsewhere).read_trailer(hash, with_outline=True)).outline
+
+
+async def as_input(store, hash, elsewhere):
+    server = LocalBlobStore(store.path(hash).parents[1] / f"server with {len(elsewhere)}")
+    server.put_many(elsewhere)
+    await BlobTransfer(store, lambda message, _: BlobHandler(server).answer(message)).fetch(hash)
+    return store.path(hash).read_bytes()
+
+
+def result(before=200_000, after=0):
+    return bytes(before) + encode_trailer(Description(), b"right" + bytes(after))
+
+
+@pytest.mark.parametrize("sizes", [(0, 0), (200_000, 0), (0, 200_000)])
+@pytest.mark.parametrize("read", [as_file, as_trailer, as_input])
+@looped
+async def test_a_reader_gets_another_copy_or_an_error(store, clock, read, sizes):
+    hash = put_and_damage(store, data := result(*sizes))
+    clock.now += 1
+    assert b"right" in await read(store, hash, [data])
+    put_and_damage(store, data)
+    clock.now += 1
+    with pytest.raises(NotFound):
+        await read(store, hash, [])
+
+
+@pytest.mark.parametrize(("read", "checks"), [(as_file, 1), (as_trailer, 0), (as_input, 1)])
+@looped
+async def test_readers_share_a_check_and_questions_cause_none(
+    store, clock, monkeypatch, read, checks
+):
+    monkeypatch.setattr(hashlib, "file_digest", hashed := Mock(wraps=hashlib.file_digest))
+    hash = store.put(result())
+    clock.now = 0.19
+    await read(store, hash, [])
+    clock.now = 0.21
+    for message in (HasBlob(hash), GetBlob(hash, 0)):
+        await BlobHandler(store).answer(message)
+    part = NeededBlob(hash, "a part of a large input", "", among=220_000)
+    await NeededBlobs(BlobTransfer(store, None), None).fetch_for(1, part)
+    assert hashed.call_count == 0
+    await asyncio.gather(*(read(store, hash, []) for _ in range(5)))
+    await as_trailer(store, hash, [])
+    assert hashed.call_count == checks
+
+
+def test_a_check_counts_although_the_blob_is_used_meanwhile(store, clock, monkeypatch):
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_mtime_ns,))
+    os.utime(store.path(store.put(DATA)), (1, 1))
+    store.intact_size(HASH)
+    monkeypatch.setattr(
+        hashlib, "file_digest", lambda *_: store.touch(HASH) and hashlib.sha256(DATA)
+    )
+    clock.now += 1
+    store.verify(HASH)
+    assert store.is_fresh(HASH)
+
+
+@looped
+async def test_a_batch_of_notes_leaves_out_a_damaged_one(store):
+    hash = put_and_damage(store, b"right")
+    assert await BlobFiles(store).read_local({hash: 5, store.put(DATA): 1000}) == {HASH: DATA}
+    assert store.intact_size(hash) == -1
+
+
+@looped
+async def test_damaged_bytes_do_not_count_as_another_servers_copy(store):
+    request = AsyncMock(return_value=BlobSizes([-1]))
+    peers = SimpleNamespace(apply_version_of=lambda _: 99, request=request)
+    with pytest.raises(NotFound):
+        await BlobSender(store, peers, 2, None).send_missing({put_and_damage(store, b"right"): 5})
+
+
+@looped
+async def test_a_worker_checks_a_copy_that_a_server_found_wrong(store):
+    asked = GetBlob(put_and_damage(store, b"right"), 5, was_wrong=True)
+    assert (await BlobTransfer(store, None).read(asked)).size == -1
+
+
+def test_a_snapshot_never_contains_a_damaged_copy(store):
+    hash, bucket = put_and_damage(store, b"right"), SimpleNamespace(pieces=lambda *_: [b"right"])
+    source = SnapshotSource(store, bucket, {hash: SimpleNamespace(hash=hash, name="", size=5)})
+    with pytest.raises(ServerUnreachable, match="damaged: try again"):
+        next(source.pieces(hash))
+    assert list(source.pieces(hash)) == [b"right"]
+    with pytest.raises(NotFound):
+        next(source.pieces(HASH))

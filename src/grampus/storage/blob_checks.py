@@ -1,31 +1,56 @@
-"""Remembers which blobs were compared with their hashes, so that each use needn't read them."""
+"""Compares blobs with their hashes, and remembers that, so that each use needn't read them."""
 
 from __future__ import annotations
 
+import hashlib
 import os
 import time
+import zlib
 from collections import OrderedDict
+from collections.abc import Callable, Iterator
+from typing import BinaryIO, NamedTuple
+
+from grampus.errors import ServerUnreachable
 
 #: How long a check holds, in seconds. A write to the file ends it at once, but a failing disk
 #: changes bytes without one.
 VALID_S = 3600.0
+#: A check is fresh for a second per this many bytes. That is the most that repeated reads of one
+#: blob can cause to be hashed in a second.
+FRESH_BYTES_PER_S = 1_000_000
+#: So much of the end of a larger blob can be checked without the rest. A result's trailer is there.
+END_BYTES = 128 << 10
 _MAX_REMEMBERED = 50_000
+
+
+class _Check(NamedTuple):
+    state: tuple[int, ...] = ()
+    #: In monotonic time.
+    at: float = 0.0
+    end: int | None = None
 
 
 class BlobChecks:
     """The recent checks of one store. The caller holds its lock."""
 
     def __init__(self) -> None:
-        #: By hash: the state of the file, and the monotonic time of its check.
-        self._checks: OrderedDict[str, tuple[tuple[int, ...], float]] = OrderedDict()
+        self._checks: OrderedDict[str, _Check] = OrderedDict()
 
     def holds(self, hash: str, status: os.stat_result) -> bool:
         """Returns True if the file was intact recently, and hasn't been changed since."""
-        state, checked_at = self._checks.get(hash, ((), 0.0))
-        return state == _state(status) and time.monotonic() - checked_at < VALID_S
+        check = self._checks.get(hash, _Check())
+        return check.state == _state(status) and time.monotonic() - check.at < VALID_S
 
-    def add(self, hash: str, status: os.stat_result) -> None:
-        self._checks[hash] = _state(status), time.monotonic()
+    def is_fresh(self, hash: str, status: os.stat_result, among: int) -> bool:
+        seconds = max(status.st_size, among) / FRESH_BYTES_PER_S
+        return self.holds(hash, status) and time.monotonic() - self._checks[hash].at < seconds
+
+    def end_of(self, hash: str) -> int | None:
+        """Returns the `end_checksum` that the blob had at its check."""
+        return self._checks.get(hash, _Check()).end
+
+    def add(self, hash: str, status: os.stat_result, end: int | None = None) -> None:
+        self._checks[hash] = _Check(_state(status), time.monotonic(), end)
         self._checks.move_to_end(hash)
         if len(self._checks) > _MAX_REMEMBERED:
             self._checks.popitem(last=False)
@@ -36,7 +61,31 @@ class BlobChecks:
     def carry_over(self, hash: str, before: os.stat_result, after: os.stat_result) -> None:
         """Keeps the check of a file whose times the store itself has changed."""
         if self.holds(hash, before):
-            self._checks[hash] = _state(after), self._checks[hash][1]
+            self._checks[hash] = self._checks[hash]._replace(state=_state(after))
+
+
+def end_checksum(path: os.PathLike[str] | str) -> int | None:
+    """Returns None if the file is so small that all of it can be checked instead."""
+    if os.stat(path).st_size <= END_BYTES:
+        return None
+    with open(path, "rb") as file:
+        file.seek(-END_BYTES, os.SEEK_END)
+        return zlib.crc32(file.read())
+
+
+def checked_pieces(
+    hash: str, file: BinaryIO, piece_bytes: int, on_damage: Callable[[str], None]
+) -> Iterator[bytes]:
+    """Yields a blob. If it is damaged, raises ServerUnreachable in place of the last piece."""
+    digest = hashlib.sha256(piece := file.read(piece_bytes))
+    while following := file.read(piece_bytes):
+        yield piece
+        digest.update(piece := following)
+    if digest.hexdigest() != hash:
+        on_damage(hash)
+        raise ServerUnreachable(f"this server's copy of blob {hash} is damaged: try again")
+    if piece:
+        yield piece
 
 
 def _state(status: os.stat_result) -> tuple[int, ...]:

@@ -7,7 +7,8 @@ A blob is stored before anything refers to it. The cleanup deletes blobs without
 keeps new ones. Therefore code that is about to refer to an existing blob first calls `renew`.
 
 Disks can damage a file later, so `renew` and `read` compare it with its hash. A damaged blob moves
-to the folder `damaged` and counts as missing: it is fetched or stored again.
+to the folder `damaged` and counts as missing: it is fetched or stored again. Those two rely on a
+check for an hour, so unless the receiver hashes the bytes, use `verify`, `read_whole` or `pieces`.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ import logging
 import os
 import re
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Self
 
 from grampus.domain.run import BLOB_LIMIT
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import content_hash
-from grampus.storage.blob_checks import BlobChecks
+from grampus.storage.blob_checks import BlobChecks, checked_pieces, end_checksum
 from grampus.storage.blob_threads import sync_together
 from grampus.storage.partial_blobs import PartialBlob, PartialBlobs, out_of_order
 from grampus.system.disk_space import free_and_reserve
@@ -136,6 +137,13 @@ class LocalBlobStore:
             return self._checks.holds(hash, os.stat(self._name(hash)))
         return False
 
+    def is_fresh(self, hash: str, among: int = 0) -> bool:
+        """Like `is_checked`, if the check is too recent to repeat for a blob of this size. `among`
+        is the total size of the blobs that are read together."""
+        with self._checks_lock, contextlib.suppress(FileNotFoundError):
+            return self._checks.is_fresh(hash, os.stat(self._name(hash)), among)
+        return False
+
     def distrust(self, hash: str) -> None:
         """Makes the next use of the blob check it again."""
         with self._checks_lock:
@@ -143,10 +151,26 @@ class LocalBlobStore:
 
     def intact_size(self, hash: str) -> int:
         """Like `size`, but first sets the blob aside if it is damaged."""
-        if not self.is_checked(hash):
+        return self._check_unless(self.is_checked, hash)
+
+    def verify(self, hash: str) -> int:
+        """Like `intact_size`, but relies only on a fresh check."""
+        return self._check_unless(self.is_fresh, hash)
+
+    def verify_end(self, hash: str) -> None:
+        """Sets the blob aside if its last END_BYTES are damaged."""
+        with self._checks_lock:
+            expected = self._checks.end_of(hash)
+        with contextlib.suppress(FileNotFoundError):
+            if expected is None or expected != end_checksum(self._name(hash)):
+                self.distrust(hash)
+        self.intact_size(hash)
+
+    def _check_unless(self, is_trusted: Callable[[str], bool], hash: str) -> int:
+        if not is_trusted(hash):
             turn = self._checking.setdefault(hash[:3], threading.Lock())
             with turn, contextlib.suppress(FileNotFoundError):
-                if not self.is_checked(hash):
+                if not is_trusted(hash):
                     self._check(hash)
         return self.size(hash)
 
@@ -155,6 +179,7 @@ class LocalBlobStore:
         with open(path, "rb") as file:
             status = os.fstat(file.fileno())
             try:
+                end = end_checksum(path)
                 is_intact = hashlib.file_digest(file, "sha256").hexdigest() == hash
             except OSError as error:
                 if error.errno != errno.EIO:
@@ -162,7 +187,8 @@ class LocalBlobStore:
                 is_intact = False
             with self._checks_lock:
                 if is_intact:
-                    self._checks.add(hash, status)
+                    now = os.fstat(file.fileno())  # It may have been touched meanwhile.
+                    self._checks.add(hash, now if self._checks.holds(hash, now) else status, end)
                 elif os.path.samestat(status, os.stat(path)):  # Else it was stored again meanwhile.
                     aside = self._folder / "damaged" / hash
                     aside.parent.mkdir(mode=0o700, exist_ok=True)
@@ -173,9 +199,10 @@ class LocalBlobStore:
 
     def _name_file(self, temporary: Path | str, hash: str) -> None:
         """Turns a file whose bytes were just hashed into a blob."""
+        end = end_checksum(temporary)
         with self._checks_lock:
             os.rename(temporary, self._name(hash))
-            self._checks.add(hash, os.stat(self._name(hash)))
+            self._checks.add(hash, os.stat(self._name(hash)), end)
 
     def spare_bytes(self) -> int:
         """Returns how many bytes can be stored before the disk is short of space for the log, the
@@ -241,19 +268,32 @@ class LocalBlobStore:
         """Returns at most `limit` bytes from `offset` on. Raises NotFound."""
         if offset == 0:
             self.intact_size(hash)
-        try:
-            with open(self._name(hash), "rb") as file:
-                file.seek(offset)
-                return file.read(limit)
-        except FileNotFoundError:
-            raise NotFound(f"there is no blob {hash}: it is missing, or was damaged") from None
+        with self.open_unchecked(hash) as file:
+            file.seek(offset)
+            return file.read(limit)
 
-    def pieces(self, hash: str) -> Iterator[bytes]:
-        """Yields the content in order. Raises NotFound."""
-        offset = 0
-        while piece := self.read(hash, offset, _PIECE):
-            yield piece
-            offset += len(piece)
+    def open_unchecked(self, hash: str) -> BinaryIO:
+        """Raises NotFound."""
+        try:
+            return open(self._name(hash), "rb")
+        except FileNotFoundError:
+            raise _missing(hash) from None
+
+    def read_whole(self, hash: str, limit: int) -> bytes:
+        """Returns the checked bytes of a blob that has at most `limit`. Raises NotFound."""
+        if content_hash(data := self.read(hash, 0, limit)) != hash:
+            self.distrust(hash)
+            raise _missing(hash)
+        return data
+
+    def pieces(self, hash: str, is_new: bool = False) -> Iterator[bytes]:
+        """Yields the content, as `checked_pieces` unless it `is_new`. Raises NotFound."""
+        self.intact_size(hash)
+        with self.open_unchecked(hash) as file:
+            if is_new:
+                yield from iter(lambda: file.read(_PIECE), b"")
+            else:
+                yield from checked_pieces(hash, file, _PIECE, self.distrust)
 
     def put(self, data: bytes) -> str:
         """Stores the bytes durably; returns their hash."""
@@ -480,6 +520,10 @@ def _require_hash(found: str, hash: str | None) -> None:
         raise InvalidInput(
             [Problem("the bytes are not those of the hash", found=found, allowed=hash or "")]
         )
+
+
+def _missing(hash: str) -> NotFound:
+    return NotFound(f"there is no blob {hash}: it is missing, or was damaged")
 
 
 def _too_large(size: int, limit: int) -> Problem:

@@ -10,8 +10,9 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import BinaryIO
 
-from grampus.domain.values.trailer import Trailer, read_trailer
+from grampus.domain.values.trailer import FOOTER_BYTES, Trailer, read_trailer
 from grampus.errors import NotFound
+from grampus.storage.blob_checks import END_BYTES
 from grampus.storage.blob_store import LocalBlobStore, NewBlob
 from grampus.storage.blob_threads import on_blob_thread
 
@@ -72,7 +73,7 @@ class BlobFiles:
             found = {}
             for hash, size in sizes.items():
                 with suppress(NotFound):
-                    found[hash] = self._blobs.read(hash, 0, size)
+                    found[hash] = self._blobs.read_whole(hash, size)
             return found
 
         return await on_blob_thread(read_all)
@@ -81,18 +82,25 @@ class BlobFiles:
         self._blobs.distrust(hash)
 
     async def open_file(self, hash: str) -> BinaryIO:
-        await on_blob_thread(self._blobs.intact_size, hash)
-        try:
-            return await on_blob_thread(lambda: self._blobs.path(hash).open("rb"))
-        except FileNotFoundError:
-            raise NotFound(f"there is no blob {hash}") from None
+        await on_blob_thread(self._blobs.verify, hash)
+        return await on_blob_thread(self._blobs.open_unchecked, hash)
 
     async def read_trailer(self, hash: str, *, with_outline: bool = False) -> Trailer:
-        with await self.open_file(hash) as file:
-            return await on_blob_thread(read_trailer, file, with_outline=with_outline)
+        def read() -> Trailer:
+            with self._blobs.open_unchecked(hash) as file:
+                return read_trailer(file, with_outline=with_outline)
+
+        def read_checked() -> Trailer:
+            self._blobs.verify_end(hash)
+            trailer = read()
+            if self._blobs.size(hash) - trailer.start + FOOTER_BYTES <= END_BYTES:
+                return trailer
+            self._blobs.verify(hash)
+            return read()
+
+        return await on_blob_thread(read_checked)
 
     async def open(self, hash: str) -> AsyncIterator[bytes]:
-        offset = 0
-        while piece := await on_blob_thread(self._blobs.read, hash, offset, PIECE):
+        pieces = self._blobs.pieces(hash)
+        while piece := await on_blob_thread(lambda: next(pieces, b"")):
             yield piece
-            offset += len(piece)

@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping
 from grampus.errors import NotFound
 from grampus.ledger.bucket.queries import StoredObject
 from grampus.storage.blob_store import LocalBlobStore
-from grampus.storage.blob_uploads import PIECE
 from grampus.storage.bucket import Bucket
 
 
@@ -36,14 +35,11 @@ class SnapshotSource:
         return self._objects[hash].size if hash in self._objects else self._local.size(hash)
 
     def pieces(self, hash: str) -> Iterator[bytes]:
-        if hash not in self._objects:
-            yield from self._local.pieces(hash)
-            return
-        self._local.intact_size(hash)
         try:
-            with self._local.path(hash).open("rb") as file:
-                yield from iter(lambda: file.read(PIECE), b"")
-        except FileNotFoundError:
+            yield from self._local.pieces(hash)
+        except NotFound:  # It comes before the first piece.
+            if hash not in self._objects:
+                raise
             yield from self._download(self._objects[hash])
 
     def _download(self, stored: StoredObject) -> Iterator[bytes]:

@@ -99,7 +99,7 @@ class Snapshots:
 
     async def _collect_blobs(self, named: list[str]) -> backup.Contents:
         """Fetches missing blobs from other servers, and lists those that no server has."""
-        sizes = await asyncio.to_thread(lambda: [self._blobs.intact_size(hash) for hash in named])
+        sizes = await asyncio.to_thread(lambda: [self._blobs.verify(hash) for hash in named])
         held, missing = {}, []
         for hash, size in zip(named, sizes, strict=True):
             if size < 0 and await self._fetch(hash):

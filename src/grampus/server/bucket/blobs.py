@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-import hashlib
-import os
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from typing import BinaryIO, Protocol
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from typing import BinaryIO, Protocol, TypeVar
 
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.model import PART_BYTES
 from grampus.domain.values.trailer import Trailer
-from grampus.errors import NotFound, ServerUnreachable
+from grampus.errors import NotFound
 from grampus.ledger.bucket.queries import find_objects, read_setting
 from grampus.scheduler.workers.blob_handler import BlobPeers
 from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
+from grampus.storage.blob_checks import checked_pieces
 from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.blob_uploads import PIECE, BlobFiles
+
+T = TypeVar("T")
 
 #: Blobs up to this size are checked before each download. For larger ones, a client might not wait
 #: that long, so they are checked on the way.
@@ -137,16 +138,24 @@ class TieredBlobs:
         self._local.distrust(hash)
 
     async def open_file(self, hash: str) -> BinaryIO:
+        return await self._read(hash, lambda: self._files.open_file(hash))
+
+    async def _read(self, hash: str, read: Callable[[], Awaitable[T]]) -> T:
         await self.require(hash)
-        return await self._files.open_file(hash)
+        try:
+            return await read()
+        except NotFound:  # It has found the copy damaged.
+            await self.require(hash)
+            return await read()
 
     async def read_trailer(self, hash: str, *, with_outline: bool = False) -> Trailer:
         if self._local.size(hash) < 0:
             found = await self._transfers.read_trailer(hash, with_outline=with_outline)
             if found is not None:
                 return found
-        await self.require(hash)
-        return await self._files.read_trailer(hash, with_outline=with_outline)
+        return await self._read(
+            hash, lambda: self._files.read_trailer(hash, with_outline=with_outline)
+        )
 
     async def open(self, hash: str) -> AsyncIterator[bytes]:
         """Relies on no earlier check, because most clients can't tell wrong bytes from right ones.
@@ -154,19 +163,12 @@ class TieredBlobs:
         is_large = self._local.size(hash) > RECHECK_BYTES
         if not is_large:
             self.distrust(hash)
-        with await self.open_file(hash) as file:  # An open file survives its eviction.
-            read = self._checking_reader(hash, file) if is_large else file.read
-            while piece := await on_blob_thread(read, PIECE):
+        file = await self._read(hash, lambda: on_blob_thread(self._local.open_unchecked, hash))
+        with file:  # An open file survives its eviction.
+            pieces = (
+                checked_pieces(hash, file, PIECE, self.distrust)
+                if is_large
+                else iter(lambda: file.read(PIECE), b"")
+            )
+            while piece := await on_blob_thread(lambda: next(pieces, b"")):
                 yield piece
-
-    def _checking_reader(self, hash: str, file: BinaryIO) -> Callable[[int], bytes]:
-        digest, size = hashlib.sha256(), os.fstat(file.fileno()).st_size
-
-        def read(limit: int) -> bytes:
-            digest.update(piece := file.read(limit))
-            if file.tell() == size and digest.hexdigest() != hash:
-                self.distrust(hash)
-                raise ServerUnreachable(f"this server's copy of blob {hash} is damaged: try again")
-            return piece
-
-        return read

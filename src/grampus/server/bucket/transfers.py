@@ -182,6 +182,7 @@ class Transfers:
         async def work() -> bool:
             bucket = await self.connect(setting.url)
             await bucket.require_marker()
+            await on_blob_thread(self.local.verify, hash)
             if (size := await on_blob_thread(self.local.renew, hash)) < 0:
                 raise NoQuorum("the server's copy was damaged before it reached the bucket")
             name = self.new_name(hash)

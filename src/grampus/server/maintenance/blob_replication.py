@@ -25,6 +25,7 @@ from grampus.consensus.raft.replica import RaftReplica
 from grampus.domain.cluster.member import Member
 from grampus.errors import (
     GrampusError,
+    InvalidInput,
     NoQuorum,
     NotFound,
     NotLeader,
@@ -327,9 +328,13 @@ class BlobReplicator:
                 got = await request(GetBlob(hash, offset))
             while isinstance(got, BlobPiece) and got.size >= 0:
                 last = offset + len(got.data) >= got.size
-                await on_blob_thread(
-                    self._blobs.append, hash, offset, got.data, last, size=got.size
-                )
+                try:
+                    await on_blob_thread(
+                        self._blobs.append, hash, offset, got.data, last, size=got.size
+                    )
+                except InvalidInput:
+                    await request(GetBlob(hash, got.size, streams=False, was_wrong=True))
+                    raise
                 offset += len(got.data)
                 if last:
                     return True

@@ -64,7 +64,7 @@ class BlobSender:
         return self._peers.apply_version_of(self._to) >= BATCH_VERSION
 
     def _read(self, hashes: list[str]) -> dict[str, bytes]:
-        return {hash: self._blobs.read(hash, 0, PIECE_BYTES) for hash in hashes}
+        return {hash: self._blobs.read_whole(hash, PIECE_BYTES) for hash in hashes}
 
     async def _request(self, message: Message) -> Message:
         return await self._peers.request(self._to, message, PIECE_TIMEOUT_S, bulk=True)

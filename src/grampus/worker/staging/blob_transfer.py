@@ -61,9 +61,9 @@ class BlobTransfer:
     def blobs(self) -> LocalBlobStore:
         return self._blobs
 
-    def has(self, hash: str) -> bool:
-        """Returns True if the blob is in the worker's store, and known to be intact."""
-        return self._blobs.is_checked(hash)
+    def has(self, hash: str, among: int = 0) -> bool:
+        """Returns True if the blob is in the worker's store, and its check is fresh."""
+        return self._blobs.is_fresh(hash, among)
 
     def path(self, hash: str) -> str:
         """Returns the path of the blob, and marks it as recently used."""
@@ -72,6 +72,8 @@ class BlobTransfer:
 
     async def read(self, request: GetBlob) -> BlobPiece:
         """Answers a server that asks for a blob because no server has it any more."""
+        if request.was_wrong:
+            self._blobs.distrust(request.hash)
         size = await asyncio.to_thread(self._blobs.renew, request.hash)
         if size < 0:
             return BlobPiece(-1)
@@ -99,7 +101,7 @@ class BlobTransfer:
         """Fetches a blob into the worker's store unless it is there. Raises NotFound if the server
         does not have it."""
         async with self._fetching.setdefault(hash, asyncio.Lock()):
-            if not self.has(hash) and await asyncio.to_thread(self._blobs.intact_size, hash) < 0:
+            if not self.has(hash) and await asyncio.to_thread(self._blobs.verify, hash) < 0:
                 try:
                     await self._fetch(hash)
                 except InvalidInput:  # By now, the server has replaced a damaged copy.
@@ -108,7 +110,7 @@ class BlobTransfer:
     async def _fetch(self, hash: str) -> None:
         first = await self._fetch_piece(hash, self._request, self.direct.request(), streams=True)
         fetch_rest = partial(self._fetch_rest, hash, first.size)
-        if first.use_followers and self.followers is not None and not self.has(hash):
+        if first.use_followers and self.followers is not None and not self._blobs.is_checked(hash):
             await self.followers.transfer(hash, fetch_rest)
         await fetch_rest(*self._to_leader())
 

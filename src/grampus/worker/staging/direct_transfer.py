@@ -191,7 +191,7 @@ class DirectTransfer:
                 return found.size >= 0
             progress = _Progress(found.link.upload, size, await asyncio.to_thread(self._tail, hash))
             if not progress.upload.id:
-                await shared_folder.write(found.link.url, self._blobs.pieces(hash))
+                await shared_folder.write(found.link.url, self._blobs.pieces(hash, is_new=True))
                 progress.sent = ()
             if len(self._uploads) >= MAX_UPLOADS:
                 del self._uploads[next(iter(self._uploads))]

@@ -28,6 +28,8 @@ class NeededBlob(NamedTuple):
     if_lost: str
     #: In bytes; 0 if it is not known.
     size: int = 0
+    #: If it is one of many that make up an input: their total size.
+    among: int = 0
 
 
 class NeededBlobs:
@@ -59,6 +61,8 @@ class NeededBlobs:
     async def fetch_for(self, n: int, blob: NeededBlob) -> None:
         """Fetches a blob for attempt `n`. Raises BlobLost if no server has it any more, else the
         same as `fetch`."""
+        if blob.among and self._transfer.has(blob.hash, blob.among):
+            return
         has_failed = False
 
         def on_failure(error: GrampusError) -> None:

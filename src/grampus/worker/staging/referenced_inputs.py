@@ -41,9 +41,12 @@ async def fetch_references(
         if name == ITEM_INPUT:
             what, lost = "its element", _LOST_ITEM.format(run=invocation.run)
         todo = [value] if value.encoding == "pickle" else []
+        total = 0
         while todo:
-            for hash, size in await asyncio.to_thread(_references_of, todo.pop(), path_of):
-                await fetch(NeededBlob(hash, what, lost, size))
+            references = await asyncio.to_thread(_references_of, todo.pop(), path_of)
+            total = total or sum(size for _, size in references)
+            for hash, size in references:
+                await fetch(NeededBlob(hash, what, lost, size, total))
                 todo.append(Value("pickle", None, hash, size))
 
 
