@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from grampus.clock import SystemClock
+from grampus.domain.cluster.copying import StillCopying
 from grampus.domain.run import INLINE_LIMIT
 from grampus.errors import NoQuorum
 from grampus.storage.blob_store import LocalBlobStore
@@ -176,12 +177,13 @@ def test_warns_of_failures_that_a_retry_would_hide(
 
 def test_the_core_learns_how_long_an_upload_has_been_failing(monkeypatch) -> None:
     failures = []
+    errors = [StillCopying("this is no failure"), *[NoQuorum("no room")] * 3]
 
     async def upload(hash):
-        if len(failures) < 3:
-            raise NoQuorum("no room")
+        if errors:
+            raise errors.pop(0)
 
-    monkeypatch.setattr(output_reader, "retry_delays", lambda: iter([0.011] * 3))
+    monkeypatch.setattr(output_reader, "retry_delays", lambda: iter([0.011] * 4))
     transfer = SimpleNamespace(upload=upload, blobs=SimpleNamespace(size=lambda hash: 1))
     reader = OutputReader(None, None, transfer, None, on_upload_failed=failures.append)
     assert asyncio.run(reader._upload(StagedAttempt(7, None, STEM, False), "hash"))

@@ -10,6 +10,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from grampus.domain.cluster.copying import StillCopying
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.errors import GrampusError
@@ -158,10 +159,11 @@ class OutputReader:
                 return True
             except GrampusError as error:
                 self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")
-                now = asyncio.get_running_loop().time()
-                failing_since = now if failing_since is None else failing_since
-                failing_ms = int(1000 * (now - failing_since))
-                self._on_upload_failed(UploadFailed(staged.n, str(error), failing_ms))
+                if not isinstance(error, StillCopying):
+                    now = asyncio.get_running_loop().time()
+                    failing_since = now if failing_since is None else failing_since
+                    failing_ms = int(1000 * (now - failing_since))
+                    self._on_upload_failed(UploadFailed(staged.n, str(error), failing_ms))
                 await asyncio.sleep(next(delays))
             if self._transfer.blobs.size(hash) < 0:
                 return False
