@@ -1,6 +1,7 @@
 """A damaged blob counts as missing for every reader, and no writer fills the disk."""
 
 import asyncio
+import errno
 import hashlib
 import io
 import os
@@ -17,11 +18,12 @@ from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.server.api_backend.snapshot_source import SnapshotSource
 from grampus.server.bucket.blobs import TieredBlobs
 from grampus.server.maintenance.blob_sender import BlobSender
-from grampus.storage import blob_checks
+from grampus.storage import blob_checks, blob_store
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
 from grampus.system.disk_space import RESERVE_BYTES
 from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.direct_transfer import DirectTransfer
 from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
 from tests.looped import looped
 
@@ -251,3 +253,24 @@ def test_a_snapshot_never_contains_a_damaged_copy(store):
     assert list(source.pieces(hash)) == [b"right"]
     with pytest.raises(NotFound):
         next(source.pieces(HASH))
+
+
+@looped
+async def test_a_result_that_was_damaged_while_it_waited_does_not_reach_the_bucket(store, clock):
+    hash = put_and_damage(store, result(2_000_000))
+    clock.now += 3
+    ask = AsyncMock(side_effect=AssertionError("it began the upload"))
+    assert not await DirectTransfer(store, ask).upload(hash)
+    assert store.size(hash) < 0
+
+
+@pytest.mark.parametrize("reads_end", [True, False])
+def test_an_unreadable_sector_ends_a_check(store, monkeypatch, reads_end):
+    hash, fails = store.put(result()), Mock(side_effect=OSError(errno.EIO, "I/O error"))
+    if reads_end:
+        monkeypatch.setattr(blob_store, "end_checksum", fails)
+        store.verify_end(hash)
+    else:
+        with pytest.raises(OSError, match="I/O error"):
+            list(blob_checks.checked_pieces(hash, Mock(read=fails), 10, store.distrust))
+    assert not store.is_checked(hash)

@@ -77,10 +77,14 @@ def checked_pieces(
     hash: str, file: BinaryIO, piece_bytes: int, on_damage: Callable[[str], None]
 ) -> Iterator[bytes]:
     """Yields a blob. If it is damaged, raises ServerUnreachable in place of the last piece."""
-    digest = hashlib.sha256(piece := file.read(piece_bytes))
-    while following := file.read(piece_bytes):
-        yield piece
-        digest.update(piece := following)
+    try:
+        digest = hashlib.sha256(piece := file.read(piece_bytes))
+        while following := file.read(piece_bytes):
+            yield piece
+            digest.update(piece := following)
+    except OSError:
+        on_damage(hash)
+        raise
     if digest.hexdigest() != hash:
         on_damage(hash)
         raise ServerUnreachable(f"this server's copy of blob {hash} is damaged: try again")

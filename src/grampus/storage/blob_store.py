@@ -161,9 +161,11 @@ class LocalBlobStore:
         """Sets the blob aside if its last END_BYTES are damaged."""
         with self._checks_lock:
             expected = self._checks.end_of(hash)
-        with contextlib.suppress(FileNotFoundError):
+        try:
             if expected is None or expected != end_checksum(self._name(hash)):
                 self.distrust(hash)
+        except OSError:
+            self.distrust(hash)
         self.intact_size(hash)
 
     def _check_unless(self, is_trusted: Callable[[str], bool], hash: str) -> int:

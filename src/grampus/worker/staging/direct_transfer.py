@@ -183,7 +183,7 @@ class DirectTransfer:
         return True
 
     async def _upload(self, hash: str) -> bool:
-        if (size := await asyncio.to_thread(self._blobs.intact_size, hash)) < 0:
+        if (size := await asyncio.to_thread(self._blobs.verify, hash)) < 0:
             return False
         if (progress := self._uploads.get(hash)) is None:
             found = await self._ask(HasBlob(hash, direct=replace(self.request(), size=size)))
