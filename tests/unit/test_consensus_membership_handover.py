@@ -113,7 +113,7 @@ def test_a_starved_server_offers_to_lead_only_after_lasting_complaints():
     cool_down = CoolDown()
     for began in (100_000, 200_000):
         offers = []
-        for now in range(began, began + 40_000, 10_000):
+        for now in range(began, began + 12_000, 3_000):
             cool_down.on_complaint(now)
             assert cool_down.offers(now)
             offers.append(cool_down.offers(now, is_starved=True))

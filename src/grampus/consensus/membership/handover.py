@@ -30,8 +30,9 @@ from grampus.domain.scalars.duration import format_duration
 #: Time between the first and the last complaint from which a worker counts as cut off: more than
 #: one failed connection. A worker that would move the lead alone needs the longer time.
 PERSISTENCE_MS, LONE_PERSISTENCE_MS = 2_500, 4_000
-#: How long complaints must last before a starved server offers to lead.
-STARVED_PERSISTENCE_MS = 30_000
+#: How long complaints must last before a starved server offers to lead. Behind a real firewall, the
+#: handover must still come before workers end their attempts.
+STARVED_PERSISTENCE_MS = 8_000
 #: A complaint is forgotten after this time. A server that has handed over offers to lead again
 #: when no worker has complained for this time, or else after `COOL_DOWN_MS`.
 QUIET_MS, COOL_DOWN_MS = 15_000, 10 * 60_000
