@@ -24,7 +24,7 @@ from grampus.errors import (
 )
 from grampus.ids import content_hash
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.protocol import BlobPiece, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
+from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.upload_limits import MAX_UPLOADS_PER_WORKER, UPLOAD_TIMEOUT_MS
 from grampus.server.bucket.blobs import TieredBlobs
@@ -428,3 +428,14 @@ async def test_no_client_gets_all_of_a_copy_that_was_damaged_after_its_check(
         here.path(hash).write_bytes(b"")
         with pytest.raises(ServerUnreachable, match="damaged"):
             await anext(pieces)
+
+
+@looped
+async def test_damaged_bytes_do_not_count_as_another_servers_copy(tmp_path, monkeypatch):
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    store = LocalBlobStore(tmp_path)
+    store.path(hash := store.put(b"right")).write_bytes(b"night")
+    request = AsyncMock(return_value=BlobSizes([-1]))
+    peers = SimpleNamespace(apply_version_of=lambda _: 99, request=request)
+    with pytest.raises(NotFound):
+        await blob_sender.BlobSender(store, peers, 2, None).send_missing({hash: 5})

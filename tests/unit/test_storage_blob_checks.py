@@ -13,11 +13,10 @@ import pytest
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.ids import content_hash
-from grampus.protocol import BlobSizes, GetBlob, HasBlob, PutBlob
+from grampus.protocol import GetBlob, HasBlob, PutBlob
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.server.api_backend.snapshot_source import SnapshotSource
 from grampus.server.bucket.blobs import TieredBlobs
-from grampus.server.maintenance.blob_sender import BlobSender
 from grampus.storage import blob_checks, blob_store
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
@@ -229,14 +228,6 @@ async def test_a_batch_of_notes_leaves_out_a_damaged_one(store):
     hash = put_and_damage(store, b"right")
     assert await BlobFiles(store).read_local({hash: 5, store.put(DATA): 1000}) == {HASH: DATA}
     assert store.intact_size(hash) == -1
-
-
-@looped
-async def test_damaged_bytes_do_not_count_as_another_servers_copy(store):
-    request = AsyncMock(return_value=BlobSizes([-1]))
-    peers = SimpleNamespace(apply_version_of=lambda _: 99, request=request)
-    with pytest.raises(NotFound):
-        await BlobSender(store, peers, 2, None).send_missing({put_and_damage(store, b"right"): 5})
 
 
 @looped
