@@ -102,7 +102,7 @@ class Cluster:
         """Returns a worker that has other bytes under HASH, and doesn't notice."""
         worker = self.worker("liar", DATA)
         worker.blobs.path(HASH).write_bytes(FORGED)
-        worker.blobs.intact_size = worker.blobs.size
+        worker.blobs.intact_size = worker.blobs.verify = worker.blobs.size
         return worker
 
     async def read(self, hash=HASH, name=None):
