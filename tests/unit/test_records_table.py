@@ -148,3 +148,48 @@ def test_trends_have_means_and_shares_by_version():
         ("share of output_l = a", "m@1", (1000, 2000, 0.5)),
         ("share of output_l = a", "m@2", (1000, 2000, 1)),
     ]
+
+
+def call(id, arguments):
+    return {"id": id, "type": "function", "function": {"name": "look", "arguments": arguments}}
+
+
+def stream(*chunks):
+    return b": waiting\n\n" + b"".join(b"data: %b\n\n" % encoded(each) for each in chunks)
+
+
+CALLS = [call("a", "{}"), call("b", "11")]
+PIECES = [
+    {"index": 0, **call("a", "{")},
+    {"index": 1, **call("b", "1")},
+    {"index": 0, "id": None, "function": {"arguments": "}"}},
+    {"index": 1, **call("b", "1")},
+]
+
+
+@pytest.mark.parametrize(
+    ("name", "whole", "pieces"),
+    [
+        ("tool_calls", CALLS, [[each] for each in PIECES]),
+        ("tool_calls", CALLS, [[each] for each in CALLS]),
+        ("function_call", CALLS[0]["function"], [{"name": "look"}, {"arguments": "{}"}]),
+        ("refusal", "no no ", ["no ", "no ", None]),
+        ("annotations", [{"url": "a"}, {"url": "b"}], [[{"url": "a"}], [{"url": "b"}]]),
+    ],
+)
+def test_a_chat_keeps_all_fields_of_its_message(name, whole, pieces):
+    plain = {"choices": [{"message": {"role": "assistant", "content": None, name: whole}}]}
+    chunks = ({"choices": [{"delta": {"content": "", name: each}}]} for each in pieces)
+    row = {"input_n": 1, "output": None, f"output_{name}": whole}
+    for response in (plain, stream(*chunks, {"usage": {}})):
+        assert read_rows(record({"n": 1}, response), ()) == ([row], "")
+
+
+def test_a_chat_keeps_all_choices_and_the_error_that_ends_its_stream():
+    messages = [{"content": "a"}, {"content": "b"}]
+    row = {"input_n": 2, "output": "a", "output_choices": messages}
+    plain = {"choices": [{"message": each} for each in messages]}
+    assert read_rows(record({"n": 2}, plain), ()).rows == [row]
+    chunks = ({"choices": [{"index": at, "delta": messages[at]}]} for at in (1, 0))
+    broken = record({"n": 2}, stream(*chunks, {"error": "full"}))
+    assert read_rows(broken, ()).rows == [row | {"output_error": "full"}]

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from grampus.datasets.records.bodies import find_tensors, inflate, read_tensors, split_json, unpack
+from grampus.datasets.records.chats import is_stream, read_choices, read_stream
 from grampus.datasets.records.listing import Input
 from grampus.datasets.records.segments import Record
 
@@ -51,8 +52,7 @@ def read_rows(record: Record, inputs: Sequence[Input]) -> Rows:
     except UNREADABLE:
         notes.append(f"the request {_describe(request)}")
     try:
-        rows = _read_response(response or b"", len(asked))
-        answered = [_name_outputs(row, is_selection) for row in rows]
+        answered = _read_outputs(response or b"", len(asked), is_selection)
     except UNREADABLE:
         notes.append(f"the response {_describe(response)}")
     if len(asked) == len(answered):
@@ -104,20 +104,23 @@ def _read_cell(text: str) -> Any:
     return _BOOLEANS.get(word, text)
 
 
-def _read_response(body: bytes, count: int) -> list[Any]:
+def _read_outputs(body: bytes, count: int, is_selection: bool) -> list[Row]:
     """`count` is the number of rows in the request, or 0 if that is unknown."""
-    if body.startswith(b"data:"):
-        lines = (line[5:].strip() for line in body.splitlines() if line.startswith(b"data:"))
-        choices = [c for x in lines if x != b"[DONE]" for c in msgspec.json.decode(x)["choices"]]
-        return ["".join(c["delta"].get("content") or "" for c in choices if not c.get("index"))]
+    if is_stream(body):
+        return [read_stream(body)]
     value, binary = split_json(body)
+    match value:
+        case {"choices": [{"message": dict()}, *_] as choices}:
+            return [read_choices(choices)]
+    return [_name_outputs(row, is_selection) for row in _read_response(value, binary, count)]
+
+
+def _read_response(value: Any, binary: bytes, count: int) -> list[Any]:
     match value:
         case _ if tensors := find_tensors(value, "outputs"):
             value = read_tensors(tensors, binary)
         case {"predictions": given}:
             value = given
-        case {"choices": [{"message": {"content": text}}, *_]}:
-            return [text]
         case {"data": [{"embedding": _}, *_] as items}:
             vectors = (each["embedding"] for each in sorted(items, key=lambda x: x["index"]))
             return [unpack(base64.b64decode(x), "FP32") if type(x) is str else x for x in vectors]
