@@ -430,6 +430,16 @@ def test_a_gated_model_asks_for_a_token(hub, tmp_path, monkeypatch):
     assert fetch()[1].format == "huggingface"
 
 
+def test_no_token_is_sent_if_the_user_has_opted_out(hub, monkeypatch):
+    hub.is_gated = True
+    monkeypatch.setenv("HF_TOKEN", "right")
+    monkeypatch.setenv("HF_HUB_DISABLE_IMPLICIT_TOKEN", "1")
+    # The library reads the variable when it is imported.
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_DISABLE_IMPLICIT_TOKEN", True)
+    with pytest.raises(InvalidInput, match=r"accept its terms .* unset HF_HUB_DISABLE_IMPLICIT"):
+        fetch()
+
+
 def test_one_variant_of_a_model_for_llama_cpp_is_chosen_with_all_its_shards(hub):
     shards = ["q8/m-00001-of-00002.gguf", "q8/m-00002-of-00002.gguf"]
     hub.files = dict.fromkeys(["README.md", "m-q4.gguf", *shards], b"x")

@@ -29,6 +29,7 @@ TIMEOUT_S = 300.0
 #: How often in a row a download may break off without progress.
 MAX_TRIES = 3
 _COMMIT = re.compile(r"[0-9a-f]{40}")
+_NO_TOKEN = "HF_HUB_DISABLE_IMPLICIT_TOKEN"
 _LOG_IN = "set HF_TOKEN to a token of your account, or run `hf auth login`"
 
 
@@ -68,6 +69,9 @@ class Hub:
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._endpoint = (environ.get("HF_ENDPOINT") or ENDPOINT).rstrip("/")
         self._token = ""
+        self._log_in = _LOG_IN
+        if environ.get(_NO_TOKEN, "").upper() in ("1", "ON", "YES", "TRUE"):
+            self._log_in = f"unset {_NO_TOKEN} and {_LOG_IN}"
         headers = {"Accept-Encoding": "identity"}
         self._http = httpx.Client(
             headers=headers, follow_redirects=True, timeout=httpx.Timeout(TIMEOUT_S, connect=15)
@@ -187,13 +191,13 @@ class Hub:
         if code == "GatedRepo" and self._token:
             text = f"is gated, and your token has no access: request it at {page}"
         elif code == "GatedRepo":
-            text = f"is gated: accept its terms at {page}, then {_LOG_IN}"
+            text = f"is gated: accept its terms at {page}, then {self._log_in}"
         elif code == "RevisionNotFound":
             text = f"the repository has no branch, tag or commit {address.revision}"
         elif self._token:
             text = f"doesn't exist, or your token has no access to it (the hub answered {status})"
         else:
-            text = f"doesn't exist, or needs a token (the hub answered {status}): {_LOG_IN}"
+            text = f"doesn't exist, or needs a token (the hub answered {status}): {self._log_in}"
         if self._token and status == httpx.codes.UNAUTHORIZED:
             text += ". The token may have expired"
         raise InvalidInput([Problem(text, str(address))])

@@ -16,11 +16,12 @@ MAX_HTTP_BYTES = 50 * 10**9
 
 
 def get_token() -> str:
-    """The library renews a token that has expired. Raises Refused."""
-    import huggingface_hub
+    """Returns the token that the library would send, or "". It renews one that has expired. Raises
+    Refused."""
+    from huggingface_hub.utils import build_hf_headers
 
     try:
-        return str(huggingface_hub.get_token() or "")
+        return str(build_hf_headers().get("authorization", "")).removeprefix("Bearer ")
     except Exception as error:
         raise Refused(f"your token for the hub can't be read: {error}") from error
 
