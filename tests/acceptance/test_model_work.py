@@ -206,3 +206,52 @@ def test_a_model_that_is_missing_is_named(ground: Ground) -> None:
     done = ground.cli("model", "score", "no_model", "--in", "x.csv", "--out", "y")
     assert done.returncode == 6
     assert "there is no model no_model" in done.stderr
+
+
+PRICING = """
+import price
+from grampus import score, workflow
+
+@workflow
+def pricing():
+    score("price@1", "prices.csv", "priced")
+
+if __name__ == "__main__":
+    pricing.local()
+"""
+COMPARING = """
+import functools, os
+import price
+from grampus import models, task, workflow
+
+load = functools.cache(models.load)
+
+@task(reuse=True)
+def compare(before=()):
+    answers = [int(load(f"price@{n}").predict({"x": [10]})["predict"][0]) for n in (1, 2)]
+    return [*before, [*answers, price.predict(10), load.cache_info().hits]]
+
+@workflow
+def comparing():
+    return compare(compare())
+"""
+
+
+def test_versions_run_beside_the_projects_module_in_a_reused_process_and_locally(
+    ground: Ground, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(ground.folder)
+    for rate in (2, 3):
+        ground.write("price.py", f"def predict(x): print('rate', {rate}); return x * {rate}")
+        with ground.client() as client:
+            client.models.add("price", "price:predict")
+    ground.write("price.py", "def predict(x): return x * 100")
+    file = ground.write("comparing.py", COMPARING)
+    run = printed(ground, "run", "start", str(file), "--wait").split()[0]
+    found = json.loads(printed(ground, "run", "result", run, "compare_2"))
+    assert found == [[20, 30, 1000, 0], [20, 30, 1000, 2]]
+    assert printed(ground, "run", "logs", run).count("rate 3") == 2
+    ground.write("prices.csv", "x\n10\n")
+    script = ground.write("pricing.py", PRICING)
+    subprocess.run([sys.executable, script], env=ground.env, check=True, timeout=60)
+    assert Path("priced/prices.csv").read_text() == "x,predict\n10,20\n"

@@ -29,6 +29,8 @@ class Scored:
 @pytest.fixture
 def models(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", [*sys.path])
+    # Dozens of updates would start two processes each. test_models_isolation.py covers those.
+    monkeypatch.setattr("grampus.tasks.models.isolation.own_code.has_own_code", lambda _: False)
     with found(tmp_path, monkeypatch), Client() as client:
         monkeypatch.chdir(tmp_path)
         Path("scored.py").write_text(CODE)
@@ -106,3 +108,12 @@ def test_scores_of_different_metrics_are_not_compared():
     assert "another kind" in find_objection(
         Score("r2", 0.4), Score("balanced_accuracy", 0.5), 0.4, 0
     )
+
+
+def test_files_that_cannot_be_opened_make_no_version_even_without_a_holdout(models):
+    Path("scored.py").write_text(CODE.replace("str(self.score)", "'broken'"))
+    Path("score.txt").write_text("0.5")
+    models.add("m", "scored:Scored", include=["score.txt"], alias="prod")
+    done = models.update("m", data={"score": 0.9}, unchecked=True)
+    assert (done.changed, done.model) == (False, "m@1")
+    assert done.reason.startswith("the new model fails: ValueError")

@@ -69,12 +69,13 @@ def alias(name: str, alias: str, version: int | str, *, if_version: int | None =
 
 
 def load(model: str) -> LoadedModel:
-    """Loads a model, such as `delay@prod`, into this process.
+    """Loads a model, such as `delay@prod`, on this machine.
 
         delay = models.load("delay@prod")
         delay.predict({"X": rows})
 
-    The model's packages must be installed here.
+    The model's packages must be installed here. A version with its own code runs in a child
+    process, so its modules never mix with yours or with another version's.
     """
     with _registry() as registry:
         return registry.load(model)

@@ -120,6 +120,7 @@ class CallerHost(Host):
         """Applies the model of the node that `Client()` finds."""
         import grampus  # Not at the top, because `Client` is in a higher layer than this module.
         from grampus.domain.model import Manifest
+        from grampus.tasks.models.isolation.own_code import run_isolated
         from grampus.tasks.scoring.table_scoring import score_tables
 
         action = replace(action, params=evaluate(action.params, scope))
@@ -135,7 +136,8 @@ class CallerHost(Host):
             manifest = msgspec.convert(found.manifest, Manifest).content()
             Path(folder, "manifest.json").write_bytes(manifest)
             run = run_id(os.urandom(8))
-            return score_tables(action, folder, source, target, run, self.spec.task.name)
+            arguments = (action, folder, source, target, run, self.spec.task.name)
+            return run_isolated(Path(folder), score_tables, *arguments)
 
 
 @contextmanager

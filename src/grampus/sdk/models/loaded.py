@@ -1,4 +1,4 @@
-"""A model that a program has opened in its own process."""
+"""A model that a program has loaded."""
 
 from __future__ import annotations
 

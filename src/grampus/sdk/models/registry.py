@@ -367,14 +367,14 @@ class Models:
         return found
 
     def load(self, model: str) -> LoadedModel:
-        """Loads a model into this process.
+        """Loads a model on this machine.
 
             delay = client.models.load("delay@prod")
             delay.predict({"X": rows})["label"]
 
         Unless the model is ONNX, this runs its author's code. Its packages must be installed here.
-        If two versions have modules with the same name, a process can load only the first. The
-        files stay in a temporary folder while you use the model.
+        A version with its own code runs in a child process, so its modules never mix with yours or
+        with another version's. The files stay in a temporary folder while you use the model.
 
         Raises Refused if the model can't be loaded, or if the alias points to a version that a
         service rejected or rolled back.
@@ -384,14 +384,14 @@ class Models:
 
         with needs_extra("models.load", "serving"):
             from grampus.sdk.models.loaded import LoadedModel
-            from grampus.tasks.models.opening import open_model
+            from grampus.tasks.models.isolation.isolated_model import open_isolated
 
         found = self.resolve(model)
         folder = Path(tempfile.mkdtemp(prefix=f"grampus-{found.model}-{found.version}-"))
         try:
             manifest = write_files(self._transport, found, folder / "files", IGNORE)
             (folder / "manifest.json").write_bytes(manifest.content())
-            opened = LoadedModel(open_model(folder))
+            opened = LoadedModel(open_isolated(folder))
         except BaseException as error:
             shutil.rmtree(folder, ignore_errors=True)
             if isinstance(error, TaskFailure):
@@ -421,8 +421,8 @@ class Models:
         says why. If someone else moves the alias in the meantime, the update starts over from
         there. A version never learns from the same data twice.
 
-        Like `load`, this loads the model into your process. The model must have `partial_fit`, be a
-        class with `update(data)` and `save(folder)`, or be an ONNX file with `replaceable` weights.
+        Like `load`, this runs the version's stored code here. The model must have `partial_fit`, be
+        a class with `update(data)` and `save(folder)`, or be ONNX with `replaceable` weights.
 
         `model`: the model and the alias to move. You can omit the alias if there is only one.
         `x`, `y`: rows and labels, for `partial_fit`.

@@ -30,10 +30,10 @@ from grampus.sdk.models.best_score import (
 from grampus.sdk.models.model_files import list_model_files
 from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.models.update_target import find_target, require_holdout
+from grampus.tasks.models.isolation.isolated_model import open_isolated
 from grampus.tasks.models.judging import Score
 from grampus.tasks.models.learning import learn, score_version
 from grampus.tasks.models.new_data import hash_data
-from grampus.tasks.models.opening import open_model
 
 if TYPE_CHECKING:
     from grampus.tasks.models.tensors import Array
@@ -132,7 +132,7 @@ class _Update:
         base = _download(self._models, self._base, self._folder / "base")
         before, after, reason = learn(base, self.files, data, seed)
         if before is None:
-            return ModelUpdate(model=str(self._base), changed=True)
+            return ModelUpdate(model=str(self._base), changed=not reason, reason=reason)
         if not self._manifest.learned:
             self._record_first(self._base, before)
         if after is not None and accept and math.isfinite(after.value):
@@ -227,7 +227,7 @@ def columns_of(models: Versions, model: str) -> tuple[str, ...]:
     manifest = msgspec.convert(base.manifest, Manifest)
     if manifest.signature is None and manifest.format is ModelFormat.SKLEARN:
         with tempfile.TemporaryDirectory(prefix="grampus-update-") as folder:
-            return tuple(open_model(_download(models, base, Path(folder))).input_names(()))
+            return tuple(open_isolated(_download(models, base, Path(folder))).input_names(()))
     inputs = () if manifest.signature is None else manifest.signature.inputs
     if len(inputs) == 1:
         return inputs[0].columns

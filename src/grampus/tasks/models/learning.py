@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import shutil
+import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -12,10 +13,15 @@ from typing import NamedTuple
 import numpy as np
 
 from grampus.tasks.failure import TaskFailure, one_line
+from grampus.tasks.models.isolation.own_code import run_isolated
 from grampus.tasks.models.judging import Score, judge
+from grampus.tasks.models.model import Model
 from grampus.tasks.models.new_data import read_data
 from grampus.tasks.models.opening import open_model, read_folder
 from grampus.tasks.models.tensors import Array
+
+#: What is left out when a folder becomes a version.
+_NOT_STORED = shutil.ignore_patterns(".*", "__pycache__")
 
 
 class Learned(NamedTuple):
@@ -23,40 +29,63 @@ class Learned(NamedTuple):
 
     before: Score | None
     after: Score | None
-    #: Why the updated model has no score although the old one has, or "".
+    #: Why the updated model can't be opened or scored, or "".
     failure: str = ""
 
 
 def learn(folder: Path, target: Path, data: Mapping[str, Array], seed: int) -> Learned:
     """Updates the model in `folder` with `data`, and writes the files of the result into `target`.
+    The new score comes from opening those files, because they are what gets served.
 
     `seed`: initializes the random numbers, so that equal data and an equal model give an equal
     result. Raises TaskFailure if the model cannot learn from the data, or cannot be opened."""
-    manifest = read_folder(folder)
+    holdout = _find_holdout(folder)
+    before = run_isolated(folder, _fit, folder, target, dict(data), seed)
+    with tempfile.TemporaryDirectory(prefix="grampus-updated-") as temporary:
+        saved = Path(temporary)
+        shutil.copyfile(folder / "manifest.json", saved / "manifest.json")
+        shutil.copytree(target, saved / "files", ignore=_NOT_STORED)
+        try:
+            return Learned(before, run_isolated(saved, _open_and_score, saved, holdout))
+        except Exception as error:
+            reason = str(error) if isinstance(error, TaskFailure) else one_line(error)
+            return Learned(before, None, f"the new model fails: {reason}")
+
+
+def score_version(folder: Path) -> Score:
+    """Returns the score of the model in `folder` on its holdout set."""
+    score = run_isolated(folder, _open_and_score, folder, _find_holdout(folder))
+    assert score is not None
+    return score
+
+
+def _fit(folder: Path, target: Path, data: Mapping[str, Array], seed: int) -> Score | None:
+    """Writes the new files, and returns the score of the old ones."""
     model = open_model(folder)
-    holdout = read_data(folder / "files" / manifest.holdout) if manifest.holdout else None
-    before = None if holdout is None else judge(model, holdout["x"], holdout["y"])
+    before = _score(model, _find_holdout(folder))
     with _seeded(seed):
         model.learn(data)
     shutil.copytree(folder / "files", target, dirs_exist_ok=True)
     for path in target.rglob("*"):
         path.chmod(0o700 if path.is_dir() else 0o600)
     model.save(target)
-    if holdout is None or before is None:
-        return Learned(None, None)
-    try:
-        after = judge(model, holdout["x"], holdout["y"])
-    except TaskFailure:
-        raise
-    except Exception as error:
-        return Learned(before, None, f"the new model fails: {one_line(error)}")
-    return Learned(before, after)
+    return before
 
 
-def score_version(folder: Path) -> Score:
-    """Returns the score of the model in `folder` on its holdout set."""
-    holdout = read_data(folder / "files" / read_folder(folder).holdout)
-    return judge(open_model(folder), holdout["x"], holdout["y"])
+def _find_holdout(folder: Path) -> Path | None:
+    name = read_folder(folder).holdout
+    return folder / "files" / name if name else None
+
+
+def _open_and_score(folder: Path, holdout: Path | None) -> Score | None:
+    return _score(open_model(folder), holdout)
+
+
+def _score(model: Model, holdout: Path | None) -> Score | None:
+    if holdout is None:
+        return None
+    rows = read_data(holdout)
+    return judge(model, rows["x"], rows["y"])
 
 
 @contextmanager

@@ -16,9 +16,9 @@ from grampus.tasks.models.model import Model, ModelFolder, missing_library
 def open_model(folder: Path, threads: int | None = None) -> Model:
     """Returns the model of `folder/manifest.json`, whose files are in `folder/files`.
 
-    Every format except ONNX contains code, which runs here: call this only in the process of a task
-    or a replica. `threads`: how many processors one prediction of an ONNX model may use; default is
-    `OMP_NUM_THREADS`, or 1.
+    Every format except ONNX contains code, which runs here: call this only in a process that runs
+    nothing else, such as a replica. Others use `isolation`. `threads`: how many processors one
+    prediction of an ONNX model may use; default is `OMP_NUM_THREADS`, or 1.
     Raises TaskFailure if the model cannot be opened, and every exception of its own code."""
     # Official builds of onnxruntime report their use to their maker, and look up a server on the
     # internet for that. They read this variable when they are imported. Users may set it to 0.

@@ -87,7 +87,17 @@ def _leftovers() -> str:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
         return ""
-    return "it left processes behind"
+    return "" if _has_only_models() else "it left processes behind"
+
+
+def _has_only_models() -> bool:
+    """Returns True if all children belong to loaded models, which are idle between calls."""
+    models = sys.modules.get("grampus.tasks.models.isolation.process")
+    if models is None:
+        return False
+    import psutil
+
+    return all(child.pid in models.running for child in psutil.Process().children())
 
 
 def _count_progress_monitors() -> int:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import functools
 import os
-import pickle
 import traceback
 import warnings
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
+
+import cloudpickle
 
 from grampus.system.yaml_limits import load_yaml
 from grampus.tasks.failure import TaskFailure
@@ -128,7 +129,7 @@ class Pyfunc:
 
             path.write_bytes(dump_skops(estimator))
         else:
-            path.write_bytes(pickle.dumps(estimator, protocol=5))
+            path.write_bytes(cloudpickle.dumps(estimator, protocol=5))
 
 
 def reason(error: Exception) -> str:

@@ -3,7 +3,6 @@ pickles. Opening one runs its code."""
 
 from __future__ import annotations
 
-import pickle
 import sys
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,6 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+import cloudpickle
 import numpy as np
 from msgspec.structs import replace
 
@@ -110,7 +110,7 @@ class SklearnModel(TableModel):
 
             path.write_bytes(dump_skops(self._estimator))
         else:
-            path.write_bytes(pickle.dumps(self._estimator, protocol=5))
+            path.write_bytes(cloudpickle.dumps(self._estimator, protocol=5))
 
     def _predict(self, rows: Any) -> dict[str, Array]:
         by_name = self._layout.takes_frame and not self._layout.recorded
