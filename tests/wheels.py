@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import zipfile
 from pathlib import Path
+
+
+def _hash(content: str | bytes) -> str:
+    digest = hashlib.sha256(content.encode() if isinstance(content, str) else content).digest()
+    return "sha256=" + base64.urlsafe_b64encode(digest).decode().rstrip("=")
 
 
 def make_wheel(
@@ -13,6 +20,7 @@ def make_wheel(
     version: str = "1.0",
     more: dict[str, str] | None = None,
     requires: str = "",
+    has_hashes: bool = True,
 ) -> Path:
     """Writes a wheel with the module `name`, which has the content `text`, and returns its path.
     `more`: further files by name."""
@@ -27,7 +35,8 @@ def make_wheel(
     }
     if requires:
         files[f"{info}/METADATA"] += f"Requires-Dist: {requires}\n"
-    files[f"{info}/RECORD"] = "".join(f"{name},,\n" for name in (*files, f"{info}/RECORD"))
+    rows = [f"{name},{_hash(content) if has_hashes else ''},\n" for name, content in files.items()]
+    files[f"{info}/RECORD"] = "".join(rows) + f"{info}/RECORD,,\n"
     with zipfile.ZipFile(path, "w") as archive:
         for member, content in files.items():
             archive.writestr(member, content)

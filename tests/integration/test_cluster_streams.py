@@ -42,7 +42,7 @@ def small_streams(monkeypatch):
 
 
 def has(store):
-    return store.is_checked(HASH) and store.path(HASH).read_bytes() == DATA
+    return store.is_checked(HASH, since=0) and store.path(HASH).read_bytes() == DATA
 
 
 async def there_and_back(worker, leader):

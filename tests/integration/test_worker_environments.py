@@ -22,6 +22,8 @@ from grampus.worker.staging.environments.environment_build import (
     EnvironmentFailed,
 )
 from grampus.worker.staging.environments.environments import Environments, Waiter
+from grampus.worker.staging.environments.installer_cache import run_cache_command
+from tests.looped import looped
 from tests.wheels import make_wheel
 
 
@@ -124,3 +126,55 @@ def test_packages_come_from_the_index_of_the_list_or_of_pip_conf(
     finally:
         server.shutdown()
         server.server_close()
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+@looped
+async def test_a_changed_environment_stays_only_for_its_users(tmp_path: Path, is_released) -> None:
+    """The worker restarts at each step."""
+    requires = canonical_lines([make_wheel(tmp_path, "whale", "sound = 'song'").name])
+    await made(tmp_path).make(requires, tmp_path)
+    (folder,) = (tmp_path / "environments/made").iterdir()
+    (module,) = folder.glob("lib/*/site-packages/whale.py")
+    if is_released:  # 0.4.0 stored no stamp, and linked the files to uv's cache.
+        (folder / "complete").write_text((folder / "complete").read_text().replace("stamp", "x"))
+        os.link(module, tmp_path / "cached")
+
+    for is_changed in (False, False, True):
+        if is_changed:
+            module.write_text("sound = 'bark!'")
+        (environments := made(tmp_path)).acquire(requires)
+        claim, seal = environments.claim(requires, "")
+        assert seal.check() == seal.is_untouched() == (not is_changed)
+        await environments.save_stamps()
+    assert module.stat().st_nlink == 1
+    assert environments.acquire(requires) is None
+
+    (environments := made(tmp_path)).keep(claim)
+    await environments.make(requires, tmp_path)
+    assert not environments.acquire(requires).python.startswith(str(folder))
+    assert module.exists()
+    environments.release(claim)
+    await environments._remove_old()
+    assert len(os.listdir(folder.parent)) == 1
+    assert not module.exists()
+
+
+@pytest.mark.parametrize("has_hashes", [True, False])
+@looped
+async def test_an_offline_worker_refuses_only_a_changed_cache(tmp_path: Path, has_hashes) -> None:
+    wheel = make_wheel(tmp_path, "whale", "sound = 'song'", has_hashes=has_hashes).name
+    env = {**made(tmp_path)._env, "UV_CACHE_DIR": str(tmp_path / "uv"), "UV_OFFLINE": "1"}
+    environments = Environments(tmp_path / "offline", env, SystemClock())
+
+    async def install(number: int) -> None:
+        await environments.make(canonical_lines([wheel, f"--constraint x<{number}"]), tmp_path)
+
+    await install(1)
+    await install(2)
+    (cached,) = (tmp_path / "uv").glob("archive-v*/*/whale.py")
+    cached.write_text("sound = 'bark'")
+    with pytest.raises(EnvironmentFailed, match="Run `uv cache clean whale`"):
+        await install(3)
+    run_cache_command(env, tmp_path, "clean", "whale")
+    await install(3)

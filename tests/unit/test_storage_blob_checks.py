@@ -198,17 +198,25 @@ async def test_readers_share_a_check_and_questions_cause_none(
 ):
     monkeypatch.setattr(hashlib, "file_digest", hashed := Mock(wraps=hashlib.file_digest))
     hash = store.put(result())
-    clock.now = 0.19
+    clock.now = 0.0019
     await read(store, hash, [])
-    clock.now = 0.21
+    clock.now = 0.0021
     for message in (HasBlob(hash), GetBlob(hash, 0)):
         await BlobHandler(store).answer(message)
-    part = NeededBlob(hash, "a part of a large input", "", among=220_000)
-    await NeededBlobs(BlobTransfer(store, None), None).fetch_for(1, part)
+    part = NeededBlob(hash, "a part of a large input", "")
+    await NeededBlobs(BlobTransfer(store, None), None).fetch_for(1, part, since=0)
     assert hashed.call_count == 0
     await asyncio.gather(*(read(store, hash, []) for _ in range(5)))
     await as_trailer(store, hash, [])
     assert hashed.call_count == checks
+
+
+@pytest.mark.parametrize("writer", ["task", "batch"])
+def test_good_bytes_replace_a_copy_that_was_damaged_after_its_check(store, clock, writer):
+    store.path(store.put(DATA)).write_bytes(b"2" * len(DATA))
+    clock.now += 1
+    WRITERS[writer](store)
+    assert store.path(HASH).read_bytes() == DATA
 
 
 def test_a_check_counts_although_the_blob_is_used_meanwhile(store, clock, monkeypatch):
@@ -220,7 +228,7 @@ def test_a_check_counts_although_the_blob_is_used_meanwhile(store, clock, monkey
     )
     clock.now += 1
     store.verify(HASH)
-    assert store.is_fresh(HASH)
+    assert store.is_checked(HASH)
 
 
 @looped

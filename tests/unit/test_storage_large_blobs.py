@@ -99,7 +99,7 @@ def test_an_adopted_file_is_neither_copied_nor_hashed_again(tmp_path):
     assert blobs.adopt(str(source)) == HASH
     assert source.samefile(blobs.path(HASH))
     blobs.remove_source(str(source), HASH)
-    assert blobs.is_checked(HASH)
+    assert blobs.is_checked(HASH, since=0)
     assert blobs.path(HASH).stat().st_nlink == 1
 
 

@@ -1,6 +1,7 @@
 """The arguments of a dynamic call arrive with their futures and files, and models are built."""
 
 import pickle
+import shutil
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from pathlib import Path
@@ -31,7 +32,8 @@ def folders(tmp_path, monkeypatch):
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(name)
     mark_unmodified(str(tmp_path))
-    return OwnFolders(str(tmp_path / "work"), str(tmp_path / "received"))
+    shutil.copytree(tmp_path / "work", tmp_path / "source")
+    return OwnFolders(*(str(tmp_path / name) for name in OwnFolders._fields))
 
 
 def test_each_future_becomes_one_input_in_order(folders):

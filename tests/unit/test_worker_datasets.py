@@ -5,6 +5,7 @@ import os
 import sqlite3
 import subprocess
 import threading
+import time
 from functools import partial, wraps
 from pathlib import Path
 from unittest.mock import Mock
@@ -26,6 +27,7 @@ from grampus.worker.datasets.work_paths import WORK_PATH
 from grampus.worker.process.file_tree import mark_unmodified
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.process import CannotStartHere
+from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.datasets import committing, lending
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -45,7 +47,7 @@ class Transfer(BlobTransfer):
         super().__init__(LocalBlobStore(folder), None)
         self.stored, self.fetched, self.errors = stored, [], []
 
-    async def fetch(self, hash):
+    async def fetch(self, hash, since=None):
         if self.errors:
             raise self.errors.pop()
         if self.blobs.size(hash) < 0:
@@ -66,6 +68,7 @@ class Machine:
     def __init__(self, folder, stored, has_mounts=True):
         self.folder, self.now, self.count, self.bundle = folder, 0, 0, None
         self.transfer, self.has_mounts = Transfer(folder / "blobs", stored), has_mounts
+        self.since = EVER
         self.restart()
 
     def restart(self):
@@ -91,6 +94,7 @@ class Machine:
         )  # fmt: skip
         (work := self.folder / f"copies/{self.count}").mkdir(parents=True)
         staged = StagedAttempt(self.count, invocation, f"r/t.{self.count}", True, folder=str(work))
+        staged.since = self.since
         needed = NeededBlobs(self.transfer, lambda n, what: None)
         await self.lending.lend(
             staged, self.bundle, f"{work}.held", partial(needed.fetch_for, 0), lambda what: None
@@ -451,3 +455,35 @@ async def test_long_work_reports_progress_and_keeps_its_copy_until_it_ends(one, 
     assert one.lending.copies.take(GivenDataset("shop", 0, None)) is not copy
     gate.set()
     await until(lambda: copy.is_free)
+
+
+@pytest.mark.parametrize(
+    ("option", "starts_later", "is_hashed"),
+    [("writes", False, True), ("reads", True, True), ("reads", False, False)],
+)
+@in_loop
+async def test_only_readers_that_start_together_share_a_check(
+    one, monkeypatch, option, starts_later, is_hashed
+):
+    content = (await one.write(big=BIG)).content
+    await one.finish(await one.start(content, "reads"))
+    # A failing disk leaves the times by which a scan knows a file.
+    monkeypatch.setattr("grampus.datasets.scans.Scan.knows", lambda scan, *_: bool(scan._last))
+    (copy,) = one.lending.copies._copies
+    copy.record = msgspec.structs.replace(copy.record, scan=bytes(16))
+    (copy.files / "big").write_bytes(BIG[::-1])
+    if starts_later:
+        one.since = Since.at(time.monotonic())
+    else:
+        one.since = Since.at(copy.hashed_at)
+        assert copy.hashed_at > 0
+    assert (files_in(data(await one.start(content, option))) == {"big": BIG}) == is_hashed
+
+
+@in_loop
+async def test_a_reader_is_warned_of_a_change_that_keeps_size_and_time(one):
+    reader = await one.start((await one.write(cursor=b"1")).content, "reads")
+    before = (file := data(reader) / "cursor").stat()
+    file.write_bytes(b"2")
+    os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert "changes to data/cursor were dropped" in (await one.finish(reader)).warnings[0]

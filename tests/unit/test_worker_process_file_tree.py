@@ -1,9 +1,11 @@
 """Which files of a tree count as written, and how a large copy is watched and repaired."""
 
+import shutil
+
 import pytest
 
 from grampus.worker.process import file_tree
-from grampus.worker.staging import copy_watch
+from grampus.worker.staging.checks import watch
 from grampus.worker.staging.environments.images import home
 
 
@@ -39,6 +41,11 @@ def test_written_files_leave_out_caches_and_links(source, copy):
     assert written() == written(f"{source}.gone") == ["flow.py", "out/new"]
     assert written(source) == ["flow.py", "data/moved", "out/new"]
     assert written(with_links=True) == ["link", "flow.py", "out/new"]
+    (copy / "data-2/b").write_text("y")
+    shutil.copystat(f"{source}/data-2/b", copy / "data-2/b")
+    assert "data-2/b" in written(source)
+    assert "data-2/b" in written(source, touched={"/data-2"})
+    assert "data-2/b" not in written(source, touched={"/data"})
 
 
 def test_repairing_a_module_drops_what_was_compiled_from_it(source, copy):
@@ -65,15 +72,17 @@ def test_a_modified_source_repairs_nothing(source, copy, tmp_path):
 
 
 def test_each_copy_has_its_own_changes_up_to_a_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr(copy_watch, "MAX_CHANGES", 2)
-    watch, copies = copy_watch.CopyWatch(), [str(tmp_path / name) for name in "abc"]
+    monkeypatch.setattr(watch, "MAX_CHANGES", 2)
+    copies = [watch.Watch(str(tmp_path / name)) for name in "abc"]
     write(tmp_path, "a/in/old", "b/in/old", "c/other")
     for each in copies:
-        watch.start(each, ["", "/in"])
+        each.take()
+        each.add_folder("")
+        each.add_folder("/in")
     write(tmp_path, "a/in/old", "a/new")
-    assert list(map(watch.changes, copies)) == [{"/in/old", "/new"}, set(), None]
+    assert list(map(watch.Watch.changes, copies)) == [{"/in/old", "/new"}, set(), None]
     write(tmp_path, "a/third", "b/new")
-    assert list(map(watch.changes, copies)) == [None, {"/new"}, None]
+    assert list(map(watch.Watch.changes, copies)) == [None, {"/new"}, None]
 
 
 @pytest.mark.parametrize(

@@ -9,11 +9,13 @@ import struct
 import zipfile
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from grampus.worker.staging import bundles
 from grampus.worker.staging.bundles import BadBundle, Bundles
+from grampus.worker.staging.checks.sharing import EVER
 
 HASH = "a" * 64
 NAME = f"{HASH}.tree"
@@ -25,8 +27,12 @@ def pack(path: Path, fill: Callable[[zipfile.ZipFile], None]) -> Path:
     return path
 
 
+async def take(store: Bundles, hash: str, archive: Path) -> str:
+    return (await store.unpack(hash, AsyncMock(return_value=archive), EVER)).path
+
+
 def unpack(folder: Path, archive: Path, hash: str = HASH) -> Path:
-    return Path(asyncio.run(Bundles(folder / "bundles").unpack(hash, archive)))
+    return Path(asyncio.run(take(Bundles(folder / "bundles"), hash, archive)))
 
 
 def test_a_bundle_becomes_a_private_folder_with_its_files(tmp_path: Path) -> None:
@@ -128,17 +134,16 @@ def test_users_share_one_unpack_and_the_longest_unused_is_removed(
 
     async def story() -> None:
         store = Bundles(tmp_path / "bundles", max_bundles=2)
-        folders = await asyncio.gather(*(store.unpack("1" * 64, archive) for _ in range(5)))
+        folders = await asyncio.gather(*(take(store, "1" * 64, archive) for _ in range(5)))
         assert len(set(folders)) == 1
         for _ in range(5):
             store.release("1" * 64)
-        await store.unpack("2" * 64, archive)
-        await store.unpack("3" * 64, archive)
+        await take(store, "2" * 64, archive)
+        await take(store, "3" * 64, archive)
         # Two bundles are in use and stay in spite of the limit; the unused one was removed.
-        assert not store.is_unpacked("1" * 64)
-        assert store.acquire("1" * 64) is None
+        assert store.acquire("1" * 64, EVER) is None
         store.release("2" * 64)
-        await store.unpack("1" * 64, archive)
+        await take(store, "1" * 64, archive)
         assert sorted(path.name[0] for path in (tmp_path / "bundles").iterdir()) == ["1", "3"]
 
     asyncio.run(story())
@@ -177,11 +182,10 @@ def test_after_a_power_cut_a_bundle_is_unpacked_again(
     os.utime(script, ns=(date, date))
 
     store = Bundles(tmp_path / "bundles")
-    assert not store.is_unpacked(HASH)
-    assert store.acquire(HASH) is None
-    found = Path(asyncio.run(store.unpack(HASH, archive)))
+    assert store.acquire(HASH, EVER) is None
+    found = Path(asyncio.run(take(store, HASH, archive)))
     assert (found / "steps/load.sh").read_text() == "echo rows"
-    assert store.is_unpacked(HASH)
+    assert store.acquire(HASH, EVER)
 
 
 def test_an_attempt_that_outlived_the_worker_keeps_its_bundle(tmp_path: Path) -> None:
@@ -192,9 +196,9 @@ def test_an_attempt_that_outlived_the_worker_keeps_its_bundle(tmp_path: Path) ->
         store = Bundles(tmp_path / "bundles", max_bundles=1)
         assert store.add_user(HASH)
         assert not store.add_user("9" * 64)
-        await store.unpack("1" * 64, archive)
+        await take(store, "1" * 64, archive)
         store.release("1" * 64)
-        await store.unpack("2" * 64, archive)
+        await take(store, "2" * 64, archive)
 
     asyncio.run(story())
     assert {path.name[:1] for path in (tmp_path / "bundles").iterdir()} == {"a", "2"}
@@ -206,7 +210,7 @@ def test_folders_of_an_older_version_are_removed_beyond_the_limit(tmp_path: Path
 
     async def story() -> None:
         store = Bundles(tmp_path / "bundles", max_bundles=1)
-        await store.unpack("1" * 64, archive)
+        await take(store, "1" * 64, archive)
 
     asyncio.run(story())
     assert [path.name[:2] for path in (tmp_path / "bundles").iterdir()] == ["11"]

@@ -47,13 +47,14 @@ def ground(tmp_path: Path) -> Ground:
     return Ground(tmp_path)
 
 
-def test_files_are_links_to_their_blobs_or_joined_from_parts(ground: Ground) -> None:
+def test_files_are_copies_of_their_blobs_or_joined_from_parts(ground: Ground) -> None:
     hash = ground.add({"model.onnx": [b"graph"], "data/w.bin": [b"one", b"two"], "empty": []})
     folders = ground.folders()
     assert folders.acquire(hash) is None
     path = ground.make(folders, hash)
     files = path / "files"
-    assert (files / "model.onnx").samefile(ground.blobs.path(ground.blobs.put(b"graph")))
+    assert (files / "model.onnx").read_bytes() == b"graph"
+    assert not (files / "model.onnx").samefile(ground.blobs.path(ground.blobs.put(b"graph")))
     assert (files / "data/w.bin").read_bytes() == b"onetwo"
     assert (files / "empty").read_bytes() == b""
     assert (path / "manifest.json").read_bytes() == ground.blobs.path(hash).read_bytes()

@@ -7,7 +7,6 @@ import os
 import re
 from contextlib import nullcontext
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -25,6 +24,7 @@ from grampus.worker.core.journal_state import EndpointRecord, Launched, SparkAcc
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.staging import blob_transfer
 from grampus.worker.staging import preparation as preparation_module
+from grampus.worker.staging.bundles import Bundles
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.preparation import Preparation, StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
@@ -52,13 +52,13 @@ class NoBlobs:
     def path(self, hash: str) -> str:
         return hash
 
-    def has(self, hash: str) -> bool:
+    def has(self, hash: str, since=None) -> bool:
         return False
 
     def watching(self, hash: str, on_progress: object) -> nullcontext[None]:
         return nullcontext()
 
-    async def fetch(self, hash: str) -> None:
+    async def fetch(self, hash: str, since=None) -> None:
         raise self.error
 
 
@@ -194,8 +194,7 @@ def test_an_attempt_fails_if_no_server_has_what_it_needs(
     tmp_path: Path, needs: dict[str, Any], state: str, text: str
 ) -> None:
     preparation = made(tmp_path)
-    unpacked: Any = SimpleNamespace(is_unpacked=lambda hash: False)
-    preparation._bundles = unpacked
+    preparation._bundles = Bundles(tmp_path / "bundles")
     failed = asyncio.run(preparation.prepare(needing(**needs)))
     assert isinstance(failed, PrepareFailed)
     assert failed.state == state

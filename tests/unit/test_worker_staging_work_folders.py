@@ -5,10 +5,15 @@ from __future__ import annotations
 import asyncio
 import mmap
 import os
+import py_compile
 import stat
+import subprocess
+import time
 import zipfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -16,31 +21,81 @@ from grampus.worker.process.file_tree import (
     TreeModified,
     copy,
     is_unmodified,
-    mark_unmodified,
     remove,
 )
-from grampus.worker.staging import work_folders as work_folders_module
 from grampus.worker.staging.bundles import Bundles
+from grampus.worker.staging.checks import watch
+from grampus.worker.staging.checks.checked_tree import CheckedTree
+from grampus.worker.staging.checks.sharing import EVER, Arrivals, Since
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
+from tests.failing_disk import failing_disk
+from tests.looped import looped
+from tests.waiting import until
 
 
 @pytest.fixture
-def bundle(tmp_path: Path) -> Path:
-    folder = tmp_path / "bundle"
-    (folder / "steps").mkdir(parents=True)
-    (folder / "flow.py").write_text("x = 1\n")
-    (folder / "steps/run.sh").write_text("echo\n")
-    (folder / "steps/run.sh").chmod(0o700)
-    mark_unmodified(str(folder))
-    return folder
+def archive(tmp_path: Path) -> Path:
+    with zipfile.ZipFile(tmp_path / "b.zip", "w") as file:
+        file.writestr("flow.py", "x = 1\n")
+        file.writestr("next.py", "x = 2\n")
+        script = zipfile.ZipInfo("steps/run.sh")
+        script.external_attr = 0o700 << 16
+        file.writestr(script, "echo\n")
+    return tmp_path / "b.zip"
+
+
+@pytest.fixture
+def unpack(tmp_path: Path, archive: Path):
+    return partial(Bundles(tmp_path / "bundles").unpack, "a" * 64, AsyncMock(return_value=archive))
+
+
+@pytest.fixture
+def source(unpack):
+    return asyncio.run(unpack(EVER))
+
+
+@pytest.fixture
+def bundle(source) -> Path:
+    return Path(source.path)
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> WorkFolders:
+    return WorkFolders(tmp_path / "copies", "one", WriteHistory(tmp_path / "habits"))
+
+
+@pytest.fixture(params=["small", "large", "small, unwatched", "large, unwatched"])
+def kind(request, monkeypatch) -> str:
+    if "large" in request.param:
+        monkeypatch.setattr("grampus.worker.staging.checks.contents._MAX_SMALL_ENTRIES", 1)
+    if "unwatched" in request.param:
+        monkeypatch.setattr(watch._inotify(), "limit", 0)
+    return request.param
+
+
+async def release(store: WorkFolders, path: str, source, function: str = "") -> None:
+    store.release(path, source.path, function)
+    while store._tasks:
+        await asyncio.wait(store._tasks, timeout=10)
+
+
+def now() -> Since:
+    return Since.at(time.monotonic())
 
 
 def test_a_copy_has_the_same_files_and_none_of_them_is_shared(bundle: Path, tmp_path: Path) -> None:
     (bundle / "__pycache__/flow.pyc").write_bytes(b"compiled")
     copy(str(bundle), str(tmp_path / "copy"))
     found = sorted(str(p.relative_to(tmp_path / "copy")) for p in (tmp_path / "copy").rglob("*"))
-    assert found == ["__pycache__", "__pycache__/flow.pyc", "flow.py", "steps", "steps/run.sh"]
+    assert found == [
+        "__pycache__",
+        "__pycache__/flow.pyc",
+        "flow.py",
+        "next.py",
+        "steps",
+        "steps/run.sh",
+    ]
     assert stat.S_IMODE((tmp_path / "copy/steps/run.sh").stat().st_mode) == 0o700
     (tmp_path / "copy/flow.py").write_text("x = 2\n")
     assert (bundle / "flow.py").read_text() == "x = 1\n"
@@ -57,17 +112,19 @@ CHANGES: dict[str, Callable[[Path], object]] = {
     "folder made": lambda at: (at / "target").mkdir(),
     "removed": lambda at: (at / "flow.py").unlink(),
     "renamed": lambda at: (at / "flow.py").rename(at / "steps/flow.py"),
-    "gone": lambda at: at.rename(at.with_name("elsewhere")),
+    "gone": lambda at: at.rename(at.with_suffix(".elsewhere")),
 }
 
 
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
-def test_every_modification_is_detected(bundle: Path, change: Callable[[Path], object]) -> None:
+def test_every_modification_is_detected(
+    source, bundle: Path, change: Callable[[Path], object]
+) -> None:
     assert is_unmodified(str(bundle))
     change(bundle)
     assert not is_unmodified(str(bundle))
     with pytest.raises(OSError, match="bundle"):
-        copy(str(bundle), f"{bundle}.copy")
+        CheckedTree(f"{bundle}.copy", source.contents).copy_from(source)
 
 
 def test_compiled_files_are_no_modification(bundle: Path) -> None:
@@ -75,21 +132,21 @@ def test_compiled_files_are_no_modification(bundle: Path) -> None:
     assert is_unmodified(str(bundle))
 
 
-def test_only_an_unmodified_small_copy_is_reused(bundle: Path, tmp_path: Path) -> None:
+def test_only_an_unmodified_small_copy_is_reused(source, bundle: Path, tmp_path: Path) -> None:
     async def story() -> None:
         store, name = (
             WorkFolders(tmp_path / "copies", "one", WriteHistory(tmp_path / "habits")),
             str(bundle),
         )
-        assert store.take(name) is None
-        first, second = await store.create_copy(name), await store.create_copy(name)
+        assert store.take_now(name, EVER) is None
+        first, second = await store.take(source, EVER), await store.take(source, EVER)
         assert first != second
         write(first, "target")
         store.release(first, name, "flow:writes")
         store.release(second, name, "flow:reads")
         while store._tasks:
             await asyncio.wait(store._tasks, timeout=10)
-        assert (store.take(name), store.take(name)) == (second, None)
+        assert (store.take_now(name, EVER), store.take_now(name, EVER)) == (second, None)
         assert os.listdir(tmp_path / "copies/one") == [os.path.basename(second)]
 
     asyncio.run(story())
@@ -116,12 +173,12 @@ def test_a_function_that_has_written_stays_marked_and_damage_is_ignored(
 
 
 def test_folders_of_an_earlier_process_stay_until_they_are_unused(
-    bundle: Path, tmp_path: Path
+    source, bundle: Path, tmp_path: Path
 ) -> None:
     async def story(start: str, clear: bool) -> None:
         store = WorkFolders(tmp_path / "copies", start, WriteHistory(tmp_path / "habits"))
-        assert store.take(str(bundle)) is None
-        await store.create_copy(str(bundle))
+        assert store.take_now(str(bundle), EVER) is None
+        await store.take(source, EVER)
         if clear:
             store.remove_old()
         while store._tasks:
@@ -147,26 +204,6 @@ def test_read_only_folders_are_removed_and_links_are_not_followed(tmp_path: Path
     assert stat.S_IMODE((tmp_path / "mine").stat().st_mode) == 0o500
 
 
-def test_a_modified_bundle_is_unpacked_again(tmp_path: Path) -> None:
-    with zipfile.ZipFile(tmp_path / "b.zip", "w") as file:
-        file.writestr("flow.py", "x = 1\n")
-
-    async def story() -> None:
-        bundles = Bundles(tmp_path / "bundles")
-        copies = WorkFolders(tmp_path / "copies", "one", WriteHistory(tmp_path / "habits"))
-        folder = await bundles.unpack("a" * 64, tmp_path / "b.zip")
-        write(folder, "flow.py")
-        with pytest.raises(TreeModified):
-            await copies.create_copy(folder)
-        await bundles.unpack_again("a" * 64, tmp_path / "b.zip")
-        await copies.create_copy(folder)
-
-    asyncio.run(story())
-    (copied,) = (tmp_path / "copies/one").iterdir()
-    assert (copied / "flow.py").read_text() == "x = 1\n"
-    assert len(os.listdir(tmp_path / "bundles")) == 1
-
-
 def write_mapped(at: Path) -> None:
     with (at / "flow.py").open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
         mapped[:1] = b"y"
@@ -178,47 +215,114 @@ def link_folder(at: Path) -> None:
     (at / "steps/run.sh").write_text("changed")
 
 
-LARGE_CHANGES = CHANGES | {
+def shell(command: str):
+    return lambda at: subprocess.run(command, shell=True, cwd=at, check=True)
+
+
+ALL_CHANGES = CHANGES | {
     "mapped": write_mapped,
     "folder linked": link_folder,
     "replaced": lambda at: (at / "steps/run.sh").rename(at / "flow.py"),
+    "copied with its time": shell("cp -p next.py flow.py"),
+    "added, with the old times": shell("cp -p next.py steps && touch -r next.py steps"),
+    "made executable": shell("chmod +x flow.py"),
+    "through a link": shell("ln flow.py ../link && cp -p next.py ../link && rm ../link"),
+    "folder swapped": shell(
+        "cp -a steps ../new && echo exit > ../new/run.sh && mv steps ../old.$$ && mv ../new steps"
+        " && touch -r next.py . steps/run.sh"
+    ),
 }
 
 
-def contents(folder: Path) -> dict[Path, object]:
-    return {x.relative_to(folder): x.is_file() and x.read_bytes() for x in folder.rglob("*")}
+def contents(folder: str | Path) -> dict[Path, object]:
+    return {
+        path.relative_to(folder): path.is_file() and (path.read_bytes(), path.stat().st_mode)
+        for path in Path(folder).rglob("*")
+    }
 
 
-@pytest.mark.parametrize("has_watches", [True, False])
-@pytest.mark.parametrize("change", LARGE_CHANGES)
-def test_a_change_in_a_large_copy_is_noticed_and_undone(
-    bundle: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, change: str, has_watches: bool
-) -> None:
-    monkeypatch.setattr(work_folders_module, "_MAX_ENTRIES_INLINE", 0)
-    history, name = WriteHistory(tmp_path / "habits"), str(bundle)
-    store = WorkFolders(tmp_path / "copies", "one", history)
-    if not has_watches:
-        store._watch._fd = -1
+@pytest.mark.parametrize("change", ALL_CHANGES)
+@looped
+async def test_a_change_in_a_copy_is_noticed_and_undone(kind, source, store, change) -> None:
+    path = await store.take(source, EVER)
+    for _ in range(2):
+        assert store.touched(path) == (None if kind == "large, unwatched" else frozenset())
+        await release(store, path, source, "reads")
+        assert await store.take(source, EVER) == path
+        ALL_CHANGES[change](Path(path))
+        assert store.touched(path) != frozenset()
+        await release(store, path, source, "writes")
+        before, path = path, await store.take(source, EVER)
+        assert (path == before) == (kind == "large" and change not in ("gone", "folder swapped"))
+        assert contents(path) == contents(source.path)
+        assert is_unmodified(path)
+    never_writes = partial(store._history.never_writes, source.path)
+    assert (never_writes("reads"), never_writes("writes")) == (True, False)
 
-    async def next_copy(path: str, function: str) -> str | None:
-        store.release(path, name, function)
-        while store._tasks:
-            await asyncio.wait(store._tasks, timeout=10)
-        return store.take(name)
 
-    async def story() -> None:
-        path = await store.create_copy(name)
-        for _ in range(2):
-            assert store.is_written(path, name) != has_watches
-            assert await next_copy(path, "reads") == path
-            LARGE_CHANGES[change](Path(path))
-            assert store.is_written(path, name)
-            if change == "gone" or not has_watches:
-                assert await next_copy(path, "writes") is None
-                return
-            assert await next_copy(path, "writes") == path
-            assert contents(Path(path)) == contents(bundle)
-            assert is_unmodified(path)
+@pytest.mark.parametrize("change", ALL_CHANGES)
+@looped
+async def test_a_modified_bundle_is_unpacked_again(kind, source, unpack, store, change) -> None:
+    original = contents(source.path)
+    ALL_CHANGES[change](Path(source.path))
+    assert not source.check_now(EVER)
+    again = await unpack(EVER)
+    assert contents(again.path) == contents(await store.take(again, EVER)) == original
 
-    asyncio.run(story())
-    assert [history.never_writes(name, each) for each in ("reads", "writes")] == [True, False]
+
+@looped
+async def test_damage_is_found_by_the_next_check_and_never_copied(kind, source, unpack, store):
+    original = contents(source.path)
+    await release(store, idle := await store.take(source, EVER), source)
+    with failing_disk(Path(idle, "flow.py"), Path(source.path, "flow.py")) as flip_bits:
+        await release(store, await store.take(await unpack(EVER), EVER), source)
+        flip_bits()
+        if "unwatched" not in kind:  # Attempts that start together share a check.
+            assert source.check_now(EVER)
+        with pytest.raises(TreeModified):
+            await store.take(source, now())
+        assert contents(await store.take(await unpack(now()), now())) == original
+
+
+def compile_later(module: Path) -> Path:
+    """Makes sure that the kernel's clock has ticked since the module was written."""
+    compiled = Path(py_compile.compile(module))
+    until(lambda: compiled.touch() or compiled.stat().st_ctime_ns > module.stat().st_ctime_ns)
+    return compiled
+
+
+@looped
+async def test_a_compiled_file_lasts_until_it_is_damaged(kind, source, store) -> None:
+    path = await store.take(source, EVER)
+    compiled = compile_later(Path(path, "flow.py"))
+    write(path, "__pycache__/flow.txt")
+    (compiled.parent / "folder").mkdir()
+    await release(store, path, source, "imports")
+    assert store._history.never_writes(source.path, "imports")
+    assert await store.take(source, now()) == path
+    assert list(compiled.parent.iterdir()) == [compiled]
+    await release(store, path, source)
+    with failing_disk(compiled) as flip_bits:
+        flip_bits()
+        assert await store.take(source, now()) == path
+        assert not compiled.exists()
+
+
+def test_what_was_compiled_from_a_changed_module_goes_when_that_is_put_back(kind, source, bundle):
+    shell("cp -p flow.py .. && cp -p next.py flow.py")(bundle)
+    compiled = compile_later(bundle / "flow.py")
+    shell("cp -p ../flow.py .")(bundle)
+    assert source.check(EVER)
+    assert not compiled.exists()
+
+
+def test_only_attempts_of_one_run_share_an_earlier_check() -> None:
+    add = Arrivals().add
+    assert add("a", "first", 1, now=100) == (100, 100)
+    assert add("a", "second", 1, now=100.5) == (100, 100)
+    assert add("b", "first", 1, now=100.5) == (100.5, 100.5)
+    assert add("a", "second", 2, now=100.6) == (100.6, 100.6)
+    assert add("a", "map.0", 1, now=110) == (109, 100)
+    assert add("a", "map.1", 1, now=150) == (109, 100)
+    assert add("a", "third", 1, now=150) == (149, 100)
+    assert add("a", "map.2", 1, now=200) == (140, 140)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import math
 import os
 import time
 import zlib
@@ -12,12 +13,12 @@ from typing import BinaryIO, NamedTuple
 
 from grampus.errors import ServerUnreachable
 
-#: How long a check holds, in seconds. A write to the file ends it at once, but a failing disk
-#: changes bytes without one.
+#: How long a check is remembered, in seconds. A write to the file ends it at once, but a failing
+#: disk changes bytes without one.
 VALID_S = 3600.0
-#: A check is fresh for a second per this many bytes. That is the most that repeated reads of one
-#: blob can cause to be hashed in a second.
-FRESH_BYTES_PER_S = 1_000_000
+#: Requests share a check for a second per this many bytes. That is the most that repeated reads of
+#: one blob can cause to be hashed in a second.
+SHARED_BYTES_PER_S = 100_000_000
 #: So much of the end of a larger blob can be checked without the rest. A result's trailer is there.
 END_BYTES = 128 << 10
 _MAX_REMEMBERED = 50_000
@@ -36,14 +37,13 @@ class BlobChecks:
     def __init__(self) -> None:
         self._checks: OrderedDict[str, _Check] = OrderedDict()
 
-    def holds(self, hash: str, status: os.stat_result) -> bool:
-        """Returns True if the file was intact recently, and hasn't been changed since."""
-        check = self._checks.get(hash, _Check())
-        return check.state == _state(status) and time.monotonic() - check.at < VALID_S
-
-    def is_fresh(self, hash: str, status: os.stat_result, among: int) -> bool:
-        seconds = max(status.st_size, among) / FRESH_BYTES_PER_S
-        return self.holds(hash, status) and time.monotonic() - self._checks[hash].at < seconds
+    def holds(self, hash: str, status: os.stat_result, since: float | None = -math.inf) -> bool:
+        """Returns True if the file was found intact at or after this monotonic time, and no program
+        has changed it. None stands for just now."""
+        check, now = self._checks.get(hash, _Check()), time.monotonic()
+        if since is None:
+            since = now - status.st_size / SHARED_BYTES_PER_S
+        return check.state == _state(status) and check.at >= since and now - check.at < VALID_S
 
     def end_of(self, hash: str) -> int | None:
         """Returns the `end_checksum` that the blob had at its check."""

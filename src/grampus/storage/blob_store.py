@@ -6,9 +6,9 @@ complete, checked and durable, so a blob that exists is valid after any crash. F
 A blob is stored before anything refers to it. The cleanup deletes blobs without a reference, but
 keeps new ones. Therefore code that is about to refer to an existing blob first calls `renew`.
 
-Disks can damage a file later, so `renew` and `read` compare it with its hash. A damaged blob moves
-to the folder `damaged` and counts as missing: it is fetched or stored again. Those two rely on a
-check for an hour, so unless the receiver hashes the bytes, use `verify`, `read_whole` or `pieces`.
+Disks can damage a file later, so whoever uses a blob's bytes hashes them: with `verify`,
+`read_whole` or `pieces`, or at the other end of a transfer. A damaged blob moves to the folder
+`damaged` and counts as missing: it is fetched or stored again.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ import contextlib
 import errno
 import hashlib
 import logging
+import math
 import os
 import re
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Self
 
@@ -131,17 +132,10 @@ class LocalBlobStore:
         except FileNotFoundError:
             return -1
 
-    def is_checked(self, hash: str) -> bool:
-        """Returns True if the blob is known to be intact. It reads none of its bytes."""
+    def is_checked(self, hash: str, since: float | None = None) -> bool:
+        """Returns True if `verify` needn't read the blob."""
         with self._checks_lock, contextlib.suppress(FileNotFoundError):
-            return self._checks.holds(hash, os.stat(self._name(hash)))
-        return False
-
-    def is_fresh(self, hash: str, among: int = 0) -> bool:
-        """Like `is_checked`, if the check is too recent to repeat for a blob of this size. `among`
-        is the total size of the blobs that are read together."""
-        with self._checks_lock, contextlib.suppress(FileNotFoundError):
-            return self._checks.is_fresh(hash, os.stat(self._name(hash)), among)
+            return self._checks.holds(hash, os.stat(self._name(hash)), since)
         return False
 
     def distrust(self, hash: str) -> None:
@@ -149,13 +143,20 @@ class LocalBlobStore:
         with self._checks_lock:
             self._checks.forget(hash)
 
-    def intact_size(self, hash: str) -> int:
-        """Like `size`, but first sets the blob aside if it is damaged."""
-        return self._check_unless(self.is_checked, hash)
+    def verify(self, hash: str, since: float | None = None) -> int:
+        """Like `size`, but first hashes the blob, and sets it aside if it is damaged. Callers share
+        a check that ended at or after the monotonic time `since`, by default just now."""
+        if not self.is_checked(hash, since):
+            turn = self._checking.setdefault(hash[:3], threading.Lock())
+            with turn, contextlib.suppress(FileNotFoundError):
+                if not self.is_checked(hash, since):
+                    self._check(hash)
+        return self.size(hash)
 
-    def verify(self, hash: str) -> int:
-        """Like `intact_size`, but relies only on a fresh check."""
-        return self._check_unless(self.is_fresh, hash)
+    def intact_size(self, hash: str) -> int:
+        """Like `verify`, with any check that is remembered. It says whether the blob is worth
+        offering, and vouches for none of its bytes."""
+        return self.verify(hash, -math.inf)
 
     def verify_end(self, hash: str) -> None:
         """Sets the blob aside if its last END_BYTES are damaged."""
@@ -167,14 +168,6 @@ class LocalBlobStore:
         except OSError:
             self.distrust(hash)
         self.intact_size(hash)
-
-    def _check_unless(self, is_trusted: Callable[[str], bool], hash: str) -> int:
-        if not is_trusted(hash):
-            turn = self._checking.setdefault(hash[:3], threading.Lock())
-            with turn, contextlib.suppress(FileNotFoundError):
-                if not is_trusted(hash):
-                    self._check(hash)
-        return self.size(hash)
 
     def _check(self, hash: str) -> None:
         path = self._name(hash)
@@ -254,6 +247,10 @@ class LocalBlobStore:
         """Marks the blob as new, so that the cleanup keeps it. Returns its `intact_size`."""
         return -1 if self.intact_size(hash) < 0 else self.touch(hash)
 
+    def _has_already(self, hash: str) -> bool:
+        """Good bytes are never dropped in favor of a copy that may be damaged."""
+        return self.verify(hash) >= 0 and self.touch(hash) >= 0
+
     def touch(self, hash: str) -> int:
         """Like `renew`, for a blob that was just checked."""
         path = self._name(hash)
@@ -300,7 +297,7 @@ class LocalBlobStore:
     def put(self, data: bytes) -> str:
         """Stores the bytes durably; returns their hash."""
         hash = content_hash(data)
-        if self.renew(hash) < 0:
+        if not self._has_already(hash):
             self.put_pieces(hash, [data])
         return hash
 
@@ -312,7 +309,7 @@ class LocalBlobStore:
         while piece := file.read(_PIECE):
             digest.update(piece)
         hash = digest.hexdigest()
-        if self.renew(hash) < 0:
+        if not self._has_already(hash):
             self.require_spare(file.tell() - offset)
             file.seek(offset)
             self.put_pieces(hash, iter(lambda: file.read(_PIECE), b""))
@@ -360,7 +357,7 @@ class LocalBlobStore:
         """Stores small blobs durably, several times faster than `put`. Returns their hashes. After
         an error, some of them may be stored."""
         hashed = [(content_hash(data), data) for data in contents]
-        missing = [*{hash: data for hash, data in hashed if self.renew(hash) < 0}.items()]
+        missing = [*{hash: data for hash, data in hashed if not self._has_already(hash)}.items()]
         self.require_room(sum(len(data) for _, data in missing))
         folders = [f"{self._folder}/{name}" for name in {hash[:2] for hash, _ in hashed}]
         if absent := [folder for folder in folders if not os.path.isdir(folder)]:

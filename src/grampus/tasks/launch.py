@@ -241,7 +241,7 @@ def prepare(
     """
     imports = None if bundle is None else (as_shown or str)(folder)
     process = _prepare(
-        invocation, settings, imports, blob_path, folder, environment, secret_files, scratch
+        invocation, settings, imports, blob_path, folder, environment, secret_files, scratch, bundle
     )
     if as_shown is None:
         return process
@@ -258,6 +258,7 @@ def _prepare(
     environment: PythonEnvironment | None,
     secret_files: Mapping[str, str] | None,
     scratch: str,
+    source: str | None,
 ) -> Process:
     if invocation.refusal:
         raise TaskFailure(invocation.refusal)
@@ -284,7 +285,7 @@ def _prepare(
             env |= (rendered := _render_early(invocation, task_plan))
             unrendered = tuple(name for name in task_plan.templated_env if name not in rendered)
         process = _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch
+            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch, source
         )
         return msgspec.structs.replace(process, unrendered=unrendered)
     if scope is not None:
@@ -319,7 +320,7 @@ def _prepare(
     # The runner adds the warnings about values to the run.
     if argv is None or (scope is not None and check_values(action.command, scope)):
         return _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch
+            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch, source
         )
     return Process(argv, env, cwd, None)
 
@@ -417,6 +418,7 @@ def _with_runner(
     cwd: str,
     environment: PythonEnvironment | None,
     scratch: str,
+    source: str | None,
 ) -> Process:
     """Returns the process of an attempt that needs `runner`."""
     is_notebook = isinstance(task_plan.task.action, Notebook)
@@ -446,6 +448,7 @@ def _with_runner(
         files_are_read=invocation.files_are_read,
         later_uses=invocation.later_uses,
         scratch=scratch,
+        source=source or "",
         blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",
         # A shared process has the folder of its first attempt, and gets that from its shim.
         bundle=None if task_plan.is_shared else bundle,

@@ -18,7 +18,7 @@ from grampus.domain.run import INLINE_LIMIT
 from grampus.domain.values import layout
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.system.disk_space import FULL_DISK, require_room
-from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.system.own_changes import differs_from, original_of
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.output import check_size, mark_returned, write_value
 from grampus.tasks.secret_values import held
@@ -71,9 +71,12 @@ def _files_of(spec: Spec, folder: str) -> CarriedFiles:
         if path.is_absolute():
             return True
         # A relative path also names its file among the `files`, or in the reader's own bundle.
-        times = (status.st_mtime_ns for _, status in walk(str(path)))
-        return not spec.files_are_read and any(each != UNMODIFIED_MTIME_NS for each in times)
+        return not spec.files_are_read and any(
+            differs_from(original_of(name, spec.bundle or "", source), name, status)
+            for name, status in walk(str(path))
+        )
 
+    source = getattr(spec, "source", "")  # A task that 0.4.0 has started lacks it.
     own = filter(None, (spec.bundle, folder if spec.task.cwd is None else None))
     return CarriedFiles({**dict.fromkeys(own, OWN), spec.scratch: RECEIVED}, travels)
 

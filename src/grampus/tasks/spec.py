@@ -74,6 +74,8 @@ class Spec(Struct, frozen=True, kw_only=True):
     scratch: str = ""
     #: The worker's blob store, if an input may refer to other results.
     blobs: str = ""
+    #: The unpacked bundle of which `bundle` is a copy.
+    source: str = ""
 
 
 encode_spec = msgspec.json.Encoder().encode

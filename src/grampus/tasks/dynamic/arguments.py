@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from grampus.domain.flow.calls import MAX_ARGUMENTS
 from grampus.domain.run import Encoding
-from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.system.own_changes import differs_from, original_of
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.value import encode_plain, without_view
 from grampus.tasks.values.carried_files import OWN, RECEIVED, CarriedFiles, walk
@@ -39,13 +39,15 @@ class OwnFolders(NamedTuple):
 
     work: str = ""
     received: str = ""
+    #: See `Spec.source`.
+    source: str = ""
 
     def carried_files(self) -> CarriedFiles:
         """A `Path` within them brings its content, unless the task has the same file anyway."""
 
         def travels(path: Path) -> bool:
             return (bool(self.received) and path.is_relative_to(self.received)) or any(
-                status.st_mtime_ns != UNMODIFIED_MTIME_NS
+                differs_from(original_of(name, self.work, self.source), name, status)
                 for name, status in walk(str(path))
                 if stat.S_ISREG(status.st_mode) and "/__pycache__/" not in name
             )

@@ -66,7 +66,7 @@ def write_exception(output: str, error: Exception, spec: Spec) -> None:
     """Makes an exception the attempt's partial output."""
     from grampus.tasks.dynamic.exceptions import describe_exception
 
-    folders = OwnFolders(spec.bundle or "", spec.scratch)
+    folders = OwnFolders(spec.bundle or "", spec.scratch, spec.source)
     with open(output, "w") as file:
         json.dump(describe_exception(error, held().values, folders, advice_on(error, spec)), file)
 

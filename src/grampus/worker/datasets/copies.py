@@ -8,6 +8,7 @@ only says which one is likely to be closest, and where its files are while it is
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import stat
 from collections.abc import Callable, Collection
@@ -76,6 +77,8 @@ class Copy:
     threads: int = 0
     #: When to ask the servers again whether they have its blobs, by the loop's clock.
     check_at: float = 0
+    #: When all its bytes were last compared with a version, in monotonic time.
+    hashed_at: float = -math.inf
 
     @property
     def files(self) -> Path:
@@ -85,6 +88,10 @@ class Copy:
     @property
     def is_free(self) -> bool:
         return not (self.is_taken or self.threads)
+
+    def saved_ns(self) -> int:
+        """Returns the disk's time of the last `save`, with which a loan begins. Raises OSError."""
+        return (self.home / _RECORD).stat().st_ctime_ns
 
     def save(self) -> None:
         """Raises OSError."""

@@ -14,8 +14,9 @@ from grampus.worker.datasets.versions import Opened
 _LOGS = tuple(map(os.fsencode, LOG_ENDINGS))
 
 
-def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
-    """Returns the files that are new, changed or gone. It blocks, and raises what `commit` does."""
+def find_changes(folder: str, opened: Opened, lent_ns: int, progress: Progress) -> list[str]:
+    """Returns the files that are new, changed or gone since the change time `lent_ns`. It blocks,
+    and raises what `commit` does."""
     top, before = os.fsencode(folder), {entry.path: entry for entry in opened.files}
     listing = list_folder(top, before, (), Meter(progress, "listing"))
     now = {each.entry.path: each for each in listing if each.entry.kind != "folder"}
@@ -33,7 +34,7 @@ def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
         found, old = now.get(path), before.get(path)
         if _is_scratch(path, found):
             continue
-        if found is None or old is None or not _is_same(top, found, old, meter):
+        if found is None or old is None or not _is_same(top, found, old, lent_ns, meter):
             changed.append(show_path(path))
     return sorted(set(changed) - opened.adapted)
 
@@ -43,8 +44,11 @@ def _is_scratch(path: bytes, found: Found | None) -> bool:
     return is_empty_log or path.endswith(b"-shm") or b"__pycache__" in path.split(b"/")
 
 
-def _is_same(top: bytes, found: Found, old: Entry, meter: Meter) -> bool:
+def _is_same(top: bytes, found: Found, old: Entry, lent_ns: int, meter: Meter) -> bool:
     new = found.entry
     if (new.kind, new.size, new.target) != (old.kind, old.size, old.target):
         return False
-    return new.mtime_ns == old.mtime_ns or hash_file(top, found, old, None, meter) == old.digests
+    if found.stamp is None:
+        return True
+    is_untouched = new.mtime_ns == old.mtime_ns and found.stamp.ctime_ns < lent_ns
+    return is_untouched or hash_file(top, found, old, None, meter) == old.digests

@@ -1,9 +1,8 @@
-"""Copies the tree of an unpacked bundle, and detects whether such a tree was modified.
+"""Copies and repairs the tree of an unpacked bundle, and finds what an attempt has written there.
 
-All files and folders of a tree get the same modification time, `UNMODIFIED_MTIME_NS`. Writing to a
-file changes its time; creating, removing or renaming a file changes that of its folder. Files that
-Python compiles do not count as a modification: `__pycache__` folders are created in advance and
-their contents are ignored.
+All files and folders of a tree get the same modification time, `UNMODIFIED_MTIME_NS`. Another time
+shows a change, but this one proves nothing, because `cp -p` keeps it (see `staging/checks`). Files
+that Python compiles do not count as a change: `__pycache__` folders are created in advance.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ def is_top_unmodified(folder: str) -> bool:
 
 
 def is_unmodified(folder: str) -> bool:
-    """Returns False if the tree was modified or cannot be read."""
+    """Returns False if a time shows that the tree was modified, or if it cannot be read."""
     if not is_top_unmodified(folder):
         return False
     try:
@@ -64,21 +63,21 @@ def _is_entry_unmodified(entry: os.DirEntry[str]) -> bool:
     return entry.stat(follow_symlinks=False).st_mtime_ns == UNMODIFIED_MTIME_NS
 
 
-def subfolders(folder: str) -> list[str]:
-    """Returns what to append to `folder` to get each folder of its tree, beginning with ""."""
-    found = []
-    for parent, names, _ in os.walk(folder):
-        names[:] = [name for name in names if name != _CACHE]
-        found.append(parent[len(folder) :])
-    return found
-
-
 def written_files(
-    folder: str, source: str = "", *, with_links: bool = False, skipped: Collection[str] = ()
+    folder: str,
+    source: str = "",
+    *,
+    with_links: bool = False,
+    skipped: Collection[str] = (),
+    touched: Collection[str] | None = None,
 ) -> Iterator[str]:
     """Yields the paths of the files that were created or changed in a tree, except in caches and in
     the `skipped` folders, which are relative. With the tree's `source`, it also finds files that
-    were moved, or copied with their time."""
+    were moved, or copied with their time. If it is known which paths were `touched`, only those are
+    compared with it; they start with "/"."""
+    from grampus.system.own_changes import differs_from  # Shims don't need it.
+
+    places = ("",) if touched is None else tuple(f"{path}/" for path in touched)
     has_source = os.path.isdir(source)
     for parent, names, files in os.walk(folder):
         is_cache = os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files)
@@ -91,16 +90,14 @@ def written_files(
         for name in sorted(files):
             with suppress(OSError):
                 status = os.lstat(f"{parent}/{name}")
-                is_new = status.st_mtime_ns != UNMODIFIED_MTIME_NS or (
-                    has_source and not os.path.lexists(f"{source}{parent[len(folder) :]}/{name}")
-                )
-                if stat.S_ISREG(status.st_mode) and is_new:
-                    yield f"{parent}/{name}"
+                path = f"{parent[len(folder) :]}/{name}"
+                original = source + path if has_source and f"{path}/".startswith(places) else ""
+                if stat.S_ISREG(status.st_mode) and differs_from(original, folder + path, status):
+                    yield folder + path
 
 
-def copy(source: str, target: str) -> int:
-    """Copies a tree to the new folder `target` and returns the number of its entries. Raises
-    TreeModified, OSError."""
+def copy(source: str, target: str) -> None:
+    """Copies a tree to the new folder `target`. Raises TreeModified, OSError."""
     try:
         changed = os.lstat(source).st_mtime_ns
     except FileNotFoundError:  # Somebody has removed it, to get room on the disk.
@@ -108,25 +105,16 @@ def copy(source: str, target: str) -> int:
     if changed != UNMODIFIED_MTIME_NS:
         raise TreeModified(source)
     os.mkdir(target, 0o700)
-    count = 0
     with os.scandir(source) as entries:
         for entry in entries:
             path = f"{target}/{entry.name}"
             if entry.name == _CACHE:
-                _link_all(entry.path, path)
+                _copy_compiled(entry.path, path)
             elif entry.is_dir(follow_symlinks=False):
-                count += copy(entry.path, path)
+                copy(entry.path, path)
             else:
                 _copy_file(entry.path, path)
-            count += 1
     os.utime(target, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
-    return count
-
-
-def is_modified_at(folder: str, paths: set[str]) -> bool:
-    """Returns True if a tree was modified at any of these paths, which start with "/"."""
-    parents = {path.rpartition("/")[0] for path in paths}
-    return not all(is_top_unmodified(folder + path) for path in paths | parents)
 
 
 def repair(source: str, target: str, paths: set[str]) -> None:
@@ -146,7 +134,10 @@ def repair(source: str, target: str, paths: set[str]) -> None:
         with suppress(FileNotFoundError):
             os.unlink(target + path)
         if os.path.isdir(source + path):
-            (_link_all if name == _CACHE else copy)(source + path, target + path)
+            if name == _CACHE:
+                os.mkdir(target + path, 0o700)
+            else:
+                copy(source + path, target + path)
         elif os.path.exists(source + path):
             _copy_file(source + path, target + path)
         os.utime(target + parent, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
@@ -165,27 +156,24 @@ def remove(folder: str) -> None:
     shutil.rmtree(folder, ignore_errors=True)
 
 
-def _link_all(source: str, target: str) -> None:
-    """Links compiled files instead of copying them, because Python replaces such files and never
-    modifies them. If a link cannot be created, the module is compiled again."""
+def _copy_compiled(source: str, target: str) -> None:
+    """Python compiles a module again if its file can't be copied."""
     os.mkdir(target, 0o700)
-    with os.scandir(source) as entries, suppress(OSError):
-        for entry in entries:
-            os.link(entry.path, f"{target}/{entry.name}")
+    for name in os.listdir(source):
+        with suppress(OSError):
+            _copy_file(f"{source}/{name}", f"{target}/{name}")
 
 
 def _copy_file(source: str, target: str) -> None:
     read = os.open(source, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
         found = os.fstat(read)
-        if found.st_mtime_ns != UNMODIFIED_MTIME_NS:
-            raise TreeModified(source)
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
         write = os.open(target, flags, found.st_mode & 0o700)
         try:
             at = 0
-            while at < found.st_size:
-                at += os.sendfile(write, read, at, found.st_size - at)
+            while at < found.st_size and (sent := os.sendfile(write, read, at, found.st_size - at)):
+                at += sent
             os.utime(write, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
         finally:
             os.close(write)

@@ -11,6 +11,7 @@ import os
 import signal
 
 from grampus.worker.process.file_tree import is_unmodified
+from grampus.worker.process.tree_stamp import tree_stamp
 
 #: Each watched folder needs a descriptor.
 MAX_FOLDERS = 256
@@ -22,11 +23,20 @@ class FolderWatch:
 
     def __init__(self) -> None:
         self._watched: list[int] = []
+        self._stamp = ""
         self._may_differ = True
         signal.signal(signal.SIGIO, self._on_signal)
 
     def _on_signal(self, *_: object) -> None:
         self._may_differ = True
+
+    def begin(self, folder: str) -> None:
+        """Records the state of a tree, before anything runs there."""
+        self._stamp = tree_stamp(folder)
+
+    def is_same(self, folder: str) -> bool:
+        """Reads the whole tree."""
+        return is_unmodified(folder) and tree_stamp(folder) == self._stamp
 
     def is_unmodified(self, folder: str) -> bool:
         """Returns False if the tree was modified. Watches it; call `stop` before the next tree."""
@@ -39,7 +49,7 @@ class FolderWatch:
                 self._close()
         elif self._watched:
             return True
-        return is_unmodified(folder)
+        return self.is_same(folder)
 
     def _watch(self, folder: str) -> None:
         if len(self._watched) >= MAX_FOLDERS:

@@ -19,7 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.worker.process.containment import Containment
-from grampus.worker.process.file_tree import is_top_unmodified, is_unmodified, remove
+from grampus.worker.process.file_tree import is_top_unmodified, remove
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.process.process_tree import OwnChildren
 from grampus.worker.process.shim import RunningAttempt, Shim
@@ -82,6 +82,7 @@ class ReusingShim(Shim):
             except OSError as error:
                 self._refuse(launch, f"cannot take its folder: {error}", ours=True)
                 return
+            self._watch.begin(self._folder)
         argv = [self._moved(launch.argv[0]), *launch.argv[1:]]
         super()._launch(replace(launch, argv=argv, cwd=self._moved(launch.cwd)))
 
@@ -171,7 +172,7 @@ class ReusingShim(Shim):
             if os.path.lexists(self._offered):
                 os.rename(self._folder, f"{self._offered}/.used")
                 return
-            if not is_unmodified(self._folder):
+            if not self._watch.is_same(self._folder):
                 os.utime(self._folder)  # The worker checks only the top.
             os.rename(self._folder, self._offered)
 

@@ -61,9 +61,9 @@ class BlobTransfer:
     def blobs(self) -> LocalBlobStore:
         return self._blobs
 
-    def has(self, hash: str, among: int = 0) -> bool:
-        """Returns True if the blob is in the worker's store, and its check is fresh."""
-        return self._blobs.is_fresh(hash, among)
+    def has(self, hash: str, since: float | None = None) -> bool:
+        """Returns True if `fetch` would have nothing to do."""
+        return self._blobs.is_checked(hash, since)
 
     def path(self, hash: str) -> str:
         """Returns the path of the blob, and marks it as recently used."""
@@ -97,11 +97,13 @@ class BlobTransfer:
         finally:
             self._watchers.remove((hash, on_progress))
 
-    async def fetch(self, hash: str) -> None:
-        """Fetches a blob into the worker's store unless it is there. Raises NotFound if the server
-        does not have it."""
+    async def fetch(self, hash: str, since: float | None = None) -> None:
+        """Fetches a blob into the worker's store unless it is intact there. `since` is as for
+        `LocalBlobStore.verify`. Raises NotFound if the server does not have it."""
         async with self._fetching.setdefault(hash, asyncio.Lock()):
-            if not self.has(hash) and await asyncio.to_thread(self._blobs.verify, hash) < 0:
+            if self.has(hash, since):
+                return
+            if await asyncio.to_thread(self._blobs.verify, hash, since) < 0:
                 try:
                     await self._fetch(hash)
                 except InvalidInput:  # By now, the server has replaced a damaged copy.
@@ -110,7 +112,7 @@ class BlobTransfer:
     async def _fetch(self, hash: str) -> None:
         first = await self._fetch_piece(hash, self._request, self.direct.request(), streams=True)
         fetch_rest = partial(self._fetch_rest, hash, first.size)
-        if first.use_followers and self.followers is not None and not self._blobs.is_checked(hash):
+        if first.use_followers and self.followers is not None and self._blobs.size(hash) < 0:
             await self.followers.transfer(hash, fetch_rest)
         await fetch_rest(*self._to_leader())
 

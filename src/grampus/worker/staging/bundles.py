@@ -1,8 +1,7 @@
 """Unpacks bundles: each zip file from the blob store becomes a folder that all its attempts use.
 
-A folder gets its final name, `<hash>.tree`, only when it is complete. Nothing is synced, so its
-files may still be empty after a power failure. A process therefore trusts only folders that it has
-unpacked itself, and compares all others with the zip file, which was synced.
+A folder gets its final name, `<hash>.tree`, only when it is complete. A power failure, a failing
+disk or a warm attempt can change it later, so it is compared with the zip file before it is used.
 
 The zip file is checked before anything is written: no path leaves the folder, there are no links,
 and sizes are limited. A *user* of a folder is an attempt that needs it. Folders without a user are
@@ -12,18 +11,26 @@ removed when there are too many, the longest unused first.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import shutil
 import stat
 import zipfile
 import zlib
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 from typing import IO
+from weakref import WeakValueDictionary
 
 from grampus.errors import GrampusError
 from grampus.system.disk_space import require_room
-from grampus.worker.process.file_tree import is_unmodified, mark_unmodified
+from grampus.worker.process.file_tree import TreeModified, mark_unmodified, remove
+from grampus.worker.staging.checks.checked_tree import CheckedTree
+from grampus.worker.staging.checks.contents import Contents
+from grampus.worker.staging.checks.sharing import EVER, Since
+
+log = logging.getLogger("grampus.worker")
 
 #: Size limit of all files of a bundle together.
 MAX_UNPACKED_BYTES = 256 * 1024 * 1024
@@ -50,9 +57,9 @@ class Bundles:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         #: Number of users by name of the folder, the longest unused first.
         self._users: dict[str, int] = {}
-        #: Names of the folders that this process has unpacked or compared.
-        self._verified: set[str] = set()
-        self._locks: dict[str, asyncio.Lock] = {}
+        #: The folders that this process has unpacked or compared, by name.
+        self._trees: dict[str, CheckedTree] = {}
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
         self._count = 0
         for path in sorted(folder.iterdir()):
             # Older versions used the hash alone as the name. Their attempts may still be running,
@@ -62,9 +69,10 @@ class Bundles:
             else:
                 shutil.rmtree(path, ignore_errors=True)
 
-    def acquire(self, hash: str) -> str | None:
-        """Returns the folder of an unpacked bundle and adds a user; None if it is not unpacked."""
-        return self.folder(hash) if self.is_unpacked(hash) and self.add_user(hash) else None
+    def acquire(self, hash: str, since: Since) -> CheckedTree | None:
+        """Returns a bundle and adds a user; None if it has to be unpacked or read first."""
+        tree = self._trees.get(_name(hash))
+        return tree if tree is not None and tree.check_now(since) and self.add_user(hash) else None
 
     def add_user(self, hash: str) -> bool:
         """Adds a user, for an attempt that an earlier process has launched. Returns False if there
@@ -75,52 +83,56 @@ class Bundles:
         self._users[name] = self._users.pop(name) + 1
         return True
 
-    def is_unpacked(self, hash: str) -> bool:
-        """Returns True if the folder is complete and can be used."""
-        return _name(hash) in self._verified
-
     def folder(self, hash: str) -> str:
         return f"{self._prefix}{hash}{_SUFFIX}"
 
-    async def unpack(self, hash: str, archive: Path) -> str:
-        """Returns the folder of the bundle and adds a user. `archive` is the zip file. Raises
-        BadBundle, OSError."""
-        lock = self._locks.setdefault(hash, asyncio.Lock())
-        async with lock:
-            name = _name(hash)
-            if name not in self._verified:
-                final = self._folder / name
-                if not await asyncio.to_thread(_is_intact, archive, final):
-                    await asyncio.to_thread(unpack_archive, archive, self._aside(name), final)
-                self._users.setdefault(name, 0)
-                self._verified.add(name)
-                await self._remove_old(name)
-            found = self.acquire(hash)
-        self._locks.pop(hash, None)
-        assert found is not None
-        return found
-
-    async def unpack_again(self, hash: str, archive: Path) -> None:
-        """Unpacks a bundle again because its folder was modified. Raises BadBundle, OSError."""
+    async def unpack(
+        self, hash: str, fetch: Callable[[], Awaitable[Path]], since: Since
+    ) -> CheckedTree:
+        """Returns a bundle and adds a user. `fetch` returns the zip file. Raises what that raises,
+        BadBundle and OSError."""
         name = _name(hash)
-        async with self._locks.setdefault(hash, asyncio.Lock()):
-            await asyncio.to_thread(unpack_archive, archive, self._aside(name), self._folder / name)
-        self._locks.pop(hash, None)
+        self._users.setdefault(name, 0)
+        self.add_user(hash)  # So it isn't removed meanwhile.
+        try:
+            tree = self._trees.get(name)
+            if tree is None or not await asyncio.to_thread(tree.check, since):
+                tree = await self._replace(name, await fetch())
+        except BaseException:
+            self.release(hash)
+            raise
+        return tree
+
+    async def _replace(self, name: str, archive: Path) -> CheckedTree:
+        async with self._locks.setdefault(name, asyncio.Lock()):
+            if (old := self._trees.get(name)) is not None:
+                if not old.difference:
+                    return old  # Another attempt was first.
+                log.warning("%s/%s has changed, so it is unpacked again", old.path, old.difference)
+                self._trees.pop(name).close()
+            places = archive, self._aside(name), self._folder / name
+            tree = self._trees[name] = await asyncio.to_thread(_open, *places, may_keep=old is None)
+            await self._remove_old()
+            return tree
 
     def release(self, hash: str) -> None:
         """Removes a user."""
         self._users[_name(hash)] -= 1
 
-    async def _remove_old(self, newest: str) -> None:
+    async def _remove_old(self) -> None:
         """Removes unused bundles beyond the limit. Each is renamed first, so that an incomplete
         folder never has the final name."""
-        unused = [name for name, users in self._users.items() if users == 0 and name != newest]
+        unused = [name for name, users in self._users.items() if users == 0]
         for name in unused[: max(0, len(self._users) - self._max_bundles)]:
+            if self._users.get(name) != 0:  # An attempt has taken or removed it meanwhile.
+                continue
             del self._users[name]
-            self._verified.discard(name)
+            if name in self._trees:
+                self._trees.pop(name).close()
             aside = self._aside(name)
-            (self._folder / name).rename(aside)
-            await asyncio.to_thread(shutil.rmtree, aside, ignore_errors=True)
+            with suppress(FileNotFoundError):
+                (self._folder / name).rename(aside)
+            await asyncio.to_thread(remove, str(aside))
 
     def _aside(self, name: str) -> Path:
         """Returns a path for temporary use. The next start removes what is left there."""
@@ -132,22 +144,32 @@ def _name(hash: str) -> str:
     return hash + _SUFFIX
 
 
-def _is_intact(archive: Path, folder: Path) -> bool:
-    """Returns True if a folder from an earlier process has the contents of the zip file. Compiled
-    Python files cannot be compared and are removed."""
-    if not is_unmodified(str(folder)):
-        return False
+def _open(archive: Path, aside: Path, final: Path, *, may_keep: bool) -> CheckedTree:
+    """Unpacks a bundle. With `may_keep`, a folder from an earlier process stays if it is right."""
+    with _refusing_damage(), zipfile.ZipFile(archive) as file:
+        contents = Contents(check(file, MAX_FILES, MAX_UNPACKED_BYTES))
+    if may_keep and (tree := _if_right(final, contents)):
+        return tree
+    unpack_archive(archive, aside, final)
+    if tree := _if_right(final, contents):
+        return tree
+    raise TreeModified(f"{final} has changed right after it was unpacked: check the disk")
+
+
+def _if_right(folder: Path, contents: Contents) -> CheckedTree | None:
+    tree = CheckedTree(str(folder), contents)
+    if tree.check(EVER):
+        return tree
+    tree.close()
+    return None
+
+
+@contextmanager
+def _refusing_damage() -> Iterator[None]:
     try:
-        with zipfile.ZipFile(archive) as file:
-            for member in file.infolist():
-                data = b"" if member.is_dir() else (folder / member.filename).read_bytes()
-                if (len(data), zlib.crc32(data)) != (member.file_size, member.CRC):
-                    return False
-        for compiled in folder.glob("**/__pycache__/*"):
-            compiled.unlink()
-    except (OSError, zipfile.BadZipFile):
-        return False
-    return True
+        yield
+    except (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError, RuntimeError) as error:
+        raise BadBundle(f"the bundle cannot be unpacked: {error}") from None
 
 
 def unpack_archive(
@@ -162,7 +184,7 @@ def unpack_archive(
     max_files, max_bytes = limits or (MAX_FILES, MAX_UNPACKED_BYTES)
     old = aside.with_suffix(".old")
     try:
-        with zipfile.ZipFile(content or archive) as file:
+        with _refusing_damage(), zipfile.ZipFile(content or archive) as file:
             members = check(file, max_files, max_bytes)
             if limits is not None:
                 require_room(archive, sum(member.file_size for member in members))
@@ -173,8 +195,6 @@ def unpack_archive(
         with suppress(FileNotFoundError):
             final.rename(old)
         aside.rename(final)
-    except (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError, RuntimeError) as error:
-        raise BadBundle(f"the bundle cannot be unpacked: {error}") from None
     finally:
         shutil.rmtree(aside, ignore_errors=True)
         shutil.rmtree(old, ignore_errors=True)

@@ -142,7 +142,9 @@ class FileKeeper:
         if ended.exit == NOT_YET_EXIT and not is_deferred:
             return read  # A task with `poll` has thousands of such attempts.
         has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
-        find_written = partial(written_files, folder.path, skipped=folder.datasets)
+        find_written = partial(
+            written_files, folder.path, skipped=folder.datasets, touched=staged.touched
+        )
         written = list(islice(find_written(), _MAX_WRITTEN_FILES))
         kept = {f"{folder.path}/{SCRIPT_FILE}", *map(os.path.realpath, packed.kept)}
         returned = self._returned_paths(read.output, returned)

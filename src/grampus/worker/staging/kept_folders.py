@@ -6,12 +6,16 @@ is removed when it was not used for `MAX_UNUSED_MS`, or when the folders take to
 A folder is complete when it contains the file `complete`, which is written last. The modification
 time of that file is the time of the last use. Nothing is synced, so a folder that was made shortly
 before a power cut loses that file (`discard_suspects`), and is made again.
+
+A folder that was changed is *retired*: it stays for its users, while a new one takes its name. So
+each user has a *claim*, `NAME/FOLDER`. A plain name stands for the current folder.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -23,6 +27,8 @@ from grampus.storage.machine_id import boot_id
 #: A folder that was not used for this time is removed.
 MAX_UNUSED_MS = 7 * 24 * 3600 * 1000
 _MARK = "complete"
+#: The files that this module changes in a folder.
+MARK_FILES = (f"/{_MARK}", f"/{_MARK}.new")
 #: Where a worker keeps such folders, below its own.
 _PLACES = ("environments/made", "images/exported", "models")
 
@@ -37,6 +43,8 @@ class Mark(Struct, frozen=True):
     #: When it was complete, in wall ms, and the boot of the machine at that time.
     made: int
     boot: str
+    #: Its `tree_stamp`, if it has one.
+    stamp: str = ""
 
 
 class _Kept(Struct):
@@ -44,6 +52,7 @@ class _Kept(Struct):
     size: int
     used_at: int
     users: int = 0
+    stamp: str = ""
 
 
 class KeptFolders:
@@ -55,16 +64,16 @@ class KeptFolders:
         self._clock = clock
         self._max_bytes = max_bytes
         self._kept: dict[str, _Kept] = {}
-        #: Incomplete folders of earlier processes. Their removal can take seconds, so it waits for
-        #: the next `take_old`.
-        self._useless: list[Path] = []
+        #: Retired folders, and incomplete ones of earlier processes, by their own names. Their
+        #: removal can take seconds, so it waits for the next `take_old`.
+        self._retired: dict[str, _Kept] = {}
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         for path in sorted(folder.iterdir()):
             found = _read_mark(path)
             if found is None or found.name in self._kept:
-                self._useless.append(path)
+                self._retired[path.name] = _Kept(path, 0, 0)
             else:
-                self._kept[found.name] = _Kept(path, found.size, _used_at(path))
+                self._kept[found.name] = _Kept(path, found.size, _used_at(path), stamp=found.stamp)
 
     def __contains__(self, name: str) -> bool:
         return name in self._kept
@@ -76,18 +85,39 @@ class KeptFolders:
     def names(self) -> list[str]:
         return list(self._kept)
 
-    def add(self, name: str, path: Path, size: int) -> None:
+    def add(self, name: str, path: Path, size: int, stamp: str = "") -> None:
         """Adds a folder whose files are all there. `size` is in bytes. Raises OSError."""
         now = self._clock.now()
-        mark = msgspec.json.encode(Mark(name, size, now, boot_id()))
+        mark = msgspec.json.encode(Mark(name, size, now, boot_id(), stamp))
         aside = path / f"{_MARK}.new"
         aside.write_bytes(mark)
         aside.rename(path / _MARK)
-        self._kept[name] = _Kept(path, size, now)
+        users = self._kept[name].users if self.path(name) == path else 0
+        self._kept[name] = _Kept(path, size, now, users, stamp)
 
-    def acquire(self, name: str) -> Path | None:
-        """Returns a folder and adds a user, or None if there is no such folder."""
+    def stamp(self, name: str) -> str:
+        return self._kept[name].stamp
+
+    def claim(self, name: str) -> str:
+        return f"{name}/{self._kept[name].path.name}"
+
+    def _find(self, claim: str) -> _Kept | None:
+        name, _, folder = claim.partition("/")
         kept = self._kept.get(name)
+        if kept is not None and folder in ("", kept.path.name):
+            return kept
+        return self._retired.get(folder)
+
+    def retire(self, name: str) -> None:
+        """Gives a folder to no further attempt."""
+        kept = self._kept.pop(name)
+        self._retired[kept.path.name] = kept
+        with suppress(OSError):
+            (kept.path / _MARK).unlink()
+
+    def acquire(self, claim: str) -> Path | None:
+        """Returns a folder and adds a user, or None if there is no such folder."""
+        kept = self._find(claim)
         if kept is None:
             return None
         kept.users += 1
@@ -97,23 +127,28 @@ class KeptFolders:
         """Forgets a folder that cannot be used. The caller removes it."""
         self._kept.pop(name, None)
 
-    def release(self, name: str) -> None:
+    def release(self, claim: str) -> None:
         """Removes a user."""
-        kept = self._kept.get(name)
+        kept = self._find(claim)
         if kept is None or not kept.users:
             return
         kept.users -= 1
+        if kept.path.name in self._retired:
+            return
         kept.used_at = self._clock.now()
         try:
             os.utime(kept.path / _MARK, (kept.used_at / 1000, kept.used_at / 1000))
         except OSError:
-            del self._kept[name]  # The folder was deleted, so it is made again.
+            self.retire(claim.partition("/")[0])  # The folder was deleted, so it is made again.
 
     def take_old(self) -> list[Path]:
         """Forgets folders without a user that were not used for long, or for which there is no
         room. Returns them, the longest unused first, so that the caller can remove them. Those that
-        were never complete come before them."""
-        now, removed, self._useless = self._clock.now(), self._useless, []
+        are retired or were never complete come before them."""
+        now = self._clock.now()
+        removed = [kept.path for kept in self._retired.values() if not kept.users]
+        for path in removed:
+            del self._retired[path.name]
         total = sum(kept.size for kept in self._kept.values())
         unused = [item for item in self._kept.items() if not item[1].users]
         for name, kept in sorted(unused, key=lambda item: item[1].used_at):

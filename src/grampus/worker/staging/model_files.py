@@ -1,22 +1,25 @@
 """Puts the files of models into folders, from which the processes of attempts open them.
 
 A folder has the file `manifest.json` and the files of the model below `files/`. They are read-only,
-and all attempts with this version use the same ones. Each process of the worker compares all bytes
-with their hashes before it gives a folder to the first attempt.
+and all attempts with this version use the same ones. Before an attempt gets a folder, its bytes are
+compared with their hashes.
 
-A file that is one blob is a hard link to it, which needs no room and no time. Larger files are
-joined from their parts.
+The files are copies of blobs, not links: a task could otherwise change a single node's only copy.
 """
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
+import logging
+import math
 import os
 import shutil
+import time
 from collections.abc import Callable, Coroutine
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import Any, NamedTuple
+from weakref import WeakValueDictionary
 
 import msgspec
 
@@ -30,8 +33,13 @@ from grampus.domain.model import (
 )
 from grampus.errors import GrampusError
 from grampus.protocol import ModelFiles
+from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import MAX_NAME_BYTES
-from grampus.worker.staging.kept_folders import KeptFolders, size_of
+from grampus.worker.staging.checks.contents import COMPILED
+from grampus.worker.staging.checks.sealed_folder import SealedFolder
+from grampus.worker.staging.kept_folders import MARK_FILES, KeptFolders, size_of
+
+log = logging.getLogger("grampus.worker")
 
 #: Size limit of all models together, in bytes. Those in use stay in any case.
 MAX_BYTES = 20 << 30
@@ -50,6 +58,16 @@ class BadModel(GrampusError):
     """The files of a model differ from its manifest, or the manifest is invalid."""
 
 
+class ModelFolder(NamedTuple):
+    path: Path
+    manifest: Manifest
+    #: For `ModelFolders.release`.
+    claim: str
+    seal: SealedFolder
+    #: When its bytes were last hashed, in monotonic time.
+    hashed_at: float
+
+
 class ModelFolders:
     """The models of a worker. Use it from one event loop."""
 
@@ -57,75 +75,97 @@ class ModelFolders:
         """`blob_path` returns the path of a blob in the worker's store."""
         self._kept = KeptFolders(folder, clock, MAX_BYTES)
         self._blob_path = blob_path
-        self._locks: dict[str, asyncio.Lock] = {}
-        #: The manifests of folders that this process has compared with their hashes.
-        self._manifests: dict[str, Manifest] = {}
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
+        #: The folders that this process has compared with their hashes.
+        self._checked: dict[str, ModelFolder] = {}
 
     def __contains__(self, hash: str) -> bool:
-        return hash in self._manifests and hash in self._kept
+        return hash in self._checked and hash in self._kept
 
-    def acquire(self, hash: str) -> tuple[Path, Manifest] | None:
-        """Returns the folder and manifest of a version, and adds a user; None if it is not there.
-        `hash` is that of its manifest."""
-        manifest = self._manifests.get(hash)
-        path = None if manifest is None else self._kept.acquire(hash)
-        return None if manifest is None or path is None else (path, manifest)
+    def is_ready(self, hash: str, since: float) -> bool:
+        """Returns True if a version was hashed at or after this monotonic time, and isn't known to
+        have changed. `hash` is that of its manifest."""
+        if hash not in self:
+            return False
+        return self._checked[hash].hashed_at >= since and not self._checked[hash].seal.difference
 
-    def keep(self, hash: str) -> None:
-        """Adds a user, for an attempt that an earlier process has launched."""
+    def acquire(self, hash: str, since: float = -math.inf) -> ModelFolder | None:
+        """Returns the folder of a version that `is_ready`, and adds a user."""
+        if not self.is_ready(hash, since):
+            return None
         self._kept.acquire(hash)
+        return self._checked[hash]
 
-    def release(self, hash: str) -> None:
+    def keep(self, claim: str) -> None:
+        """Adds a user, for an attempt that an earlier process has launched."""
+        self._kept.acquire(claim)
+
+    def release(self, claim: str) -> None:
         """Removes a user."""
-        self._kept.release(hash)
+        self._kept.release(claim)
 
-    async def make(self, hash: str, fetch: FetchBlob) -> None:
-        """Puts a version into its folder, unless it is there. Raises BadModel, OSError, and what
-        `fetch` raises."""
+    async def make(self, hash: str, fetch: FetchBlob, since: float = -math.inf) -> Manifest:
+        """Puts a version into its folder, unless it is intact there. `since` is as for `acquire`.
+        Raises BadModel, OSError, and what `fetch` raises."""
         async with self._locks.setdefault(hash, asyncio.Lock()):
-            if hash not in self:
+            if not await self._is_intact(hash, since):
                 await self._make(hash, fetch)
-        self._locks.pop(hash, None)
+            return self._checked[hash].manifest
+
+    async def _is_intact(self, hash: str, since: float) -> bool:
+        if (path := self._kept.acquire(hash)) is None:
+            return False
+        claim, known = self._kept.claim(hash), self._checked.get(hash)
+        seal = known.seal if known else SealedFolder(str(path), "", MARK_FILES)
+        try:
+            if not await asyncio.to_thread(seal.check):
+                raise BadModel(_CHANGED.format(seal.difference))
+            if known is None or known.hashed_at < since:
+                manifest = await asyncio.to_thread(_check, path, hash)
+                self._checked[hash] = ModelFolder(path, manifest, claim, seal, time.monotonic())
+        except (BadModel, OSError) as error:
+            log.warning("%s is made again: %s", path, error)
+            seal.close()
+            if hash in self._kept:
+                self._kept.retire(hash)
+        finally:
+            self._kept.release(claim)
+        return hash in self
 
     async def _make(self, hash: str, fetch: FetchBlob) -> None:
-        if (old := self._kept.acquire(hash)) is not None:
-            # An earlier process has made it.
-            try:
-                self._manifests[hash] = await asyncio.to_thread(_check, old, hash)
-                return
-            except (BadModel, OSError):
-                self._kept.forget(hash)
-                await asyncio.to_thread(_remove, old)
-            finally:
-                self._kept.release(hash)
         await fetch(hash)
         manifest = await asyncio.to_thread(_read, Path(self._blob_path(hash)), hash)
         for part in dict.fromkeys(part for file in manifest.files for part in file.parts):
             await fetch(part)
-        for path in self._kept.take_old():
-            await asyncio.to_thread(_remove, path)
+        old = self._kept.take_old()
+        for gone in [each for each in self._checked if each not in self._kept]:
+            self._checked.pop(gone).seal.close()
+        for path in old:
+            await asyncio.to_thread(remove, str(path))
         folder = self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}"
+        seal = SealedFolder(str(folder), "", MARK_FILES)
         try:
             size = await asyncio.to_thread(self._join, manifest, hash, folder)
+            await asyncio.to_thread(seal.check)
             self._kept.add(hash, folder, size)
         except BaseException:
-            await asyncio.to_thread(_remove, folder)
+            await asyncio.to_thread(remove, str(folder))
             raise
-        self._manifests[hash] = manifest
+        claim = self._kept.claim(hash)
+        self._checked[hash] = ModelFolder(folder, manifest, claim, seal, time.monotonic())
 
     def _join(self, manifest: Manifest, hash: str, folder: Path) -> int:
         """Writes the folder of a version, and returns its size in bytes."""
         files = folder / FILES
         files.mkdir(mode=0o700, parents=True)
-        _link(self._blob_path(hash), folder / MANIFEST)
+        _copy(self._blob_path(hash), folder / MANIFEST)
         hashes: dict[str, str] = {}
         for file in manifest.files:
             target = files / file.path
             target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             if len(file.parts) == 1:
-                blob = self._blob_path(file.parts[0])
-                hashes[file.path] = _hash(Path(blob))
-                _link(blob, target)
+                _copy(self._blob_path(file.parts[0]), target)
+                hashes[file.path] = _hash(target)
                 is_right = hashes[file.path] == file.parts[0]
             else:
                 parts = [(Path(self._blob_path(part)), part) for part in file.parts]
@@ -153,12 +193,8 @@ def model_variables(model: ModelFiles, folder: Path, manifest: Manifest) -> dict
     return variables
 
 
-def _link(blob: str, target: Path) -> None:
-    """Links a blob, or copies it if it is on another file system. Makes the file read-only."""
-    try:
-        os.link(blob, target)
-    except OSError:
-        shutil.copyfile(blob, target)
+def _copy(blob: str, target: Path) -> None:
+    shutil.copyfile(blob, target)
     os.chmod(target, 0o400)
 
 
@@ -214,8 +250,8 @@ def _read(path: Path, hash: str) -> Manifest:
 
 
 def _check(folder: Path, hash: str) -> Manifest:
-    """Returns the manifest of a folder that an earlier process has made. Raises BadModel if one of
-    its files was changed, OSError."""
+    """Returns the manifest of a folder, and deletes what Python has compiled there. Raises BadModel
+    if a file was changed or added, OSError."""
     manifest = _read(folder / MANIFEST, hash)
     try:
         hashes = msgspec.json.decode((folder / _HASHES).read_bytes(), type=dict[str, str])
@@ -224,11 +260,11 @@ def _check(folder: Path, hash: str) -> Manifest:
     for file in manifest.files:
         if _hash(folder / FILES / file.path) != hashes.get(file.path):
             raise BadModel(_CHANGED.format(file.path))
+    for path in list((folder / FILES).rglob("*")):
+        name = str(path.relative_to(folder / FILES))
+        if name in hashes or (path.is_dir() and not path.is_symlink()):
+            continue
+        if path.parent.name != COMPILED:
+            raise BadModel(f"the file {name} was added to the model")
+        path.unlink(missing_ok=True)
     return manifest
-
-
-def _remove(folder: Path) -> None:
-    """Removes a read-only folder."""
-    for parent, _, _ in os.walk(folder):
-        os.chmod(parent, 0o700)
-    shutil.rmtree(folder, ignore_errors=True)

@@ -28,8 +28,6 @@ class NeededBlob(NamedTuple):
     if_lost: str
     #: In bytes; 0 if it is not known.
     size: int = 0
-    #: If it is one of many that make up an input: their total size.
-    among: int = 0
 
 
 class NeededBlobs:
@@ -58,11 +56,9 @@ class NeededBlobs:
             finally:
                 self._restarts.pop(n, None)
 
-    async def fetch_for(self, n: int, blob: NeededBlob) -> None:
+    async def fetch_for(self, n: int, blob: NeededBlob, since: float | None = None) -> None:
         """Fetches a blob for attempt `n`. Raises BlobLost if no server has it any more, else the
         same as `fetch`."""
-        if blob.among and self._transfer.has(blob.hash, blob.among):
-            return
         has_failed = False
 
         def on_failure(error: GrampusError) -> None:
@@ -73,7 +69,7 @@ class NeededBlobs:
             self._set_waiting(n, f"{blob.what} cannot be fetched now: {error}")
 
         try:
-            await self.fetch(blob.hash, on_failure)
+            await self.fetch(blob.hash, on_failure, since)
         except NotFound:
             if blob.if_lost:
                 raise BlobLost(blob.if_lost) from None
@@ -82,13 +78,16 @@ class NeededBlobs:
             self._set_waiting(n, "")
 
     async def fetch(
-        self, hash: str, on_failure: Callable[[GrampusError], None] = lambda error: None
+        self,
+        hash: str,
+        on_failure: Callable[[GrampusError], None] = lambda error: None,
+        since: float | None = None,
     ) -> None:
         """Fetches a blob. Repeats that after errors that may be temporary, with which it calls
         `on_failure`, and raises all others."""
         for wait in retry_delays():
             try:
-                await self._transfer.fetch(hash)
+                await self._transfer.fetch(hash, since)
                 return
             except (NotFound, InvalidInput, OSError):
                 raise

@@ -67,7 +67,7 @@ class OutputReader:
 
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt may have metrics, files or warnings to report."""
-        if staged.miss is not None:
+        if staged.miss is not None or staged.doubts_shared:
             return True
         is_cut = max(ended.stdout, ended.stderr) > DEFAULT_CAP
         return bool(staged.metrics or staged.keeps_files or staged.has_written or is_cut)

@@ -47,6 +47,9 @@ from grampus.worker.staging.booked.checkpoint_sync import (
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses, CannotStartHere
 from grampus.worker.staging.bundles import BadBundle, Bundles
+from grampus.worker.staging.checks.checked_tree import CheckedTree
+from grampus.worker.staging.checks.sharing import EVER, Since
+from grampus.worker.staging.checks.warnings import describe_changed_bundle
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies, SharedFolders
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
@@ -171,16 +174,19 @@ class Preparation:
         ):
             return False  # A network disk must not hold up the event loop.
         if invocation.bundle is not None and staged.bundle is None:
-            if self._bundles.acquire(invocation.bundle) is None:
+            staged.unpacked = self._bundles.acquire(invocation.bundle, staged.since)
+            if staged.unpacked is None:
                 return False
             staged.bundle = invocation.bundle
-        if staged.bundle is not None and staged.folder is None:
-            staged.folder = self._work_folders.take(self._bundles.folder(staged.bundle))
+        if staged.unpacked is not None and staged.folder is None:
+            staged.folder = self._work_folders.take_now(staged.unpacked.path, staged.since)
             if staged.folder is None:
                 return False
         if invocation.files or invocation.gpus:
             return False
-        if not all(self._transfer.has(blob.hash) for blob in needed_inputs(invocation)):
+        if not all(
+            self._transfer.has(blob.hash, staged.since.data) for blob in needed_inputs(invocation)
+        ):
             return False
         if self._spark.is_missing(invocation, time.monotonic()):
             return False
@@ -278,7 +284,7 @@ class Preparation:
         staged.blobs.add(blob.hash)
         postpone(blob.size)
         with self._transfer.watching(blob.hash, postpone):
-            await self._needed.fetch_for(staged.n, blob)
+            await self._needed.fetch_for(staged.n, blob, staged.since.data)
 
     def _postpone(self, staged: StagedAttempt, limit: asyncio.Timeout, size: int) -> None:
         due = asyncio.get_running_loop().time() + PREPARE_TIMEOUT_S + size / SLOWEST_DISK
@@ -320,17 +326,22 @@ class Preparation:
         deployed = await self._unpack(staged, hash)
         try:
             staged.home = await asyncio.to_thread(
-                self._homes.open, invocation, staged.folder, deployed
+                self._homes.open, invocation, staged.folder, deployed.path
             )
         finally:
             self._bundles.release(hash)
 
-    async def _unpack(self, staged: StagedAttempt, hash: str) -> str:
-        """Returns the folder of a bundle, which has one more user then."""
-        assert staged.invocation is not None
-        if not self._bundles.is_unpacked(hash):
-            await self._needed.fetch_for(staged.n, needed_bundle(staged.invocation, hash))
-        return await self._bundles.unpack(hash, Path(self._transfer.path(hash)))
+    async def _unpack(self, staged: StagedAttempt, hash: str) -> CheckedTree:
+        """Returns a bundle, which has one more user then."""
+
+        async def fetch() -> Path:
+            assert staged.invocation is not None
+            needed = needed_bundle(staged.invocation, hash)
+            await self._needed.fetch_for(staged.n, needed, staged.since.data)
+            return Path(self._transfer.path(hash))
+
+        ready = self._bundles.acquire(hash, staged.since)
+        return ready or await self._bundles.unpack(hash, fetch, staged.since)
 
     async def note_writes(self, staged: StagedAttempt, *, is_saved: bool) -> None:
         """Records beside an ended attempt's checkpoints whether they are ahead of its datasets."""
@@ -382,12 +393,17 @@ class Preparation:
         invocation = staged.invocation
         assert invocation is not None
         if invocation.bundle is not None and staged.bundle is None:
-            await self._unpack(staged, invocation.bundle)
+            staged.unpacked = await self._unpack(staged, invocation.bundle)
             staged.bundle = invocation.bundle
-        if staged.bundle is not None and staged.folder is None:
-            staged.folder = await self._take_folder(
-                staged.n, needed_bundle(invocation, staged.bundle)
-            )
+        if staged.bundle is None or staged.unpacked is None or staged.folder is not None:
+            return
+        try:
+            staged.folder = await self._work_folders.take(staged.unpacked, staged.since)
+        except (TreeModified, FileNotFoundError):  # The bundle has changed since its check.
+            staged.since = Since.at(time.monotonic())
+            staged.unpacked = await self._unpack(staged, staged.bundle)
+            self._bundles.release(staged.bundle)
+            staged.folder = await self._work_folders.take(staged.unpacked, staged.since)
 
     def _take_dependencies_now(self, staged: StagedAttempt) -> bool:
         """Takes the environment and the model of an attempt. Returns False if one of them has to be
@@ -396,7 +412,9 @@ class Preparation:
         assert invocation is not None
         if staged.dependencies is None:
             try:
-                staged.dependencies = self._shared.take_now(invocation, plan(invocation.spec).task)
+                staged.dependencies = self._shared.take_now(
+                    invocation, plan(invocation.spec).task, staged.since.data
+                )
             except TaskFailure:
                 staged.dependencies = NONE  # The attempt will fail with this error.
             except EnvironmentFailed:
@@ -425,6 +443,7 @@ class Preparation:
                 plan(invocation.spec).task,
                 bundle,
                 fetch_part,
+                staged.since.data,
             )
         finally:
             # Not the whole time again: if each try fails at once, the attempt would never end.
@@ -439,13 +458,17 @@ class Preparation:
     async def _make_environment(self, request: MakeEnvironment) -> None:
         bundle = request.bundle if any(map(local_path, request.requires)) else None
         folder = None
+
+        async def fetch(hash: str) -> Path:
+            await self._needed.fetch(hash)
+            return Path(self._transfer.path(hash))
+
         try:
             if bundle is not None:
                 async with asyncio.timeout(PREPARE_TIMEOUT_S):
-                    if not self._bundles.is_unpacked(bundle):
-                        await self._needed.fetch(bundle)
-                    archive = Path(self._transfer.path(bundle))
-                    folder = Path(await self._bundles.unpack(bundle, archive))
+                    since = Since.at(time.monotonic())
+                    unpacked = await self._bundles.unpack(bundle, partial(fetch, bundle), since)
+                    folder = Path(unpacked.path)
             await self._shared.make_for(request, folder, self._needed.fetch)
         except EnvironmentFailed:
             pass  # The attempts that need it fail with this error.
@@ -458,18 +481,6 @@ class Preparation:
         finally:
             if bundle is not None and folder is not None:
                 self._bundles.release(bundle)
-
-    async def _take_folder(self, n: int, bundle: NeededBlob) -> str:
-        hash = bundle.hash
-        folder = self._bundles.folder(hash)
-        try:
-            return self._work_folders.take(folder) or await self._work_folders.create_copy(folder)
-        except (TreeModified, FileNotFoundError):
-            # A warm attempt has written next to the module, which all warm attempts share. Or
-            # somebody has deleted the folder.
-            await self._needed.fetch_for(n, bundle)
-            await self._bundles.unpack_again(hash, Path(self._transfer.path(hash)))
-            return await self._work_folders.create_copy(folder)
 
     def _build_process(self, staged: StagedAttempt) -> bool | PrepareFailed:
         """Builds the command of the process. Returns True if the attempt can be launched. Raises
@@ -522,12 +533,28 @@ class Preparation:
         path = staged.folder_record.path
         staged.source = "" if staged.bundle is None else self._bundles.folder(staged.bundle)
         has_inputs = staged.datasets or (staged.shell and self._has_received_files(staged))
-        if staged.process is None or has_inputs:
+        if staged.process is None or staged.folder is None or has_inputs:
             staged.has_written = True  # Its folders may be large, so a thread has to look.
         elif staged.process.is_shared:
             staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
         else:
-            staged.has_written = self._work_folders.is_written(path, staged.source or None)
+            staged.touched = self._work_folders.touched(staged.folder)
+            staged.has_written = staged.touched != frozenset()
+        if staged.module is not None and staged.unpacked is not None:
+            staged.doubts_shared = not staged.unpacked.check_now(EVER)
+        if staged.dependencies is not None:
+            staged.doubts_shared |= not staged.dependencies.are_untouched()
+
+    async def find_shared_changes(self, staged: StagedAttempt) -> list[str]:
+        """Returns a warning for each shared folder that has changed under an ended attempt."""
+        if not staged.doubts_shared:
+            return []
+        warnings = await asyncio.to_thread((staged.dependencies or NONE).describe_changes)
+        bundle = staged.unpacked if staged.module is not None else None
+        if bundle is not None and not await asyncio.to_thread(bundle.check, EVER):
+            self._work_folders.record(bundle.path, staged.function, has_written=True)
+            warnings.append(describe_changed_bundle(bundle.difference))
+        return warnings if staged.masks is None else list(map(staged.masks.mask_text, warnings))
 
     def remove_old_folders(self) -> None:
         """Removes the working directories of earlier processes: all their attempts are over."""
@@ -553,10 +580,10 @@ class Preparation:
             if staged.slot is None:
                 bundle = None if staged.bundle is None else self._bundles.folder(staged.bundle)
                 if staged.process is not None and staged.process.is_shared:
-                    self._work_folders.release_unused(staged.folder, bundle)
+                    self._work_folders.release(staged.folder, bundle)
                 else:
                     function = staged.function if staged.ran and bundle is not None else ""
-                    self._work_folders.release(staged.folder, bundle, function, staged.has_written)
+                    self._work_folders.release(staged.folder, bundle, function)
             staged.folder = None
         if staged.has_files_folder or self._has_received_files(staged):
             self.tracking.release(staged.stem)

@@ -41,12 +41,10 @@ async def fetch_references(
         if name == ITEM_INPUT:
             what, lost = "its element", _LOST_ITEM.format(run=invocation.run)
         todo = [value] if value.encoding == "pickle" else []
-        total = 0
         while todo:
             references = await asyncio.to_thread(_references_of, todo.pop(), path_of)
-            total = total or sum(size for _, size in references)
             for hash, size in references:
-                await fetch(NeededBlob(hash, what, lost, size, total))
+                await fetch(NeededBlob(hash, what, lost, size))
                 todo.append(Value("pickle", None, hash, size))
 
 

@@ -17,6 +17,8 @@ from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.homes.shown_home import ShownHome
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
+from grampus.worker.staging.checks.checked_tree import CheckedTree
+from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.environments.dependencies import Dependencies
 
 
@@ -30,8 +32,12 @@ class StagedAttempt(Struct):
     stem: str
     #: Its output file is written by a shell command, not by the runner.
     shell: bool
+    #: How recent the checks of its copies have to be.
+    since: Since = EVER
     #: Hash of the unpacked bundle that it uses, as soon as it does.
     bundle: str | None = None
+    #: That bundle; None if an earlier process has launched the attempt.
+    unpacked: CheckedTree | None = None
     #: The folder of that bundle, once the attempt has ended.
     source: str = ""
     #: Its working directory: a copy of the bundle, or an empty folder.
@@ -71,6 +77,10 @@ class StagedAttempt(Struct):
     folder_record: FolderRecord | None = None
     #: Whether it has written into its working directory; None until that is checked at its end.
     has_written: bool | None = None
+    #: The paths at which it may have written; None if they aren't known.
+    touched: frozenset[str] | None = None
+    #: Whether something that it shares with other attempts may have changed while it ran.
+    doubts_shared: bool = False
     #: The fork servers that it may start from, and why it may not share its module.
     module: WarmModule | None = None
     libraries: WarmLibraries | None = None

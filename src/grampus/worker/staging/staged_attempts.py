@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+import time
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -44,6 +45,7 @@ from grampus.worker.process.warden_messages import (
 from grampus.worker.reuse.process_key import shared_process
 from grampus.worker.staging.booked.checkpoint_sync import FINAL_SYNC_TIMEOUT_S, keep_synced
 from grampus.worker.staging.booked.limits import limits_of, record_of
+from grampus.worker.staging.checks.sharing import Arrivals
 from grampus.worker.staging.launching.steps import spark_access
 from grampus.worker.staging.needed_blobs import needed_inputs
 from grampus.worker.staging.output_reader import OutputReader
@@ -101,6 +103,7 @@ class StagedAttempts:
         self._leased = leased
         self._start_task = start_task
         self._on_input = on_input
+        self._arrivals = Arrivals()
         self._staged: dict[int, StagedAttempt] = {}
         #: Attempts of earlier processes that are not over.
         self._adopted: set[int] = set()
@@ -152,6 +155,9 @@ class StagedAttempts:
         n = record.n
         staged = self._staged[n] = StagedAttempt(n, invocation, record.stem, record.shell)
         staged.gpus = invocation.gpus
+        staged.since = self._arrivals.add(
+            invocation.run, invocation.task, invocation.attempt, time.monotonic()
+        )
         try:
             if invocation.secrets:
                 CORE_DUMPS.forbid()
@@ -255,7 +261,9 @@ class StagedAttempts:
                 with suppress(TimeoutError):  # A hanging disk must not hold back the result.
                     async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
                         await self._preparation.sync_checkpoints(staged.checkpoints)
+            changed = await self._preparation.find_shared_changes(staged)
             read = await self._output.read(staged, ended)
+            read = replace(read, warnings=(*changed, *read.warnings))
             with suppress(TimeoutError):
                 async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
                     await self._preparation.note_writes(staged, is_saved=bool(read.datasets))

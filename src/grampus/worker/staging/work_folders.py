@@ -2,9 +2,9 @@
 
 It is a copy of the unpacked bundle, from which the attempt also imports, or an empty folder. What
 an attempt writes there is not visible to others and is removed afterwards. A folder that was not
-modified (see `file_tree`) is reused by the next attempt, because one `mkdir` and one `rmdir` for
-each attempt make a large fan-out clearly slower. The copy of a large bundle is watched instead of
-read, and is repaired where an attempt has changed it.
+modified (see `checks`) is reused by the next attempt, because one `mkdir` and one `rmdir` for each
+attempt make a large fan-out clearly slower. The copy of a large bundle is repaired where an attempt
+has changed it.
 
 Attempts of an earlier process of the worker may still use its folders. They are removed when the
 last of these attempts is over.
@@ -13,30 +13,24 @@ last of these attempts is over.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
-from collections.abc import Coroutine
-from contextlib import suppress
-from functools import cached_property
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
-from grampus.worker.process.file_tree import (
-    copy,
-    is_modified_at,
-    is_top_unmodified,
-    is_unmodified,
-    remove,
-    repair,
-    subfolders,
-)
-from grampus.worker.staging.copy_watch import CopyWatch
+from grampus.worker.process.file_tree import remove
+from grampus.worker.staging.checks.checked_tree import CheckedTree
+from grampus.worker.staging.checks.contents import Contents
+from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.write_history import WriteHistory
+
+log = logging.getLogger("grampus.worker")
 
 #: How many unused folders are kept, for all bundles together.
 MAX_IDLE = 32
-#: Copies of larger bundles are watched, or else checked in a thread.
-_MAX_ENTRIES_INLINE = 50
 #: Used in place of a bundle for empty folders.
 _NO_BUNDLE = ""
 
@@ -51,14 +45,10 @@ class WorkFolders:
         self._count = 0
         #: Bundle of each unused folder, the most recently used one last.
         self._idle: dict[str, str] = {}
-        #: The folders of each large bundle, relative to it.
-        self._subfolders: dict[str, list[str]] = {}
+        #: All folders, whether they are in use or not, by their paths.
+        self._trees: dict[str, CheckedTree] = {}
         self._history = history
         self._tasks: set[asyncio.Task[None]] = set()
-
-    @cached_property
-    def _watch(self) -> CopyWatch:
-        return CopyWatch()
 
     def remove_old(self) -> None:
         """Removes the folders of earlier processes, because all their attempts are over."""
@@ -66,38 +56,47 @@ class WorkFolders:
             if path != self._current:
                 self._start_task(_remove(str(path)))
 
-    def take(self, bundle: str) -> str | None:
-        """Returns an unused copy of the bundle; None if there is none."""
-        while path := next((p for p, of in reversed(self._idle.items()) if of == bundle), None):
-            del self._idle[path]
-            if os.path.isdir(path):  # Somebody may have removed it, to get room on the disk.
-                return path
-            self._discard(path, bundle)
+    def take_now(self, bundle: str, since: Since) -> str | None:
+        """Returns an unused copy of the bundle; None if one has to be made or read first."""
+        for path in self._idle_copies(bundle):
+            is_right = self._trees[path].check_now(since)
+            if is_right is not None:
+                del self._idle[path]
+                if is_right:
+                    return path
+                self._discard_changed(path)
         return None
 
     def take_empty(self) -> str:
         """Returns an empty folder. Raises OSError."""
-        path = self.take(_NO_BUNDLE)
+        path = self.take_now(_NO_BUNDLE, EVER)
         if path is None:
             path = self._next()
             os.mkdir(path, 0o700)
             os.utime(path, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
+            self._trees[path] = CheckedTree(path, Contents())
+            self._trees[path].check(EVER)
         return path
 
-    async def create_copy(self, bundle: str) -> str:
-        """Returns a new copy of the bundle. Raises OSError, and TreeModified if the bundle itself
-        was modified."""
-        target = self._next()
-        try:
-            size = await asyncio.to_thread(copy, bundle, target)
-            if size > _MAX_ENTRIES_INLINE and bundle not in self._subfolders:
-                self._subfolders[bundle] = await asyncio.to_thread(subfolders, target)
-        except BaseException:
-            self._start_task(_remove(target))
-            raise
-        if bundle in self._subfolders:
-            self._watch.start(target, self._subfolders[bundle])
-        return target
+    async def take(self, bundle: CheckedTree, since: Since) -> str:
+        """Returns a copy of the bundle. Raises OSError, and TreeModified if the bundle itself was
+        modified."""
+        if path := self.take_now(bundle.path, since):
+            return path
+        while path := next(iter(self._idle_copies(bundle.path)), None):
+            del self._idle[path]
+            with self._discarded_on_error(path):
+                if await asyncio.to_thread(self._trees[path].check, since):
+                    return path
+            self._discard_changed(path)
+        path = self._next()
+        self._trees[path] = CheckedTree(path, bundle.contents)
+        with self._discarded_on_error(path):
+            await asyncio.to_thread(self._trees[path].copy_from, bundle)
+        return path
+
+    def _idle_copies(self, bundle: str) -> list[str]:
+        return [path for path, source in reversed(self._idle.items()) if source == bundle]
 
     def _next(self) -> str:
         """Returns the path for the next folder. Raises OSError."""
@@ -105,72 +104,67 @@ class WorkFolders:
         self._count += 1
         return f"{self._current}/{self._count}"
 
-    def is_written(self, path: str, bundle: str | None) -> bool:
-        """Returns False if an attempt has certainly not changed its folder. It never reads a large
-        tree, because it runs on the event loop."""
-        if bundle not in self._subfolders:
-            return not is_unmodified(path)
-        return self._watch.changes(path) != set()
+    def touched(self, path: str) -> frozenset[str] | None:
+        """Returns the paths that an attempt may have changed in its folder, or None if any may
+        have been. It never reads a large tree, because it runs on the event loop."""
+        tree = self._trees[path]
+        touched = tree.touched()
+        return frozenset() if touched is None and tree.check_now(EVER) else touched
 
-    def release(
-        self, path: str, bundle: str | None, function: str, is_written: bool | None = None
-    ) -> None:
+    def release(self, path: str, bundle: str | None, function: str = "") -> None:
         """Reuses or removes the folder of an attempt that is over. `function` is the Python
-        function that has run there; "" for other tasks. `is_written` is what that method has
-        returned, if it was called."""
+        function that has run there, if one has."""
         bundle = _NO_BUNDLE if bundle is None else bundle
-        if bundle in self._subfolders:
-            if (changes := self._watch.changes(path)) == set():
-                self._recycle(path, bundle, function, True)
-            else:
-                self._watch.stop(path)
-                self._start_task(self._restore(path, bundle, function, changes))
-        elif is_written is not None:
-            self._recycle(path, bundle, function, not is_written)
+        tree = self._trees[path]
+        touched = tree.touched()
+        is_right = tree.check_now(EVER)
+        if is_right is None:
+            self._start_task(self._restore(tree, bundle, function, touched))
         else:
-            self._recycle(path, bundle, function, is_unmodified(path))
-
-    def release_unused(self, path: str, bundle: str | None) -> None:
-        """Like `release`, for a folder in which nothing has run unless it has been moved. Then it
-        is missing, or was given back with a change at its top."""
-        self._recycle(path, bundle or _NO_BUNDLE, "", is_top_unmodified(path))
+            self.record(bundle, function, has_written=not is_right)
+            self._recycle(path, bundle, is_right and not touched)
 
     async def _restore(
-        self, path: str, bundle: str, function: str, changes: set[str] | None
+        self, tree: CheckedTree, bundle: str, function: str, touched: frozenset[str] | None
     ) -> None:
         """Makes the copy of a large bundle ready for the next attempt, or removes it."""
-        if changes is None:
-            is_clean = await asyncio.to_thread(is_unmodified, path)
-            self._record(bundle, function, not is_clean)
+        if touched and "" not in touched:
+            was_right, is_right = await asyncio.to_thread(tree.repair, bundle, touched)
         else:
-            self._record(bundle, function, is_modified_at(path, changes))
-            try:
-                await asyncio.to_thread(repair, bundle, path, changes)
-                is_clean = True
-            except OSError:
-                is_clean = False
-        if is_clean:
-            self._watch.start(path, self._subfolders[bundle])
-        self._recycle(path, bundle, "", is_clean)
+            was_right = is_right = await asyncio.to_thread(tree.check, EVER)
+        self.record(bundle, function, has_written=not was_right)
+        self._recycle(tree.path, bundle, is_right)
 
-    def _record(self, bundle: str, function: str, has_written: bool) -> None:
+    def record(self, bundle: str, function: str, *, has_written: bool) -> None:
+        """Remembers whether a function may share its module."""
         if function:
             with suppress(OSError):  # If this is not remembered, the function starts cold again.
                 self._history.record(bundle, function, has_written)
 
-    def _recycle(self, path: str, bundle: str, function: str, unmodified: bool) -> None:
-        self._record(bundle, function, not unmodified)
-        if unmodified:
+    def _recycle(self, path: str, bundle: str, is_right: bool) -> None:
+        if is_right:
             self._idle[path] = bundle
             if len(self._idle) <= MAX_IDLE:
                 return
             path = next(iter(self._idle))
-            bundle = self._idle.pop(path)
-        self._discard(path, bundle)
+            del self._idle[path]
+        self._discard(path)
 
-    def _discard(self, path: str, bundle: str) -> None:
-        if bundle in self._subfolders:
-            self._watch.stop(path)
+    @contextmanager
+    def _discarded_on_error(self, path: str) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            self._discard(path)
+            raise
+
+    def _discard_changed(self, path: str) -> None:
+        name = self._trees[path].difference
+        log.warning("%s/%s has changed while no task used it, so it is copied again", path, name)
+        self._discard(path)
+
+    def _discard(self, path: str) -> None:
+        self._trees.pop(path).close()
         self._start_task(_remove(path))
 
     def _start_task(self, removal: Coroutine[Any, Any, None]) -> None:

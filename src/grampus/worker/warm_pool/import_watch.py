@@ -30,7 +30,7 @@ def file_state(path: str) -> FileState:
         found = os.stat(path)
     except OSError:
         return None
-    return found.st_mtime_ns, found.st_size, found.st_ino
+    return found.st_ctime_ns, found.st_size, found.st_ino
 
 
 class ImportWatch:

@@ -220,7 +220,9 @@ class DatasetCommitter:
         if (folder := loan.locate()) is not None:
             try:
                 names = await thread.run(
-                    lambda: find_changes(folder, self._open(loan, thread), thread.progress)
+                    lambda: find_changes(
+                        folder, self._open(loan, thread), copy.saved_ns(), thread.progress
+                    )
                 )
                 changed = [f"{loan.folder}/{name}" for name in names]
             except (UsageError, TooLarge):

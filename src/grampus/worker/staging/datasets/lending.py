@@ -6,6 +6,7 @@ import asyncio
 import math
 import os
 import threading
+import time
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -146,8 +147,12 @@ class DatasetLending:
             index = opened.index
             if neighbor and index and not copy.files.exists() and self._lacks_packs(index):
                 clone(neighbor, copy.files, index, thread.progress)
-            scan = copy.record.scan
+            # A writer would commit damage as its own work, so it never shares a check.
+            shares_check = not part.writes and copy.hashed_at >= staged.since.data
+            scan = copy.record.scan if shares_check else b""
             scan = restore(copy.files, index, open_blob, scan=scan, progress=thread.progress)
+            if not shares_check:
+                copy.hashed_at = time.monotonic()
             opened.deployed.show(copy.files)
             return opened, scan
 

@@ -8,6 +8,7 @@ not arrive in time, an environment when its installer takes too long.
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -35,6 +36,11 @@ from grampus.protocol import (
 )
 from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.staging.blob_transfer import SendRequest
+from grampus.worker.staging.checks.sealed_folder import SealedFolder
+from grampus.worker.staging.checks.warnings import (
+    describe_changed_environment,
+    describe_changed_model,
+)
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
 from grampus.worker.staging.environments.environments import (
     FAILURE_MS,
@@ -62,6 +68,23 @@ class Dependencies(Struct, frozen=True):
     #: For `SharedFolders.release`, and for the journal.
     names: tuple[str, ...] = ()
     image: Image | None = None
+    #: None also if an earlier process has launched the attempt.
+    environment_seal: SealedFolder | None = None
+    model_seal: SealedFolder | None = None
+
+    def are_untouched(self) -> bool:
+        """Returns False if a program may have changed the environment or the model."""
+        seals = self.environment_seal, self.model_seal
+        return all(seal is None or seal.is_untouched() for seal in seals)
+
+    def describe_changes(self) -> list[str]:
+        """Returns a warning for each of the two that a program has changed. It blocks."""
+        warnings = []
+        if self.environment_seal is not None and not self.environment_seal.check():
+            warnings.append(describe_changed_environment(self.environment_seal.difference))
+        if self.model_seal is not None and not self.model_seal.check():
+            warnings.append(describe_changed_model(self.model_seal.difference))
+        return warnings
 
     @property
     def has_image(self) -> bool:
@@ -120,29 +143,56 @@ class SharedFolders:
         self._images = Images(folder / "images", os.environ, clock)
         self.image_support = self._images.support
 
-    def take_now(self, invocation: Invocation, task: Task) -> Dependencies | None:
-        """Returns the dependencies of an attempt, or None if one of them has to be made first.
-        Raises EnvironmentFailed, OSError."""
+    def take_now(
+        self, invocation: Invocation, task: Task, since: float = -math.inf
+    ) -> Dependencies | None:
+        """Returns the dependencies of an attempt, or None if one of them has to be made or checked
+        first. `since` is `Since.data`. Raises EnvironmentFailed, OSError."""
         if invocation.model is None and not task.requires and task.image is None:
             return NONE
+        taken = self._acquire(invocation, task, since)
+        if taken is None or taken.are_untouched():
+            return taken
+        self.release(taken.names)
+        return None
+
+    async def _take_checked(
+        self, invocation: Invocation, task: Task, since: float
+    ) -> Dependencies | None:
+        """Like `take_now`, but looks for changes where that gives up."""
+        while (taken := self._acquire(invocation, task, since)) is not None:
+            try:
+                if not await asyncio.to_thread(taken.describe_changes):
+                    await self.environments.save_stamps()
+                    return taken
+            except BaseException:
+                self.release(taken.names)
+                raise
+            self.release(taken.names)
+        return None
+
+    def _acquire(self, invocation: Invocation, task: Task, since: float) -> Dependencies | None:
+        """Returns None if one of them is missing, or is known to have changed."""
         names: list[str] = []
         variables: dict[str, str] = {}
-        manifest = None
+        manifest = model_seal = environment_seal = None
         try:
             if invocation.model is not None:
-                found = self._models.acquire(invocation.model.manifest)
+                found = self._models.acquire(invocation.model.manifest, since)
                 if found is None:
                     return None
-                names.append(_MODEL + invocation.model.manifest)
-                variables = model_variables(invocation.model, *found)
+                names.append(_MODEL + found.claim)
+                model_seal = found.seal
+                variables = model_variables(invocation.model, found.path, found.manifest)
                 # A program of the user brings its own packages.
-                manifest = found[1] if task.model is None else None
+                manifest = found.manifest if task.model is None else None
             if task.image is not None:
                 image = self._images.acquire(_image_key(invocation, task.image))
                 if image is None:
                     return None
                 names.append(_IMAGE + image.claim)
-                taken, names = Dependencies(None, variables, tuple(names), image=image), []
+                taken = Dependencies(None, variables, tuple(names), image, model_seal=model_seal)
+                names = []
                 return taken
             environment = None
             requires = _requirements(task.requires, manifest)
@@ -153,15 +203,24 @@ class SharedFolders:
                 environment = self.environments.acquire(requires, _purpose(task), variant)
                 if environment is None:
                     return None
-                names.append(_ENVIRONMENT + self.environments.name(requires, variant))
-            taken = Dependencies(environment, variables, tuple(names))
+                claim, environment_seal = self.environments.claim(requires, variant)
+                names.append(_ENVIRONMENT + claim)
+            taken = Dependencies(
+                environment, variables, tuple(names), None, environment_seal, model_seal
+            )
             names = []
             return taken
         finally:
             self.release(names)
 
     async def take(
-        self, n: int, invocation: Invocation, task: Task, bundle: Path | None, fetch: FetchBlob
+        self,
+        n: int,
+        invocation: Invocation,
+        task: Task,
+        bundle: Path | None,
+        fetch: FetchBlob,
+        since: float = -math.inf,
     ) -> Dependencies:
         """Makes the dependencies of attempt `n` if necessary, and returns them. Meanwhile `waiting`
         lists the attempt.
@@ -173,13 +232,14 @@ class SharedFolders:
         name = f"{invocation.run}/{invocation.task}"
         tell = partial(self.set_waiting, n)
         try:
-            while (taken := self.take_now(invocation, task)) is None:
+            while (taken := await self._take_checked(invocation, task, since)) is None:
                 model = invocation.model
-                if task.model is not None and model is not None:
-                    if model.manifest not in self._models:
-                        tell("its model is being fetched")
-                        await self._models.make(model.manifest, _in_time(fetch))
-                        continue
+                if model is not None and not self._models.is_ready(model.manifest, since):
+                    step = "checked" if model.manifest in self._models else "fetched"
+                    tell(f"its model is being {step}")
+                    await self._models.make(model.manifest, _in_time(fetch), since)
+                    continue
+                if task.model is not None:
                     model = None
                 if task.image is not None:
                     tell(f"its image {task.image} is being pulled")
@@ -212,11 +272,7 @@ class SharedFolders:
         manifest = None
         if model is not None:
             tell("its model is being fetched")
-            await self._models.make(model.manifest, _in_time(fetch))
-            found = self._models.acquire(model.manifest)
-            if found is not None:
-                self._models.release(model.manifest)
-                manifest = found[1]
+            manifest = await self._models.make(model.manifest, _in_time(fetch))
         lines = _requirements(requires, manifest)
         if not lines or self._pinning.find(lines, scope) is not None:
             return lines, scope

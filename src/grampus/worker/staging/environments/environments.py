@@ -25,6 +25,8 @@ from grampus.domain.definition.requirements import environment_key
 from grampus.protocol import EnvironmentState
 from grampus.system.side_work import contained
 from grampus.tasks.launch import PythonEnvironment
+from grampus.worker.staging.checks.sealed_folder import SealedFolder
+from grampus.worker.staging.environments.cached_wheels import CachedWheels
 from grampus.worker.staging.environments.environment_build import (
     Build,
     EnvironmentFailed,
@@ -34,7 +36,7 @@ from grampus.worker.staging.environments.environment_build import (
     interpreter,
 )
 from grampus.worker.staging.environments.pin_files import installed_pins
-from grampus.worker.staging.kept_folders import KeptFolders, size_of
+from grampus.worker.staging.kept_folders import MARK_FILES, KeptFolders, size_of
 
 log = logging.getLogger("grampus.worker")
 
@@ -42,6 +44,7 @@ log = logging.getLogger("grampus.worker")
 MAX_BYTES = 20 << 30
 #: How many installations run at a time. They need the processors that tasks use too.
 MAX_INSTALLATIONS = 2
+_MAX_TRIES = 3
 #: Maximum number of environments that a worker reports. These are the newest ones.
 MAX_REPORTED = 200
 #: For this time a failure is reported to servers. They assign the tasks that have waited for the
@@ -82,7 +85,10 @@ class Environments:
         """`env` are the variables of an installer. `on_change` is called when `states` returns
         something else."""
         self._folder = folder
-        self._env = env
+        # With links, a change in one environment would reach uv's cache, and all others.
+        self._env = {**env, "UV_LINK_MODE": "copy"}
+        self._wheels = CachedWheels(folder, env)
+        self._seals: dict[Path, SealedFolder] = {}
         self._clock = clock
         self._on_change = on_change
         self._kept = KeptFolders(folder / "made", clock, MAX_BYTES)
@@ -105,14 +111,18 @@ class Environments:
     ) -> PythonEnvironment | None:
         """Returns an environment and adds a user, or None if it has to be made first. `purpose` is
         that of `link_packages`. Raises OSError."""
-        path = self._kept.acquire(name := self.name(requires, variant))
+        path = self._kept.path(name := self.name(requires, variant))
         if path is None:
             return None
-        if not os.path.exists(interpreter(path)):
-            # The environment was deleted, or the Python from which it was made.
-            self._kept.forget(name)
-            self._start_task(_remove(path))
+        if path not in self._seals:
+            self._seals[path] = _seal(path, self._kept.stamp(name))
+        # The Python from which it was made may be gone too.
+        if self._seals[path].difference or not os.path.exists(interpreter(path)):
+            log.warning("the environment %s has changed, so it is made again", path)
+            self._seals.pop(path).close()
+            self._kept.retire(name)
             return None
+        self._kept.acquire(name)
         try:
             if path not in self._connected:
                 # Another installation of Grampus may have made it.
@@ -122,6 +132,23 @@ class Environments:
         except BaseException:
             self._kept.release(name)
             raise
+
+    def claim(self, requires: Sequence[str], variant: str) -> tuple[str, SealedFolder]:
+        """Returns the claim and the seal of the environment that `acquire` has just returned."""
+        name = self.name(requires, variant)
+        path = self._kept.path(name)
+        assert path is not None
+        return self._kept.claim(name), self._seals[path]
+
+    async def save_stamps(self) -> None:
+        """Stores the first stamps of environments that 0.4.0 has made. Raises OSError."""
+        for name in self._kept.names():
+            path = self._kept.path(name)
+            seal = None if path is None else self._seals.get(path)
+            if path and seal and seal.stamp and not self._kept.stamp(name):
+                size = await asyncio.to_thread(size_of, path)
+                if self._kept.path(name) == path:
+                    self._kept.add(name, path, size, seal.stamp)
 
     def name(self, requires: Sequence[str], variant: str = "") -> str:
         """Returns the name of an environment. It differs for each Python, because packages do."""
@@ -271,15 +298,16 @@ class Environments:
                     await self._remove_old()
                 began = self._clock.ticks()
                 log.info("an environment is being made: %.200s", listed)
-                build = Build(folder, requires, source, self._env)
-                await build.create()
-                pins = await fill(build, folder)
+                pins = await self._install(folder, requires, source, fill)
                 self._failures.pop(name, None)
                 if self.has(requires, _variant(pins)):
                     return pins  # `fill` may have left the folder empty.
                 size = await asyncio.to_thread(size_of, folder)
+                seal = _seal(folder, "")
+                await asyncio.to_thread(seal.check)
                 if not self.has(requires, _variant(pins)):
-                    self._kept.add(self.name(requires, _variant(pins)), folder, size)
+                    self._kept.add(self.name(requires, _variant(pins)), folder, size, seal.stamp)
+                    self._seals[folder] = seal
                     is_kept = True
                 took = (self._clock.ticks() - began) / 1000
                 log.info("it took %.1f s, and %d MiB: %.200s", took, size >> 20, listed)
@@ -294,8 +322,24 @@ class Environments:
                 self._start_task(_remove(folder))
             self._on_change()
 
+    async def _install(
+        self, folder: Path, requires: Sequence[str], source: Path | None, fill: _Fill
+    ) -> Pins | None:
+        """Starts over if it may have taken a changed package from uv's cache."""
+        for _ in range(_MAX_TRIES):
+            before = await asyncio.to_thread(self._wheels.list)
+            build = Build(folder, requires, source, self._env)
+            await build.create()
+            pins = await fill(build, folder)
+            if await asyncio.to_thread(self._wheels.were_intact, folder, before):
+                return pins
+            await _remove(folder)
+        raise EnvironmentFailed("packages keep changing in uv's cache: check the worker's disk")
+
     async def _remove_old(self) -> None:
         for path in self._kept.take_old():
+            if path in self._seals:
+                self._seals.pop(path).close()
             await _remove(path)
 
     def _start_task(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -315,6 +359,14 @@ class Environments:
         self._closed = True
         for task in list(self._tasks):
             task.cancel()
+
+
+def _seal(folder: Path, stamp: str) -> SealedFolder:
+    """Leaves out what the worker itself writes later, and the lock that any call of uv opens."""
+    own = {*MARK_FILES, "/.lock"}
+    for site in folder.glob("lib/python*/site-packages"):
+        own.update(f"/{site.relative_to(folder)}/grampus_worker.{end}" for end in ("pth", "new"))
+    return SealedFolder(str(folder), stamp, own)
 
 
 def _variant(pins: Pins | None) -> str:

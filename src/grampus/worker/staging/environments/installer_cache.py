@@ -28,7 +28,7 @@ _ARCHIVES = "archive-v"
 def repair_cache(env: Mapping[str, str], folder: Path, since: int) -> None:
     """Removes the entries that were written since that wall time in ms. `env` are the variables of
     an installer, and `folder` is the worker's. Blocks, and raises OSError."""
-    cache = _find_cache(env, folder)
+    cache = find_cache(env, folder)
     if cache is None or not (cache / "CACHEDIR.TAG").exists():
         return
     suspects = [path for part in cache.glob("*-v[0-9]*") for path in _suspects(part, since)]
@@ -41,19 +41,26 @@ def repair_cache(env: Mapping[str, str], folder: Path, since: int) -> None:
         log.info("removed %d entries that may be incomplete from %s", len(suspects), cache)
 
 
-def _find_cache(env: Mapping[str, str], folder: Path) -> Path | None:
+def find_cache(env: Mapping[str, str], folder: Path) -> Path | None:
     """Asks uv, because a `uv.toml` can choose the place too."""
+    output = run_cache_command(env, folder, "dir")
+    return None if output is None else folder / os.fsdecode(output.rstrip(b"\n"))
+
+
+def run_cache_command(env: Mapping[str, str], folder: Path, *arguments: str) -> bytes | None:
+    """Returns the output of `uv cache`, or None without uv. Raises OSError."""
     if (uv := find_uv(env.get("PATH"))) is None:
         return None
     start = next((each for each in folder.parents if (each / "uv.toml").is_file()), "/")
-    argv = [uv, "--project", str(start), "--color", "never", "cache", "dir"]
+    argv = [uv, "--project", str(start), "--color", "never", "cache", *arguments]
+    name = f"`uv cache {arguments[0]}`"
     try:
         done = subprocess.run(argv, env=env, cwd=folder, capture_output=True, timeout=_TIMEOUT_S)
     except subprocess.TimeoutExpired:
-        raise OSError("`uv cache dir` doesn't respond") from None
+        raise OSError(f"{name} doesn't respond") from None
     if done.returncode:
-        raise OSError(f"`uv cache dir` failed: {done.stderr.decode(errors='replace').strip()}")
-    return folder / os.fsdecode(done.stdout.rstrip(b"\n"))
+        raise OSError(f"{name} failed: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout
 
 
 def _suspects(part: Path, since: int) -> list[Path]:

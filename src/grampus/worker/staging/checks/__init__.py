@@ -1,0 +1,1 @@
+"""Makes sure that what a worker reuses between attempts is still what was stored."""

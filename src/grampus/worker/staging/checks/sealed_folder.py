@@ -1,0 +1,65 @@
+"""Notices when a program changes a folder that attempts share: an environment or a model."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import stat
+import threading
+from collections.abc import Collection
+from contextlib import suppress
+
+from grampus.worker.process.tree_stamp import tree_stamp
+from grampus.worker.staging.checks.contents import COMPILED
+from grampus.worker.staging.checks.watch import Watch
+
+
+class SealedFolder:
+    """Compares a folder with its `tree_stamp`, and watches it to avoid doing that each time."""
+
+    def __init__(self, path: str, stamp: str, own: Collection[str]) -> None:
+        """Without a `stamp`, the first check takes one, after it has turned hard links into copies.
+        `own` are the paths of the files that the worker itself changes there."""
+        self._path, self.stamp, self._own = path, stamp, own
+        self._watch = Watch(path, ignored=COMPILED)
+        self._checking = threading.Lock()
+        #: A path that has changed, relative to the top; "." if it isn't known which.
+        self.difference = ""
+
+    def is_untouched(self) -> bool:
+        """Returns True if `check` would. It doesn't block."""
+        # In this order, because a check in a thread takes the changes before it looks at them.
+        is_quiet = self._foreign(self._watch.changes()) == []
+        return is_quiet and not self._checking.locked() and not self.difference
+
+    def check(self) -> bool:
+        """Returns True if nothing has changed. It blocks. The first check may raise OSError."""
+        with self._checking:
+            if not self.stamp:
+                _separate_links(self._path)
+            if not self.difference and (touched := self._foreign(self._watch.take())) != []:
+                found = tree_stamp(self._path, self._own, self._watch.add_folder)
+                self.stamp = self.stamp or found
+                if not found or found != self.stamp:
+                    self.difference = min(touched or [""]).lstrip("/") or "."
+            return not self.difference
+
+    def _foreign(self, changes: frozenset[str] | None) -> list[str] | None:
+        if changes is None:
+            return None
+        return [path for path in changes if path not in self._own]
+
+    def close(self) -> None:
+        self._watch.stop()
+
+
+def _separate_links(top: str) -> None:
+    """Up to 0.4.0, environments shared their files with uv's cache, and models with their blobs."""
+    for folder, _, names in os.walk(top):
+        aside = f"{folder}/.separated"
+        for path in {f"{folder}/{name}" for name in names if not name.endswith(".pyc")} - {aside}:
+            with suppress(FileNotFoundError):
+                status = os.lstat(path)
+                if stat.S_ISREG(status.st_mode) and status.st_nlink > 1:
+                    shutil.copy2(path, aside)
+                    os.rename(aside, path)
