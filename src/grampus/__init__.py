@@ -36,6 +36,8 @@ controls runs and services. Errors are subclasses of `GrampusError`, in `grampus
 from __future__ import annotations
 
 import importlib
+import os
+import sys
 
 TYPE_CHECKING = False  # Importing `typing` would take longer than all the rest here.
 if TYPE_CHECKING:
@@ -167,3 +169,34 @@ def __getattr__(name: str) -> object:
 
 def __dir__() -> list[str]:
     return sorted([*globals(), *__all__])
+
+
+def _hand_over() -> None:
+    """In an attempt, replaces this package with the worker's copy of the release that started it.
+
+    An environment with a Grampus of its own keeps that. See `system/kept_release.py`, which can't
+    be imported before this is settled."""
+    copy = os.environ.get("_GRAMPUS_RELEASE")
+    packages, here = f"{copy}/site-packages", os.path.dirname(__file__)
+    wanted = f"{packages}/grampus"
+    if not copy or here == wanted or (here := os.path.realpath(here)) == wanted:
+        return
+    try:
+        with open(f"{copy}/origin", "rb") as file:
+            installed = os.fsdecode(file.readline().rstrip(b"\n"))
+    except OSError:
+        return  # An image sees the copy at another path.
+    is_other_copy = here.startswith(os.path.dirname(copy) + "/")
+    if (here == installed or is_other_copy) and os.path.isfile(f"{wanted}/__init__.py"):
+        from importlib.util import module_from_spec, spec_from_file_location
+
+        spec = spec_from_file_location(__name__, f"{wanted}/__init__.py")
+        assert spec is not None
+        assert spec.loader is not None
+        package = module_from_spec(spec)
+        spec.loader.exec_module(package)
+        sys.modules[__name__] = package
+        sys.path.append(packages)  # multiprocessing passes the path on to its children.
+
+
+_hand_over()

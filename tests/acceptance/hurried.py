@@ -18,7 +18,8 @@ def shortened(pause, places):
         caller = sys._getframe(1)
         while caller.f_code.co_name in PAUSES:
             caller = caller.f_back
-        is_loop = caller.f_code.co_qualname in places.get(caller.f_code.co_filename, ())
+        file = loops["in_source"](caller.f_code.co_filename)
+        is_loop = caller.f_code.co_qualname in places.get(file, ())
         return pause(min(seconds, 1) if is_loop and seconds else seconds, *rest)
 
     return shorten

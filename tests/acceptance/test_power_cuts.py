@@ -73,7 +73,8 @@ def with_boot_id(ground: Ground, name: str) -> list[str]:
         (ground.folder / folder).mkdir(exist_ok=True)
     ground.write("site/sitecustomize.py", BOOT)
     path = f"PYTHONPATH={ground.folder / 'site'}:{ground.env['PYTHONPATH']}".rstrip(":")
-    return ["env", path, f"TEST_BOOT={name}"]
+    # Another boot renews the copy of Grampus, which the nodes of other tests are using.
+    return ["env", path, f"TEST_BOOT={name}", f"XDG_DATA_HOME={ground.folder}/share"]
 
 
 @pytest.fixture

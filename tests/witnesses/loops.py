@@ -68,12 +68,19 @@ def locate(names):
     return places
 
 
+@cache
+def in_source(file):
+    """A worker imports some modules from its copy of the package."""
+    _, is_copy, name = file.partition("/site-packages/grampus/")
+    return str(SOURCE / name) if is_copy else file
+
+
 @contextmanager
 def recording_loops(places, path):
     """Appends a loop's name to the file when it gets from its body back to its `while`."""
 
     def on_call(frame, event, argument):
-        functions = places.get(frame.f_code.co_filename)
+        functions = places.get(in_source(frame.f_code.co_filename))
         if functions and (loop := functions.get(frame.f_code.co_qualname.replace(".<locals>", ""))):
             # A coroutine is "called" again after each `await`.
             return frame.f_trace or follow(*loop)

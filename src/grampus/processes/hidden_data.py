@@ -17,6 +17,7 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage import secret_file
 from grampus.storage.sqlite import Database
+from grampus.system import kept_release
 from grampus.system.side_work import contained
 from grampus.system.user_folders import home_folder
 from grampus.worker.process.hidden_data import PATHS_FILE, HiddenPaths
@@ -60,7 +61,8 @@ def _list_paths(config: Config) -> HiddenPaths:
     hidden.append(config.bucket_file)
     kept = [data / "worker", data / "blobs", data / "tls" / "ca.pem"]
     needed = (sys.prefix, sys.base_prefix, config.checkpoint_dir, os.environ.get("TMPDIR"), home)
-    kept += [Path(each).resolve() for each in needed if each]
+    releases = os.path.dirname(kept_release.folder())  # A warden may use an earlier one.
+    kept += [Path(each).resolve() for each in (*needed, releases) if each]
     if home is not None and home.resolve() == data:
         # A service account's tools keep their settings and caches here.
         for name in (".cache", ".config", ".local"):

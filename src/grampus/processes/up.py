@@ -85,6 +85,7 @@ from grampus.system.worker_settings import NONE
 from grampus.worker.driver import Worker
 from grampus.worker.installed_kernels import account_id, installed_kernels
 from grampus.worker.offer import Offer
+from grampus.worker.release.keeper import ReleaseKeeper, keep_release
 
 if TYPE_CHECKING:
     from grampus.api.http.listener import ApiServer
@@ -128,7 +129,9 @@ class StandaloneNode:
         replica: SingleNodeReplica,
         connections: LedgerConnections,
         keys: ClusterServer,
+        release: ReleaseKeeper,
     ) -> None:
+        self._release = release
         self._config = config
         self._replica = replica
         self._connections = connections
@@ -216,7 +219,8 @@ class StandaloneNode:
             # the name that its node had first.
             name = newest_worker_name(connections.loop_reader, folder.identity.node)
             config = replace(config, name=name or config.name)
-        return cls(config, folder, ledger, replica, connections, keys)
+        release = keep_release(folder.worker, stack)
+        return cls(config, folder, ledger, replica, connections, keys, release)
 
     async def run(
         self, group: asyncio.TaskGroup, ready: Callable[[str], None], detach: bool
@@ -251,6 +255,7 @@ class StandaloneNode:
             in_background("watching the disk", self._disk_alert.run),
             in_background("watching what expires", self._expiries.run),
             in_background("listing this node", listing.run),
+            in_background("keeping the release", self._release.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )

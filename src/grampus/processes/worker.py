@@ -50,6 +50,7 @@ from grampus.worker.last_options import LastOptionsFile
 from grampus.worker.offer import Offer
 from grampus.worker.ready_file import ReadyFile
 from grampus.worker.rejoining import keep_valid, rejoin_if_invalid
+from grampus.worker.release.keeper import keep_release
 from grampus.worker.seen_history import load_histories
 from grampus.worker.server_selection import Address
 
@@ -91,6 +92,7 @@ async def run_worker(
             access.tls.reload()
         config = _with_group(config, access.group)
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)
+        release = keep_release(folder.worker, stack)
         worker = Worker(
             folder.worker, name=config.name, slots=config.slots, addresses=servers,
             blobs=blobs, credential=access.credential, cluster=access.cluster,
@@ -108,6 +110,7 @@ async def run_worker(
                 background = [
                     presence,
                     group.create_task(keep_running("deleting old blobs", cleanup.run)),
+                    group.create_task(keep_running("keeping the release", release.run)),
                 ]
                 if ready_file is not None:
                     update = partial(ready_file.run, partial(_can_run_tasks, worker))

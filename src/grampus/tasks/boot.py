@@ -19,7 +19,10 @@ def run() -> int:
     if sys.path[:1] == [os.path.dirname(os.path.realpath(__file__))]:
         del sys.path[0]
     if len(sys.argv) > 1:
-        sys.path.append(sys.argv[1])
+        # The worker's copy of grampus precedes the installation, which may have been replaced.
+        is_copy = os.path.dirname(sys.argv[1]) == os.environ.get("_GRAMPUS_RELEASE")
+        if sys.argv[1] not in sys.path:
+            sys.path.insert(0 if is_copy else len(sys.path), sys.argv[1])
     if len(sys.argv) > 2:
         import runpy
 

@@ -34,6 +34,7 @@ from grampus.domain.templates.template import (
 from grampus.domain.templates.values_in_code import check_values
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import REPORT_FILE, Notebook, Python, Serve, Shell, Sleep, Task, Wait
+from grampus.system.kept_release import import_root, kept
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.installer.variables import SETTINGS
 from grampus.tasks.kinds import shell, sleep, wait
@@ -45,8 +46,6 @@ _BOOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "boot.py")
 _MAX_RENDERED = 16 * 1024
 #: The program of a replica of a model.
 _SERVING = "grampus.serving"
-#: The folder from which grampus is imported.
-_ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
 class InvocationFields(Protocol):
@@ -472,8 +471,8 @@ def _boot(environment: PythonEnvironment | None) -> list[str]:
     """Returns the command that runs `boot.py` in `environment`, or in the worker's own if that is
     None."""
     if environment is None:
-        return [sys.executable, _BOOT, _ROOT]
-    return [environment.python, _BOOT, environment.packages]
+        return [sys.executable, kept(_BOOT), import_root()]
+    return [environment.python, kept(_BOOT), environment.packages]
 
 
 def _interpreter(
@@ -488,7 +487,7 @@ def _interpreter(
     found = shutil.which(os.path.join(cwd, name) if os.sep in name else name, path=env.get("PATH"))
     if found is None:
         raise TaskFailure(f"python: there is no interpreter {wanted!r} on this worker")
-    return [found, _BOOT]
+    return [found, kept(_BOOT)]
 
 
 __all__ = [

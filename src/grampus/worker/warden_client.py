@@ -25,6 +25,7 @@ import msgspec
 
 from grampus.errors import GrampusError, ProtocolError
 from grampus.rpc.wire.frames import FrameReader, frame
+from grampus.system import kept_release
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.system.syscalls import pidfd_open, pidfd_send_signal
 from grampus.worker.process.channel import FRAME_LIMIT
@@ -86,6 +87,8 @@ class WardenClient(asyncio.Protocol):
         self.takes_grants = False
         #: Whether its attempts can see folders at other paths.
         self.takes_mounts = False
+        #: The copy of Grampus from which it runs, or "".
+        self.release = ""
         #: The newest apply version whose definitions its forks can execute.
         self.definitions = 0
         #: How it enforces limits, and by which setting; "" if it cannot.
@@ -183,7 +186,7 @@ class WardenClient(asyncio.Protocol):
         self.endpoints, self.takes_secrets = ready.endpoints, ready.takes_secrets
         self.definitions, self.takes_grants = ready.definitions, ready.takes_grants
         self.limits, self.cgroup = ready.limits, ready.cgroup
-        self.takes_mounts = ready.takes_mounts
+        self.takes_mounts, self.release = ready.takes_mounts, ready.release
         self._loop.call_soon(self._deliver_early)
 
     @property
@@ -411,6 +414,9 @@ def _spawn(command: list[str], path: str) -> subprocess.Popen[bytes]:
             os.ftruncate(fd, 0)
         # The token must not reach tasks, so their parent processes do not get it either.
         env = {key: value for key, value in os.environ.items() if key != "GRAMPUS_TOKEN"}
+        if own := kept_release.variables(may_set_path=True):
+            paths = filter(None, (own["PYTHONPATH"], env.get("PYTHONPATH")))
+            env |= own | {"PYTHONPATH": os.pathsep.join(paths)}
         # The warden gets a POSIX session of its own, so that Ctrl-C in a terminal reaches only the
         # worker, which then sends Shutdown.
         with CORE_DUMPS.allowed():

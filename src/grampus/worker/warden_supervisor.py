@@ -11,15 +11,19 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.errors import GrampusError
+from grampus.system import kept_release
 from grampus.worker.core.journal_state import JournalState
 from grampus.worker.health import WorkerHealth
 from grampus.worker.process.containment import Subreaper
 from grampus.worker.process.warden_messages import WardenNotice, WardenRequest
+from grampus.worker.release.users import hold_for_warden
+from grampus.worker.warden.worker_connection import LOCK
 from grampus.worker.warden_client import WardenClient, WardenFailed
 
 log = logging.getLogger("grampus.worker")
@@ -89,6 +93,7 @@ class WardenSupervisor:
                 containment=self._containment, cgroup=self._cgroup, ephemeral=self._is_ephemeral,
             )  # fmt: skip
         self.warden, self.is_replacing = client, False
+        self._hold_release()
         if client.definitions < DEFINITIONS_VERSION:
             log.warning(
                 "the warden of an earlier release still runs attempts, so this worker takes no"
@@ -102,12 +107,19 @@ class WardenSupervisor:
                 " `grampus doctor` to see how to get a better containment", Subreaper.name,
             )  # fmt: skip
 
+    def _hold_release(self) -> None:
+        """Keeps this worker's copy of Grampus for the attempts that will outlive it."""
+        if self.warden is not None and (copy := kept_release.folder()):
+            with suppress(OSError):  # `check` tries again.
+                hold_for_warden(Path(copy), self.warden.instance, self._folder / LOCK)
+
     def _is_ours(self, client: WardenClient) -> bool:
         state = self._journal_state()
         if state.session is None or state.instance != client.instance or self.is_replacing:
             return False
         has_attempts = bool(client.running or state.launched or state.outbox)
         is_current = client.definitions >= DEFINITIONS_VERSION
+        is_current = is_current and client.release == kept_release.folder()
         if not (client.endpoints and client.takes_secrets and is_current) and not has_attempts:
             return False  # An earlier release has started it, and its attempts are over.
         its = WorkerIdentity(state.name, state.group, client.slots)
@@ -154,6 +166,7 @@ class WardenSupervisor:
 
     def check(self) -> None:
         """Reports a warden that hangs, and replaces it in the end. Call it once a second."""
+        self._hold_release()
         warden = self.warden
         is_silent = warden is not None and warden.is_silent()
         self._silent_checks = self._silent_checks + 1 if is_silent else 0

@@ -52,12 +52,16 @@ def hide_worker_packages() -> None:
 
     An environment falls back on the dependencies of the worker's Grampus. Airflow 2 uses pydantic
     and others if it finds them, and the worker's versions don't work with its old libraries."""
-    links = Path(__file__).parents[2]
-    if links.is_symlink() and links.parent.name.startswith("packages-"):
+    links = [
+        each
+        for each in sys.path
+        if Path(each).name.startswith("packages-") and Path(each, "grampus").is_symlink()
+    ]
+    if links:
         for name in _RUNNER_PACKAGES:
             with suppress(ImportError):
                 importlib.import_module(name)
-        sys.path[:] = [each for each in sys.path if each != str(links.parent)]
+        sys.path[:] = [each for each in sys.path if each not in links]
 
 
 def import_from(root: Path, settings: Settings) -> None:

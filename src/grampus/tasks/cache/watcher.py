@@ -51,7 +51,9 @@ def argv(report: str, own: str, cwd: str, ignored: list[str], command: Sequence[
 
 def python_command(module: str) -> list[str]:
     """Returns the command that calls `main` of one of our modules, whatever the task's `env` is."""
-    root = os.path.abspath(__file__).rsplit("/", 4)[0]
+    from grampus.system.kept_release import import_root  # The watcher itself starts without it.
+
+    root = import_root()
     code = f"import sys; sys.path.append({root!r}); from {module} import main; main()"
     return [sys.executable, "-I", "-S", "-X", "utf8", "-c", code]
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from grampus.domain.templates.template import render
 from grampus.domain.workflow import Wait
+from grampus.system.kept_release import kept
 from grampus.tasks.failure import NotYet, TaskFailure
 from grampus.tasks.kinds import file_look
 
@@ -25,7 +26,7 @@ class StillGrows(NotYet):
 
 def argv(path: str, seen: str, strict: bool = False) -> list[str]:
     """Returns the command that checks once. `seen`: the text of the last check, or ""."""
-    command = [sys.executable, "-I", "-S", file_look.__file__, _absolute(path), seen]
+    command = [sys.executable, "-I", "-S", kept(file_look.__file__), _absolute(path), seen]
     return [*command, "strict"] if strict else command
 
 

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
+from grampus.system.kept_release import import_root
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.tracking.file_archive import Source
 
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from grampus.tasks.tracking.mlflow_server import MlflowServer
     from grampus.tasks.tracking.relay.requests import TaskRelay
 
-_TASKS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 #: MLflow's client writes artifacts below this folder of the attempt's own folder.
 _FOLDER, _ARTIFACTS = ".mlflow", "artifacts"
 #: The secrets that the relay masks for a plain shell command, as JSON.
@@ -38,9 +38,9 @@ SECRETS_VARIABLE = "GRAMPUS_MLFLOW_MASKS"
 
 def argv(folder: str, command: Sequence[str]) -> list[str]:
     """Returns the command line that runs `command` with a server. `folder` is the attempt's own."""
-    root = os.path.dirname(os.path.dirname(_TASKS))
+    root = import_root()
     # -I: PYTHONPATH and PYTHONHOME of the task are not meant for this interpreter.
-    boot = [sys.executable, "-I", os.path.join(_TASKS, "boot.py"), root]
+    boot = [sys.executable, "-I", f"{root}/grampus/tasks/boot.py", root]
     return [*boot, "grampus.tasks.tracking.mlflow_launch", artifact_folder(folder), *command]
 
 

@@ -24,7 +24,7 @@ class SimWardenClient:
 
     containment = "simulated"
     limits = "watched"
-    cgroup = ""
+    cgroup = release = ""
     takes_secrets, takes_mounts = True, False
     definitions = DEFINITIONS_VERSION
 

@@ -14,6 +14,7 @@ from grampus.domain.templates.template import texts_in
 from grampus.domain.workflow import Python
 from grampus.protocol import Invocation
 from grampus.system.clocks import mentioned_clock
+from grampus.system.kept_release import kept
 from grampus.tasks.launch import PythonEnvironment, identity_variables, plan
 from grampus.worker.cache.clock_use import find_clock
 from grampus.worker.cache.file_contents import Content, FileContents, NotCacheable
@@ -57,7 +58,7 @@ def surroundings_of(
     assert invocation.cache is not None
     task, salt = plan(invocation.spec).task, invocation.cache.salt
     roots = {PROJECT: os.path.realpath(project)}
-    interpreter = [sys.executable, __file__]
+    interpreter = [sys.executable, kept(__file__)]
     if python is not None:
         roots[ENVIRONMENT] = os.path.dirname(os.path.dirname(python.python))
         interpreter += [python.python, python.packages]

@@ -260,6 +260,8 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     cgroup: str = ""
     #: Whether it knows `Launch.mounts`, and its shims have mounts of their own.
     takes_mounts: bool = False
+    #: The copy of Grampus from which it runs; "" if it runs from the installation.
+    release: str = ""
 
 
 class KeptSecrets(Struct, frozen=True, array_like=True, tag="secrets"):

@@ -19,6 +19,7 @@ from grampus.domain.airflow.homes import (
     parse_folder,
 )
 from grampus.protocol import Invocation
+from grampus.system.kept_release import kept
 from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.homes.deployed_files import HomeFolder
 from grampus.worker.homes.shown_home import ShownHome, show_home
@@ -63,7 +64,7 @@ class AirflowHomes:
                 if isinstance(error, OSError) and error.errno == errno.ENOSPC:
                     raise
                 raise TaskFailure(f"Airflow's home {folder} can't be updated: {error}") from error
-        needed = (folder, copy, __file__, sys.executable, task.python or sys.executable)
+        needed = (folder, copy, kept(__file__), sys.executable, task.python or sys.executable)
         shown = show_home(
             task.airflow.home, folder, needed,
             has_mounts=self._has_mounts(), is_lasting=folder != copy, is_new=is_new,

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from grampus.clock import SystemClock
 from grampus.domain.definition.version import DEFINITIONS_VERSION
+from grampus.system import kept_release
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.worker.core.interval_set import IntervalSet
 from grampus.worker.core.slots import MAX_ENDPOINTS, MAX_WITHOUT_SLOT
@@ -197,7 +198,7 @@ class WardenAttempts:
             self._instance, self._containment.name, len(self._slots), inventory, MAX_ENDPOINTS,
             takes_secrets=True, definitions=DEFINITIONS_VERSION, takes_grants=True,
             limits=self._homes.kind, cgroup=self._homes.setting,
-            takes_mounts=isinstance(self._containment, PidNamespace),
+            takes_mounts=isinstance(self._containment, PidNamespace), release=kept_release.folder(),
         )  # fmt: skip
         return [ready, Trouble(self._reported_trouble)] if self._reported_trouble else [ready]
 

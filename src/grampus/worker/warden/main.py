@@ -43,8 +43,8 @@ from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
 from grampus.worker.warden.attempts import WardenAttempts
 from grampus.worker.warden.probe import PROBE_TIMEOUT_S, check_containment
+from grampus.worker.warden.worker_connection import LOCK
 
-LOCK = "warden.lock"
 #: Size of each of the two parts of the lock file.
 _PART_BYTES = 4096
 

@@ -32,6 +32,8 @@ from grampus.worker.process.warden_messages import (
 )
 
 SOCKET = "warden.sock"
+#: Begins with the instance of the warden, and is locked while that has any process.
+LOCK = "warden.lock"
 #: How long a warden without attempts waits for a worker before it exits.
 IDLE_TIMEOUT_MS = 30_000
 #: The same for a warden with ends that no worker has recorded.

@@ -19,6 +19,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from grampus.system import kept_release
 from grampus.tasks.cache.hints import WATCHED
 from grampus.worker.process.cgroup import Cgroup
 from grampus.worker.process.channel import Channel
@@ -50,11 +51,9 @@ MIN_IDLE_MS = 10_000
 MAX_CRASHES = 2
 #: Airflow takes seconds to import, so its fork server gets more time for that, and stays longer.
 AIRFLOW_IMPORT_MS, AIRFLOW_IDLE_MS = 120_000, 900_000
-_ROOT = os.path.dirname(
-    os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-)
 _PROGRAM = (
-    "import sys; sys.path[:] = [p for p in sys.path if p] + {roots!r};"
+    "import sys; sys.path[:] = [p for p in sys.path if p];"
+    "sys.path[{at}] = [p for p in {roots!r} if p not in sys.path];"
     "from grampus.worker.warm_pool.forkserver_main import main; main()"
 )
 
@@ -292,14 +291,17 @@ class WarmPool:
         try:
             channel = slot.fork(self._containment, self._lock, theirs.fileno())
             # The environment of a task finds grampus by itself.
-            roots = [_ROOT] if python == sys.executable else []
-            program = _PROGRAM.format(roots=roots)
+            roots = [kept_release.import_root()] if python == sys.executable else []
+            at = ":0" if kept_release.folder() else "len(sys.path):"  # As in `tasks/boot.py`.
+            program = _PROGRAM.format(roots=roots, at=at)
             argv = [python, "-c", program, str(theirs.fileno()), bundle, module]
             if WATCHED in dict(env):
                 from grampus.tasks.cache import import_tracer  # Every shim would map its memory.
 
                 argv = import_tracer.argv(argv)
-            launch = Launch(-1, argv, dict(env), bundle, None, 0, "prepared", fails_on_term=True)
+            # Its forks become shims of this warden, so it needs the warden's release.
+            variables = kept_release.with_own_release(dict(env))
+            launch = Launch(-1, argv, variables, bundle, None, 0, "prepared", fails_on_term=True)
             slot.start(launch, msgspec.msgpack.encode(launch), None)
         except OSError as error:
             ours.close()

@@ -19,6 +19,7 @@ from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 
+from grampus.system import kept_release
 from grampus.tasks.installer.installer_settings import SITE_CONFIG
 from grampus.tasks.installer.variables import for_cells
 from grampus.tasks.notebook.kernel_options import is_ipython
@@ -129,7 +130,8 @@ def site_of(place: Path) -> Path:
 def own_sites() -> list[str]:
     """Returns the folders from which this process imports installed packages."""
     known = {*site.getsitepackages(), site.getusersitepackages()}
-    return [each for each in dict.fromkeys(sys.path) if each in known]
+    sites = [each for each in dict.fromkeys(sys.path) if each in known]
+    return [kept_release.import_root(), *sites] if kept_release.folder() else sites
 
 
 def _has_worker(programs: Path) -> bool:

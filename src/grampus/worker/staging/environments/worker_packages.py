@@ -1,4 +1,4 @@
-"""Lets other Python environments import Grampus from the installation of the worker.
+"""Lets other Python environments import Grampus from the worker's copy of its release.
 
 An environment that the worker makes has only the packages that a task requires. The last entry of
 its `sys.path` is a folder with links to Grampus and the packages that it needs, so the packages of
@@ -16,7 +16,7 @@ import sys
 from importlib import metadata
 from pathlib import Path
 
-import grampus
+from grampus.system import kept_release
 
 #: Packages that a process needs, by its purpose: "" is a task, `kernel` the kernel of a notebook,
 #: and `model` a process with a model.
@@ -49,7 +49,7 @@ def link_packages(folder: Path, purpose: str = "") -> str:
 
 def package_paths(purpose: str = "") -> dict[str, str]:
     """Returns the paths of what `link_packages` links, by name."""
-    paths = {"grampus": os.path.dirname(os.path.abspath(grampus.__file__))}
+    paths = {"grampus": f"{kept_release.import_root()}/grampus"}
     for distribution in _closure(_ROOTS[purpose]):
         for name, path in _top_level(distribution):
             paths.setdefault(name, path)
@@ -67,7 +67,7 @@ def _closure(roots: tuple[str, ...]) -> list[metadata.Distribution]:
             continue
         done.add((name, extras))
         try:
-            distribution = found[name] = metadata.distribution(name)
+            distribution = found[name] = _distribution(name)
         except metadata.PackageNotFoundError:
             continue
         for text in distribution.requires or ():
@@ -76,6 +76,13 @@ def _closure(roots: tuple[str, ...]) -> list[metadata.Distribution]:
             if extra is None or extra[1] in extras:
                 todo.append((needed, wanted))
     return list(found.values())
+
+
+def _distribution(name: str) -> metadata.Distribution:
+    if name == "grampus" and (copy := kept_release.folder()):
+        for path in Path(copy, kept_release.METADATA).glob("*.dist-info"):
+            return metadata.PathDistribution(path)
+    return metadata.distribution(name)
 
 
 def _parse(text: str) -> tuple[str, frozenset[str], str]:

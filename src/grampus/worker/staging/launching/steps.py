@@ -27,6 +27,7 @@ from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import FIRST_RUN
 from grampus.domain.workflow import Python, Task
 from grampus.protocol import Invocation
+from grampus.system import kept_release
 from grampus.tasks.launch import (
     LaunchSettings,
     Plan,
@@ -110,6 +111,7 @@ class LaunchSteps:
         attempt = _Attempt(staged, invocation, made, task, folder, bundle)
         # Each step with its condition. A later wrapper runs outside an earlier one.
         steps: tuple[tuple[object, _Step], ...] = (
+            (True, self._add_release),
             (invocation.checkpoints, self._add_checkpoints),
             (invocation.api, self._add_api),
             (True, self._add_spark),
@@ -173,6 +175,13 @@ class LaunchSteps:
         if model := (staged.dependencies or NONE).variables.get("GRAMPUS_MODEL"):
             paths.add(Path(model))
         return paths if self.authority is None else paths | {self.authority}
+
+    def _add_release(self, attempt: _Attempt, process: Process) -> Process:
+        used = attempt.staged.dependencies or NONE
+        has_own_python = used.environment or used.image or attempt.task.python
+        has_path = "PYTHONPATH" in process.env or "PYTHONPATH" in attempt.task.env
+        process.env.update(kept_release.variables(may_set_path=not (has_own_python or has_path)))
+        return process
 
     def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:
         path = self.checkpoints.path(attempt.invocation.checkpoints)
