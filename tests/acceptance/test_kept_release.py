@@ -31,7 +31,10 @@ def probe(name):
         time.sleep(0.05)
     import grampus.sdk
     for module in pkgutil.walk_packages(grampus.sdk.__path__, "grampus.sdk."):
-        importlib.import_module(module.name)
+        try:
+            importlib.import_module(module.name)
+        except ModuleNotFoundError as error:  # A built environment lacks extras such as NumPy.
+            assert name == "requires" and not error.name.startswith("grampus"), error
     child = subprocess.check_output([sys.executable, "-m", "grampus.release_name"], text=True)
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         spawned = pool.submit(release).result()
@@ -69,7 +72,8 @@ class Installed:
         if name == "kernel":
             cell = {"cell_type": "code", "source": code, "outputs": [], "execution_count": None}
             note = {"cells": [cell | {"metadata": {}}], "nbformat": 4, "nbformat_minor": 4}
-            self.ground.write("note.ipynb", json.dumps(note | {"metadata": {}}))
+            file = self.ground.write("note.ipynb", json.dumps(note | {"metadata": {}}))
+            assert self.ground.cli("notebook", "put", str(file), "note.ipynb").returncode == 0
             return {"notebook": "note.ipynb"}
         return {
             "cold": call | {"env": {"TZ": "{{ 'utc' | upper }}"}},
@@ -87,7 +91,7 @@ class Installed:
         def try_once():
             run = client.start(name).id
             until(lambda: waits.exists() or client.run(run).state in ("SUCCEEDED", "FAILED"))
-            assert client.run(run).state != "FAILED", self.logs(run)
+            assert client.run(run).state != "FAILED", client.run(run).reason
             return waits.exists() and run
 
         return until(try_once)
@@ -96,11 +100,8 @@ class Installed:
         (self.ground.tmp / "go").touch()
         for name, run in runs.items():
             until(lambda run=run: client.run(run).state in ("SUCCEEDED", "FAILED"))
-            assert client.run(run).state == "SUCCEEDED", self.logs(run)
+            assert client.run(run).state == "SUCCEEDED", client.run(run).reason
             assert (self.ground.tmp / f"{name}.saw").read_text() == "first first first", name
-
-    def logs(self, run):
-        return self.ground.cli("run", "logs", run).stdout
 
     def release_of_new_task(self, client):
         task = {"shell": "python -m grampus.release_name > $TMPDIR/new"}
@@ -112,8 +113,9 @@ class Installed:
 
 @pytest.fixture
 def installed(tmp_path):
-    yield Installed(tmp_path)
-    (tmp_path / "tmp/go").touch()
+    found = Installed(tmp_path)
+    yield found
+    found.ground.kill_all()
     for name in ("venv", "share"):
         shutil.rmtree(tmp_path / name, ignore_errors=True)
 
@@ -137,18 +139,15 @@ def test_an_old_copy_lasts_as_long_as_its_warden(installed):
         with ground.client(60) as client:
             runs = {"own_path": installed.start_waiting(client, "own_path")}
         node.stop()
-        (first,) = installed.copies()
-        installed.name_release("second")
-        node = ground.start("--detach")
-        node.ready()
+    finally:
+        node.kill()
+    (first,) = installed.copies()
+    installed.name_release("second")
+    with ground.up(), ground.client(60) as client:
         (second,) = installed.copies() - {first}
         remove_unused(second, 0)
-        with ground.client(60) as client:
-            assert installed.release_of_new_task(client) == "second"
-            runs["forked"] = installed.start_waiting(client, "forked")  # By the first warden.
-            installed.finish(client, runs)
-    finally:
-        node.stop()
-    with ground.up():  # This replaces the idle warden.
-        remove_unused(second, 0)
-        assert installed.copies() == {second}
+        assert installed.release_of_new_task(client) == "second"
+        runs["forked"] = installed.start_waiting(client, "forked")  # By the first warden.
+        installed.finish(client, runs)
+    remove_unused(second, 0)
+    assert installed.copies() == {second}

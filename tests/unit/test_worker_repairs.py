@@ -183,3 +183,15 @@ def test_the_largest_attempt_is_chosen_near_the_limit(tmp_path, monkeypatch):
     assert verdict.n == 2
     assert "may use 1 GiB, and this was its largest task, with 800 MiB" in verdict.error
     assert memory.check({1: 2, 2: 3}).n is None
+
+
+def test_a_warden_of_another_release_is_kept_only_for_its_attempts(tmp_path):
+    state = SimpleNamespace(session=1, instance="i", launched={}, outbox={}, name="w", group="g")
+    identity, health = WorkerIdentity("w", "g", 1), WorkerHealth(str)
+    supervisor = WardenSupervisor(tmp_path, identity, "auto", health, lambda: state, str, str)
+    for release, running, is_kept in [("", [], True), ("/old", [], False), ("/old", [1], True)]:
+        warden = SimpleNamespace(
+            instance="i", definitions=999, endpoints=1, takes_secrets=True, slots=1,
+            containment="", cgroup="", release=release, running=running,
+        )  # fmt: skip
+        assert supervisor._is_ours(warden) == is_kept
