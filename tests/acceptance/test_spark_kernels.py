@@ -34,6 +34,16 @@ sales = spark.read.csv("sales.csv", header=True, inferSchema=True)
 sales.write.parquet("out.parquet")
 sales.write.partitionBy("town").saveAsTable("kept")
 """
+#: Grampus knows neither of these names.
+OTHER_FORMATS = """
+import os
+old = "org.apache.spark.sql.execution.datasources.parquet.ParquetFileFormat"
+new = "org.apache.spark.sql.execution.datasources.v2.json.JsonDataSourceV2"
+sales.write.format(old).save("old")
+sales.write.format(new).save("new.json")
+frames = spark.read.load("old", old), spark.read.json("new.json"), spark.sql(f"from `{old}`.`old`")
+print(os.path.isdir("old"), *(each.count() for each in frames))
+"""
 TOTAL = "%%sql\nselect concat('sold=', sum(sold)) from "
 SLOW = """spark.range(0, 900, 1, 900).selectExpr("reflect('java.lang.Thread', 'sleep', 1000L)")"""
 
@@ -130,6 +140,9 @@ def test_the_service_works_from_both_workers(cluster: Site, tmp_path: Path) -> N
         client.service("spark").wait(PATIENCE)
     near = Notebook(cluster, "spark-service")
     near.run(WRITE)
+    assert near.run(OTHER_FORMATS).split()[-4:] == ["True", "2", "2", "2"]
+    assert "NOT_FOUND" not in near.run(TOTAL + "default.`kept`")
+    assert "write './new'" in near.run("sales.write.format('noop').mode('append').save('new')")
     far = Notebook(cluster, "python3", "w1" if near.worker == "w2" else "w2")
     assert "sold=12" in far.run(TOTAL + "kept")
     create = "from pyspark.sql import SparkSession; spark = SparkSession.builder.getOrCreate()"

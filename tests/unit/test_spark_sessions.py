@@ -181,6 +181,30 @@ def test_a_table_lasts_or_is_refused(server, monkeypatch):
 
 
 @pytest.mark.parametrize(
+    ("source", "path", "outcome"),
+    [
+        ("geoparquet", "out", "resolved"),
+        ("lance", "./out", "resolved"),
+        ("lance", "data/new.lance", "resolved"),
+        ("iceberg", "db.t", "unchanged"),
+        ("es", "index/docs", "reported"),
+    ],
+)
+def test_paths_of_any_format(server, tmp_path, monkeypatch, source, path, outcome):
+    monkeypatch.setattr(storage, "warn", warn := Mock())
+    (tmp_path / "data").mkdir()
+    places = storage.Storage(server.kernel()(), Mock(is_here=True), tmp_path)
+    plan = Message("DataSource", format=source, paths=[path], options={"path": path})
+    examine(plan, places.resolve, places)
+    expected = f"{tmp_path}/{path}" if outcome == "resolved" else path
+    assert (plan.paths, plan.options) == ([expected], {"path": expected})
+    assert warn.call_count == (outcome == "reported")
+
+
+SOURCES = Mock(is_file_format="Geo".__eq__, is_path=lambda source, text: source == "org.Geo")
+
+
+@pytest.mark.parametrize(
     "query",
     [
         "select json.`a b` from JSON.`@a` json join csv . `@../b` join csv.`s3a://c/d`",
@@ -190,12 +214,14 @@ def test_a_table_lasts_or_is_refused(server, monkeypatch):
         "create temp view v using csv options (header 'true', 'path' = '@10:30.csv')",
         "create table t using csv options (path '@a') as select * from u where path = 'a'",
         "create table t using iceberg options (path 'db.t') location '/t'",
+        "select * from Geo.`@a` join shop.`b` join other.`@./c`",
+        "create table t using org.Geo options (path '@a')",
         "",
     ],
 )
 def test_paths_in_sql(query):
     plan = Message("SQL", query=query.replace("@", ""))
-    examine(plan, lambda path: f"/notes/{path}")
+    examine(plan, lambda path: f"/notes/{path}", SOURCES)
     assert plan.query == query.replace("@", "/notes/")
 
 
@@ -204,7 +230,7 @@ def test_paths_and_tables_of_data_frames():
     other = Message("DataSource", format="iceberg", paths=["db.t"], options={"path": "db.t"})
     table = Message("SaveTable", table_name="kept")
     plan = Message("WriteOperation", path="out", input=Message(left=read, right=other), table=table)
-    effects = examine(plan, lambda path: f"/n/{path}")
+    effects = examine(plan, lambda path: f"/n/{path}", SOURCES)
     assert (plan.path, read.paths, read.options) == ("/n/out", ["/n/a", "/b"], {"basePath": "/n/."})
     assert (other.paths, other.options) == (["db.t"], {"path": "db.t"})
     assert (effects.creates, effects.changes_catalog) == ([("table", "kept")], True)

@@ -5,11 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Protocol
 
 Resolve = Callable[[str], str]
+#: Takes a path, and its data source. That is "" for a path that always names files.
+_Absolute = Callable[[str, str], str]
 
-#: Formats whose path names files. For others, such as Iceberg, it can be the name of a table.
+
+class Sources(Protocol):
+    """Knows the data sources that aren't in `_FILE_FORMATS`."""
+
+    def is_file_format(self, source: str) -> bool: ...
+
+    def is_path(self, source: str, text: str) -> bool:
+        """Returns False if `text` is for the source to interpret, such as the name of a table."""
+
+
+#: Formats that are known to name files. Don't add to them: `Sources` decides for all others.
 _FILE_FORMATS = frozenset(
     "avro binaryfile csv delta excel hudi image json libsvm orc parquet text xml".split()
 )
@@ -45,17 +57,20 @@ class Effects:
     changes_settings: bool = False
 
 
-def examine(plan: Any, resolve: Resolve) -> Effects:
+def examine(plan: Any, resolve: Resolve, sources: Sources) -> Effects:
     """Replaces each relative path in the protobuf message `plan` with `resolve(path)`."""
     effects = Effects()
 
-    def absolute(path: str) -> str:
-        return resolve(path) if path and not _ABSOLUTE.match(path) else path
+    def absolute(path: str, source: str) -> str:
+        if not path or _ABSOLUTE.match(path):
+            return path
+        is_known = not source or source.lower().rpartition(".")[2] in _FILE_FORMATS
+        return resolve(path) if is_known or sources.is_path(source, path) else path
 
     for message, fields in _messages(plan):
         kind = message.DESCRIPTOR.name
         if kind == "SQL":
-            message.query = _examine_sql(message.query, absolute, effects)
+            message.query = _examine_sql(message.query, absolute, sources, effects)
             continue
         _resolve_fields(message, fields, absolute)
         if kind.startswith(("SaveTable", "Write", "Create")) and "table_name" in fields:
@@ -81,20 +96,21 @@ def _messages(plan: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
                 waiting += [value] if hasattr(value, "ListFields") else value
 
 
-def _resolve_fields(message: Any, fields: dict[str, Any], absolute: Resolve) -> None:
-    source = fields.get("format") or fields.get("source") or fields.get("provider") or "parquet"
-    has_files = str(source).lower().rpartition(".")[2] in _FILE_FORMATS
-    if has_files and "path" in fields:
-        message.path = absolute(message.path)
-    if has_files and "paths" in fields:
-        message.paths[:] = [absolute(path) for path in message.paths]
-    names = ("checkpointlocation", "path", "basepath") if has_files else ("checkpointlocation",)
+def _resolve_fields(message: Any, fields: dict[str, Any], absolute: _Absolute) -> None:
+    source = fields.get("format") or fields.get("source") or fields.get("provider") or ""
+    if "path" in fields:
+        message.path = absolute(message.path, source)
+    if "paths" in fields:
+        message.paths[:] = [absolute(path, source) for path in message.paths]
     if hasattr(options := fields.get("options", ()), "items"):
-        for name in [name for name in options if name.lower() in names]:
-            message.options[name] = absolute(message.options[name])
+        for name in list(options):
+            if name.lower() in ("path", "basepath"):
+                message.options[name] = absolute(message.options[name], source)
+            elif name.lower() == "checkpointlocation":
+                message.options[name] = absolute(message.options[name], "")
 
 
-def _examine_sql(query: str, absolute: Resolve, effects: Effects) -> str:
+def _examine_sql(query: str, absolute: _Absolute, sources: Sources, effects: Effects) -> str:
     tokens = [token for token in _TOKEN.finditer(query) if not token[1]]
     words = [token[0].lower() for token in tokens]
     if not words:
@@ -104,10 +120,10 @@ def _examine_sql(query: str, absolute: Resolve, effects: Effects) -> str:
     effects.changes_catalog |= words[0] in _DEFINITIONS
     is_variable = code.startswith(("set var ", "set variable "))
     effects.changes_settings |= words[0] in ("set", "reset", "use") and not is_variable
-    for index in reversed(list(_path_positions(words))):
+    for index, source in reversed(list(_path_positions([each[0] for each in tokens], sources))):
         token = tokens[index]
         quote, path = token[0][0], token[0][1:-1]
-        folder = absolute(path).removesuffix(path)
+        folder = absolute(path, source).removesuffix(path)
         if quote == "`":
             folder = folder.replace("`", "``")
         else:
@@ -116,12 +132,12 @@ def _examine_sql(query: str, absolute: Resolve, effects: Effects) -> str:
     return query
 
 
-def _path_positions(words: list[str]) -> Iterator[int]:
-    """Yields the positions of the tokens that are quoted paths."""
-    third = second = last = ""
-    in_options, has_files = False, True
+def _path_positions(tokens: list[str], sources: Sources) -> Iterator[tuple[int, str]]:
+    """Yields the positions of the tokens that are quoted paths, each with its data source."""
+    third = second = last = source = ""
+    in_options = False
     in_from = [False]  # One for each open parenthesis.
-    for index, word in enumerate(words):
+    for index, word in enumerate(map(str.lower, tokens)):
         if word == "(":
             in_from.append(False)
         elif word == ")" and len(in_from) > 1:
@@ -129,15 +145,26 @@ def _path_positions(words: list[str]) -> Iterator[int]:
         elif word in ("from", "select", "by"):
             in_from[-1] = word == "from"
         if last == "using":
-            has_files = word in _FILE_FORMATS
+            source = _dotted_name(tokens, index)
         in_options = (last, word) == ("options", "(") or (in_options and word != ")")
         if word[0] == "`":
             is_table = third in _BEFORE_TABLE or (third == "," and in_from[-1])
-            if is_table and second in _FILE_FORMATS and last == ".":
-                yield index
+            if is_table and last == "." and not _ABSOLUTE.match(word[1:]):
+                name = tokens[index - 2].strip("`")  # It may as well be a database.
+                is_known = second in _FILE_FORMATS or word.startswith(("`./", "`../"))
+                if is_known or sources.is_file_format(name):
+                    yield index, ""
         elif word[0] in "'\"":
             key = (second if last == "=" else last).strip("'\"`")
-            is_option = in_options and has_files and key == "path"
-            if is_option or last in ("location", "directory", "inpath"):
-                yield index
+            if in_options and key == "path":
+                yield index, source
+            elif last in ("location", "directory", "inpath"):
+                yield index, ""
         third, second, last = second, last, word
+
+
+def _dotted_name(tokens: list[str], start: int) -> str:
+    end = start + 1
+    while tokens[end : end + 1] == ["."]:
+        end += 2
+    return "".join(tokens[start:end]).replace("`", "")

@@ -174,7 +174,7 @@ class KeptSession:
             elif plans:
                 self._load_tables()
             for plan in plans:
-                effects = examine(plan, self._storage.resolve)
+                effects = examine(plan, self._storage.resolve, self._storage)
                 for kind, name in effects.creates:
                     self._storage.check_lasts(kind, name)
         return effects

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import glob
+import re
+import uuid
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -9,9 +12,11 @@ from typing import Any
 from grampus.errors import Refused
 from grampus.tasks.notebook.spark.servers import LocalServer, Server
 from grampus.tasks.notebook.spark.tables import FolderTables
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.spark_server.launch import SCRATCH_SETTING
 
 _BUILT_IN = "spark_catalog"
+_TABLE_NAME = re.compile(r"\w+(\.\w+)*")
 
 
 class Storage:
@@ -19,6 +24,9 @@ class Storage:
 
     def __init__(self, session: Any, server: Server, folder: Path) -> None:
         self._session, self._server, self._folder = session, server, folder
+        self._is_file_format: dict[str, bool] = {}
+        #: The data sources for which the user has been told about a path that wasn't resolved.
+        self._reported: set[str] = set()
         self.tables: FolderTables | None = None
         if isinstance(server, LocalServer) and self._sees_folder and not self._has_metastore:
             self.tables = FolderTables(folder, lambda query: session.sql(query).collect())
@@ -34,6 +42,43 @@ class Storage:
                 " can reach"
             )
         return f"{self._folder}/{path}"
+
+    def is_file_format(self, source: str) -> bool:
+        """Asks Spark to query a path that doesn't exist. Only a file format looks for it."""
+        if source not in self._is_file_format:
+            name = source.replace("`", "``")
+            answer = self._refusal(f"SELECT * FROM `{name}`.`file:/{uuid.uuid4()}`")
+            self._is_file_format[source] = "PATH_NOT_FOUND" in answer
+        return self._is_file_format[source]
+
+    def is_path(self, source: str, text: str) -> bool:
+        """Sources other than file formats take a path, a table or a query in the same place, and
+        don't say which. What remains unclear is passed on, with a warning if that matters."""
+        top = text.partition("/")[0]
+        if top in (".", "..") or self.is_file_format(source):
+            return True
+        starts_in_folder = isinstance(self._server, LocalServer) and self._sees_folder
+        if starts_in_folder or not self._default_file_system.startswith("file:"):
+            return False
+        if _TABLE_NAME.fullmatch(text) and not self._refusal(f"SELECT * FROM {text}"):
+            return False
+        if glob.glob(top, root_dir=self._folder):
+            return True
+        if source not in self._reported:
+            self._reported.add(source)
+            warn(
+                f"Spark doesn't know {source} as a file format, so it gets {text!r} unchanged. If"
+                f" that is a path in the notebook's folder, write {'./' + text!r}"
+            )
+        return False
+
+    def _refusal(self, query: str) -> str:
+        """Returns why Spark doesn't accept a query, or "". It only plans the query."""
+        try:
+            self._session.sql(query)
+        except Exception as error:  # Data sources raise errors of any type.
+            return str(error)
+        return ""
 
     def check_lasts(self, kind: str, name: str) -> None:
         """Raises Refused if the catalog would forget this table or other object."""
