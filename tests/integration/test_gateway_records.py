@@ -1,11 +1,16 @@
 """A gateway records what its callers really got, and counts what it can't."""
 
 import asyncio
+import gzip
+import json
+from unittest.mock import Mock
 
 import pytest
+from msgspec import msgpack
 
+from grampus.api.datasets.records import StoredRecords
 from grampus.clock import SystemClock
-from grampus.datasets.records.segments import Spooled, read_record, split_segment
+from grampus.datasets.records.segments import Spooled, read_record, recorded_id, split_segment
 from grampus.domain.datasets.records import MAX_BODY_BYTES
 from grampus.domain.workflow import Recording
 from grampus.gateway import recorder, unsaved_samples
@@ -60,10 +65,11 @@ async def test_only_the_answers_to_callers_are_recorded(tmp_path, form):
         (b'{"id":"order-1","inputs":[]}\xff', "", "order-1"),
         (b'{"id": "order-1"}', "\nX-Request-Id: own", "own"),
         (b'{"inputs": [{"id": "inner"}]}', "", None),
-        (b'{"id": "two\\r\\nlines"}', "", None),
-        (b'{"id": 7}', "", None),
+        (b'{"id": 0}', "", "0"),
+        (b'{"inputs": [NaN], "id": "order-1"}\xff', "", "order-1"),
+        (gzip.compress(b'{"id": "order-1"}', mtime=0), "", "order-1"),
     ],
-    ids=range(7),
+    ids=range(8),
 )
 @looped
 async def test_a_v2_request_is_recorded_under_its_own_id(tmp_path, body, header, id):
@@ -72,6 +78,24 @@ async def test_a_v2_request_is_recorded_under_its_own_id(tmp_path, body, header,
         got = (await ground.ask(INFER + header, body)).headers["x-request-id"]
         assert [each.id.decode() for each in await recorded(ground, tmp_path)] == [got]
         assert got == id if id else len(got) == 32
+
+
+@looped
+async def test_an_id_that_no_header_can_carry_is_recorded_and_found(tmp_path):
+    ids = ["commande-é", "注文", "two\r\nlines\0", " padded ", "x" * 600, "é" * 50_000]
+    async with gateway() as ground:
+        await serve(ground, tmp_path, says("live", *GOOD))
+        asked = INFER.replace("infer", "infer?a=1")
+        answers = [await ground.ask(asked, json.dumps({"id": id}).encode()) for id in ids]
+        answers.append(await ground.ask(f"{INFER}\nX-Request-Id: {'h' * 600}", b"{}"))
+        records = await recorded(ground, tmp_path)
+    assert [each.id.decode() for each in records[:5]] == ids[:5]
+    assert len(records[5].id) < 16_384
+    stored, segment = StoredRecords(Mock(), Mock(keep=1), 0), msgpack.encode(records)
+    for id, answer, record in zip([*ids, "h" * 600], answers, records, strict=True):
+        for key in (id, answer.headers["x-request-id"]):
+            assert stored._find(segment, recorded_id(key.encode())) == [record]
+    assert recorded_id("é".encode("latin-1")) == "é".encode()
 
 
 STREAM = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n1\r\nb\r\n"

@@ -18,7 +18,7 @@ from random import getrandbits
 from msgspec import Raw, msgpack
 
 from grampus.clock import Clock
-from grampus.datasets.records.segments import Spooled
+from grampus.datasets.records.segments import Spooled, recorded_id
 from grampus.domain.datasets.records import MAX_BODY_BYTES, SEGMENT_BYTES
 from grampus.domain.workflow import Recording
 from grampus.gateway.core.request import Request
@@ -35,13 +35,15 @@ _encode = msgpack.Encoder().encode
 class Sample:
     """The bodies of an open request. One that gets too long becomes None."""
 
-    __slots__ = ("is_complete", "request", "response", "service", "settings")
+    __slots__ = ("id", "is_complete", "request", "response", "service", "settings")
 
     def __init__(self, service: str, settings: Recording) -> None:
         self.service, self.settings = service, settings
         self.request: bytearray | None = bytearray()
         self.response: bytearray | None = bytearray()
         self.is_complete = False
+        #: The `id` in the body of a V2 request, or b"".
+        self.id = b""
 
 
 def extend(body: bytearray | None, data: bytes) -> bytearray | None:
@@ -90,11 +92,13 @@ class Recorder:
             return
         at = self._now() - int(took * 1000)
         path, _, query = request.target.partition(b"?")
+        own_id = recorded_id(headers.whole_id or sample.id or id)
         # The fields of a `Record`. A tuple takes the bodies without a copy.
         data = _encode((
-            at, took * 1000, id, view.model_text if view else "", view.version if view else 0,
+            at, took * 1000, own_id, view.model_text if view else "",
+            view.version if view else 0,
             status, path, sample.request, sample.response, sample.is_complete, bool(query),
-            headers.is_csv, headers.is_lenient,
+            headers.is_csv, headers.is_lenient, b"" if id == own_id else id,
         ))  # fmt: skip
         batch = self._open.get(service)
         if batch is None or batch.room < len(data):

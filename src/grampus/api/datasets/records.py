@@ -58,7 +58,8 @@ class StoredRecords:
         if id is not None and msgpack.encode(id) not in data:
             return []
         records = map(read_record, reversed(split_segment(data)))
-        return [each for each in records if id in (None, each.id) and self._is_kept(each)]
+        found = (each for each in records if id in (None, each.id, each.header_id or None))
+        return list(filter(self._is_kept, found))
 
     async def sample(self, segments: Sequence[Segment], count: int) -> list[Record]:
         """Returns about `count` records, and the same ones each time. All records of these segments

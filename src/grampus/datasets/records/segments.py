@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterable
 from typing import NamedTuple
 
 from msgspec import Raw, Struct, msgpack
+
+#: A record with this ID and two whole bodies still fits into a segment.
+MAX_RECORDED_ID_BYTES = 16 * 1024
 
 
 class Record(Struct, array_like=True, gc=False):
@@ -27,10 +31,24 @@ class Record(Struct, array_like=True, gc=False):
     is_csv: bool = False
     #: True if the caller lets the model ignore unknown inputs.
     is_lenient: bool = False
+    #: The `X-Request-Id` of the response, if that header could not carry `id`.
+    header_id: bytes = b""
 
     @property
     def has_succeeded(self) -> bool:
         return 200 <= self.status < 300 and self.is_complete
+
+
+def recorded_id(id: bytes) -> bytes:
+    """Returns an ID as records have it: in UTF-8, and visibly cut off if it is too long."""
+    try:
+        id.decode()
+    except UnicodeDecodeError:
+        id = id.decode("latin-1").encode()  # Browsers and Requests send headers like this.
+    if len(id) <= MAX_RECORDED_ID_BYTES:
+        return id
+    start = id[: MAX_RECORDED_ID_BYTES // 2].decode(errors="ignore")
+    return f"{start}…{zlib.crc32(id):08x}".encode()
 
 
 class Spooled(NamedTuple):

@@ -11,12 +11,13 @@ from collections.abc import Iterator
 from itertools import chain
 from random import randbytes, random
 
+from grampus.datasets.records.bodies import inflate
 from grampus.domain.answer_quality import Filled, Quality, is_miss, rate_answer
 from grampus.gateway.connections.carrier import Carrier
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.connections.kept_body import KeptBody
 from grampus.gateway.core.answer_head import NO_MARKS, REQUEST_ID
-from grampus.gateway.core.inference_id import read_inference_id
+from grampus.gateway.core.inference_id import fits_a_header, read_inference_id
 from grampus.gateway.core.request import Request
 from grampus.gateway.core.tally import Tally
 from grampus.gateway.recorder import Sample, extend
@@ -136,14 +137,25 @@ class Accounting:
 
     def _adopt_id(self, sample: Sample) -> None:
         """A V2 client looks for its record under the `id` that it has put in the body."""
-        request, body = self.request, sample.request
-        if body and b'"id"' in body and request.target.endswith(b"/infer"):
-            self.id = request.headers.request_id or read_inference_id(body) or self.id
+        sample.id = self._read_id(sample.request)
+        if fits_a_header(sample.id):
+            self.id = sample.id
+
+    def _read_id(self, body: bytearray | None) -> bytes:
+        request = self.request
+        if not body or request.headers.request_id:
+            return b""
+        if not request.target.partition(b"?")[0].endswith(b"/infer"):
+            return b""
+        return read_inference_id(inflate(bytes(body)) or b"")
 
     def _record(self, sample: Sample, view: EndpointView | None, is_received: bool) -> None:
         self.sample = None
         if not is_received:
             sample.request = None
+        if not sample.id and view is not None and view.model:
+            # The request may have been too large to keep, but a model repeats its ID.
+            sample.id = self._read_id(sample.response)
         if (recorder := self._carrier.recorder) is not None:
             took = self.now() - self._arrived
             recorder.add(sample, self.request, self.id, self._status, took, view)

@@ -75,8 +75,8 @@ class Headers:
         self.expects = self.is_chunked = self.wants_html = False
         #: How long the client waits for the answer, in ms; None if it has sent no deadline.
         self.deadline: int | None = None
-        #: The client's own ID for the request, or b"".
-        self.request_id = b""
+        #: The client's own ID for the request, or b"". Only records get all of a long one.
+        self.request_id = self.whole_id = b""
         #: Only this revision of the service may answer; None if any may.
         self.revision: int | None = None
         #: True if the client itself has asked for a revision, as preflights and gates do.
@@ -117,7 +117,8 @@ class Headers:
                 case b"grampus-deadline":
                     self.deadline = _read_deadline(value.strip())
                 case b"x-request-id":
-                    self.request_id = value.strip()[:MAX_ID_BYTES]
+                    self.whole_id = value.strip()
+                    self.request_id = self.whole_id[:MAX_ID_BYTES]
                 case b"grampus-revision":
                     self.revision, self.is_trial = _read_revision(value.strip()), True
                 case b"upgrade" if upgrades and _is_passed_upgrade(name, value):

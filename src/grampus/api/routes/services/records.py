@@ -23,7 +23,7 @@ from grampus.datasets.records.bodies import inflate
 from grampus.datasets.records.listing import Listing
 from grampus.datasets.records.parquet import describe
 from grampus.datasets.records.rows import Row, read_rows
-from grampus.datasets.records.segments import Record
+from grampus.datasets.records.segments import Record, recorded_id
 from grampus.datasets.records.trends import find_trends
 from grampus.errors import NotFound
 from grampus.ledger.datasets.records import read_recording
@@ -46,7 +46,9 @@ _CHART_SEGMENTS, _CHART_RECORDS = 60, 3_000
 async def list_records(
     backend: TheBackend,
     name: Name,
-    id: Annotated[str | None, Query(max_length=512, description="An `X-Request-Id`.")] = None,
+    id: Annotated[
+        str | None, Query(max_length=65_536, description="An `X-Request-Id`, or V2's `id`.")
+    ] = None,
     limit: Annotated[int, Query(ge=1, le=100, description="How many to list.")] = 20,
 ) -> RecordList:
     stored = await StoredRecords.open(backend.reads, backend.blobs, name, backend.clock.now())
@@ -54,7 +56,7 @@ async def list_records(
     if not listing.keep and await backend.reads.query(read_service, name) is None:
         raise NotFound(f"there is no service {name}")
     settings = await backend.reads.query(read_recording, name)
-    found = await stored.newest(limit, None if id is None else id.encode())
+    found = await stored.newest(limit, None if id is None else recorded_id(id.encode()))
     return RecordList(
         items=await asyncio.to_thread(lambda: [_answer(each, listing, most) for each in found]),
         sample=settings.sample if settings else 0,
