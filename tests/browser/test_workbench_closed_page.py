@@ -123,6 +123,27 @@ def test_output_and_edits_belong_to_the_notebook(ground, browser):  # noqa: F811
         until(lambda: len(stored()["cells"][1]["outputs"]) == 2)
         third.page.evaluate(reopen)
         third.wait_for(1, "trusted")
+
+        # The conflict from above is still open.
+        third.page.click(".lm-MenuBar-itemLabel >> text=Run")
+        third.page.click(".lm-Menu-itemLabel >> text='Run All Cells'")
+        third.page.wait_for_selector("text=Nothing was run: cell 4 has a merge conflict")
+        assert third.page.evaluate(f"{CELLS}.getCell(4).execution_count") is None
+        third.page.locator("text=Keep this version").nth(1).click()
+        third.page.wait_for_selector(".grampus-conflict", state="detached")
+
+        def edit_and_renumber(cells):
+            cells[-1]["source"] = "a = 3\n" + "".join(cells[-1]["source"])
+            for number, cell in enumerate(cells):
+                cell["id"] = str(number)
+
+        third.page.evaluate(f"code => {CELLS}.getCell(3).setSource(code)", "c = 2\na * b * c")
+        as_colleague(edit_and_renumber)
+        third.page.evaluate(f"{CONTEXT}.save()")
+        assert sources()[2:] == ["b = 2", "a = 3\nc = 2\na * b * c"]
+        assert "conflict" not in str(stored())
+        third.page.evaluate("void jupyterapp.commands.execute('runmenu:run-all')")
+        third.wait_for(3, "12")
         assert errors == []
         node.stop()
     except BaseException:

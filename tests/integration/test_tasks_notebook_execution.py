@@ -57,6 +57,18 @@ def test_a_shortened_secret_is_masked_in_the_log_and_in_a_result_that_is_text(ca
     assert "Zq7" not in log
 
 
+def test_an_unresolved_merge_never_runs(tmp_path):
+    book = json.loads(notebook(f"open({str(tmp_path / 'booked')!r}, 'w')", "rate = 1", "rate = 2"))
+    book["cells"][2]["metadata"]["tags"] = ["conflict"]
+    with pytest.raises(TaskFailure, match=r"n\.ipynb has .* conflict in cell 3 \('rate = 2'\)"):
+        run(json.dumps(book))
+    (tmp_path / "good.ipynb").write_text(notebook("good = True"))
+    (tmp_path / "bad.ipynb").write_text(json.dumps(book))
+    with pytest.raises(TaskFailure, match=r"\[3\] failed: .*bad\.ipynb has .* in cell 3"):
+        run(notebook(f"%run {tmp_path}/good.ipynb", "assert good", f"%run {tmp_path}/bad.ipynb"))
+    assert not (tmp_path / "booked").exists()
+
+
 def test_exit_with_a_code_fails_the_task():
     with pytest.raises(TaskFailure, match=r"cell \[2\] failed: SystemExit: 1"):
         run(notebook("%reset -f", "exit(1)", "'goes on'"))

@@ -2,11 +2,16 @@
 
 import json
 import subprocess
+from itertools import product
 from pathlib import Path
 
+import msgspec
 import pytest
 
 import grampus
+from grampus.tasks.notebook.conflicts import find_conflicts
+from grampus.workbench.merging.cell_ids import add_cell_ids
+from grampus.workbench.merging.sources import Versions, merge_sources
 
 pytestmark = pytest.mark.nodejs
 
@@ -47,7 +52,58 @@ def test_cells_merge_by_id():
         merged = result["cells"]
         assert " ".join(":".join([x["source"], *x["outputs"]]) for x in merged) == expected
         assert len({each["id"] for each in merged}) == len(merged)
-        assert result["conflicts"] == ("a1 a2" in expected)
+        assert result["conflicts"] == (expected in ("a1 a2 b c", "a b2 c", "b1"))
         assert all(
             x["metadata"]["trusted"] == ("ours" in x["outputs"]) for x in merged if x["outputs"]
         )
+
+
+#: The base, ours, theirs and the result. Each letter is a line, and "!" marks an open conflict.
+EDITS = [
+    ("abc de", "Abc de", "abC de", "AbC de"),
+    ("abc de", "Abc de", "abc dE", "Abc dE"),
+    ("abc de", "Abc de", "Xbc de", "Abc Xbc! de"),
+    ("abc de", "Abc de", "new abc de", "new Abc de"),
+    ("abc de", "Abc de", "new abC de", "new AbC de"),
+    ("abc de", "Abc de", "de abC", "de AbC"),
+    ("abc de", "abc De", "de", "De"),
+    ("abc de", "Abc de", "XYZ de", "Abc XYZ! de"),
+    ("abc de", "Abc de", "de", "Abc! de"),
+    ("abc de", "de", "abc de new", "de new"),
+    ("abc de", "abc de new", "abC de new", "abC de new"),
+    ("a s b s", "a s b S", "a b s", "a b S"),
+    ("abcdx abcdy", "abcdx Abcdy", "abCdy", "AbCdy"),
+]
+
+
+def with_ids(text, style):
+    found = [{"cell_type": "code", "source": "\n".join(each)} for each in text.split()]
+    if style != "missing":
+        for number, cell in enumerate(found):
+            cell["id"] = style.format(number)
+    add_cell_ids({"cells": found})
+    return found
+
+
+def test_cells_match_by_content():
+    given, cases = [], []
+    styles = [("{}a", "{}"), ("{}", "{}"), ("cell-{}", "cell-{}"), ("{}a", "{}b"), ("missing",) * 2]
+    for (*texts, expected), (before, after) in product(EDITS, styles):
+        base, ours, theirs = map(with_ids, texts, (before, "{}ours", after))
+        # Our page keeps the IDs, and only ever deletes the first cell here.
+        for old, cell in zip(base[-len(ours) :], ours, strict=False):
+            cell["id"] = old["id"]
+        sides = {"base": base, "ours": ours, "theirs": theirs}
+        merged = merge_sources(msgspec.convert(sides, Versions))
+        theirs = [cell | {"id": id} for cell, id in zip(theirs, merged.ids, strict=True)]
+        given.append([list(merged.sources.items()), base, ours, theirs])
+        cases.append((expected, texts, after))
+    merge = (
+        "([sources, ...sides]) => grampusMerge.mergeCells(...sides, () => 'x', new Map(sources))"
+    )
+    program = f"{SCRIPT.read_text()}\nconsole.log(JSON.stringify({json.dumps(given)}.map({merge})))"
+    results = json.loads(subprocess.check_output(["node"], input=program, text=True))
+    for (expected, *case), result in zip(cases, results, strict=True):
+        conflicts = dict(find_conflicts(result["cells"]))
+        shown = (x["source"] + "!" * (at in conflicts) for at, x in enumerate(result["cells"]))
+        assert " ".join(shown).replace("\n", "") == expected, case

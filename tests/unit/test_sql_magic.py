@@ -77,7 +77,7 @@ def magic(monkeypatch: pytest.MonkeyPatch) -> Magic:
     for module in (ipython, core, error):
         monkeypatch.setitem(sys.modules, module.__name__, module)
     monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
-    (argument,) = kernel_arguments(["python", "-m", "ipykernel_launcher"])
+    argument, _ = kernel_arguments(["python", "-m", "ipykernel_launcher"])
     left = runpy.run_path(argument.partition("=")[2])
     assert not [name for name in left if not name.startswith("__")], "the note has these names"
     before_each_cell = added["pre_run_cell"]

@@ -105,8 +105,13 @@
     if (!app) return setTimeout(begin, 50);
     guardSaves(app.serviceManager.contents);
     app.commands.addCommand(RESTORE, { execute: (args) => restore(app, args), describedBy: { args: {} } });
-    app.docRegistry.addWidgetExtension('Notebook', { createNew: (_, context) => void window.grampusSync(app, context) });
-    for (const { context } of app.shell.widgets('main')) if (context) window.grampusSync(app, context);
+    window.grampusConflicts.guardRuns(app);
+    const attach = (panel) => {
+      window.grampusSync(app, panel.context);
+      window.grampusConflicts.showIn(panel);
+    };
+    app.docRegistry.addWidgetExtension('Notebook', { createNew: attach });
+    for (const panel of app.shell.widgets('main')) if (panel.context?.model.cells) attach(panel);
     setTimeout(checkAll, INTERVAL_MS);
   };
   begin();

@@ -10,6 +10,7 @@ _SCRIPTS = (
     "kernels/connection.js",
     "start_wait.js",
     "merging/merge.js",
+    "merging/conflicts.js",
     "merging/notebook_sync.js",
     "outputs/follow.js",
     "note_changes.js",

@@ -38,6 +38,7 @@ from grampus.workbench.cluster_kernel_specs import ClusterKernelSpecs
 from grampus.workbench.cluster_kernels import ClusterKernels, ClusterSessions
 from grampus.workbench.interpreter import BASE_PATH
 from grampus.workbench.menus.additions import menu_routes, write_menu_defaults
+from grampus.workbench.merging.routes import merge_routes
 from grampus.workbench.notes import NoteContents
 from grampus.workbench.page import write_template
 from grampus.workbench.page_key import ANSWER_HEADERS, key_for_page
@@ -155,6 +156,7 @@ def main() -> None:
     server.initialize([], find_extensions=False, starter_extension="lab")
     server.web_app.add_handlers(".*", listing_routes(BASE_PATH))
     server.web_app.add_handlers(".*", menu_routes(BASE_PATH))
+    server.web_app.add_handlers(".*", merge_routes(BASE_PATH))
     server.web_app.add_handlers(".*", [(f"{BASE_PATH}api/copies", CopyList)])
     CONTACT.on_lost = _end
     garbage_collector.end_start()

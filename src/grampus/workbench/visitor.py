@@ -42,7 +42,8 @@ class Visitor(NamedTuple):
 
 #: The paths at which a request changes only what its visitor has a right to.
 _OWN_THINGS = re.compile(
-    r"/workbench/(api/(contents|sessions|kernels|terminals)|lab/api/(settings|workspaces))(/|\Z)"
+    r"/workbench/(api/(contents|sessions|kernels|terminals|merge)"
+    r"|lab/api/(settings|workspaces))(/|\Z)"
 )
 _VISITOR: ContextVar[Visitor] = ContextVar("visitor")
 

@@ -9,6 +9,7 @@ import msgspec
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import Backend
+from grampus.tasks.notebook.conflicts import describe_conflict
 
 
 def notebook_problem(path: str, data: bytes) -> str:
@@ -24,7 +25,7 @@ def notebook_problem(path: str, data: bytes) -> str:
         elif isinstance(error, UnicodeDecodeError):
             reason = "it is not UTF-8"
         elif b"\n<<<<<<< " in data:
-            reason = "it contains the conflict markers of git"
+            reason = f"it contains the conflict markers of git. {describe_conflict('It', data)}"
         return f"{path} is not a notebook: {reason}"
     if not isinstance(found, dict) or "nbformat" not in found:
         return f"{path} is not a notebook: a notebook is a JSON object with `nbformat` and `cells`"

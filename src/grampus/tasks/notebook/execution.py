@@ -28,6 +28,7 @@ from grampus.domain.definition.import_path import import_path
 from grampus.tasks.cell_secrets import read_offered
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.masking.cell_outputs import CellMasks
+from grampus.tasks.notebook.conflicts import describe_conflict
 from grampus.tasks.notebook.kernel_options import (
     PYTHON_KERNEL,
     is_ipython,
@@ -148,6 +149,8 @@ def execute(
     the worker.
 
     Raises TaskFailure, which contains the notebook as far as it was executed."""
+    if problem := describe_conflict(name, content):
+        raise TaskFailure(problem)
     with warnings.catch_warnings():
         # nbformat warns of cells without an id, which old notebooks have.
         warnings.simplefilter("ignore")

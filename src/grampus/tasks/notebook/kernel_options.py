@@ -8,13 +8,14 @@ from pathlib import Path
 from grampus.domain.spark import KERNEL_VARIABLE, SPARK_KERNELS
 
 PYTHON_KERNEL = "python3"
-_SQL_MAGIC = Path(__file__).with_name("sql_magic.py")
+_STARTUP_FILES = [Path(__file__).with_name(name) for name in ("sql_magic.py", "run_magic.py")]
 
 
 def kernel_arguments(command: Sequence[str]) -> list[str]:
     """Returns the arguments to add to the command of a kernel. Only IPython's kernel gets
-    `%%sql`."""
-    return [f"--IPKernelApp.exec_files={_SQL_MAGIC}"] if is_ipython(command) else []
+    `%%sql`, and the check before `%run`."""
+    files = _STARTUP_FILES if is_ipython(command) else []
+    return [f"--IPKernelApp.exec_files={file}" for file in files]
 
 
 def underlying_kernel(name: str, installed: Container[str]) -> tuple[str, dict[str, str]]:

@@ -1,5 +1,9 @@
 // Merges two versions of a notebook that come from the same base, by cell ID. It only computes.
+// `sources.py` has matched the cells and merged their lines.
 (() => {
+  // The marks of a conflict, as in `tasks/notebook/conflicts.py`.
+  const [TAG, PAIR] = ['conflict', 'grampus_conflict'];
+
   const text = (value) => (Array.isArray(value) ? value.join('') : value);
 
   const same = (a, b) => {
@@ -54,26 +58,41 @@
     return order;
   };
 
+  const withMetadata = (cell, fields) => ({ ...cell, metadata: { ...cell.metadata, ...fields } });
+  const tagged = (cell) => withMetadata(cell, { tags: [...new Set([...(cell.metadata?.tags ?? []), TAG])] });
+
   // Returns the cells, and how many have a conflict. Their version of such a cell follows ours, with an ID
-  // from `newId` and the tag "conflict". An edit wins over a deletion, but new output doesn't.
-  const mergeCells = (baseCells, ourCells, theirCells, newId) => {
+  // from `newId`. `sources` has the merged text of cells that both have edited.
+  const mergeCells = (baseCells, ourCells, theirCells, newId, sources = new Map()) => {
     const sides = [baseCells, ourCells, theirCells].map(byId);
     const cells = [];
     let conflicts = 0;
     for (const id of mergeOrder(...sides)) {
-      const [base, ours, theirs] = sides.map((side) => side.get(id));
+      let [base, ours, theirs] = sides.map((side) => side.get(id));
+      if (sources.has(id) && ours.cell_type === theirs.cell_type) {
+        [base, ours, theirs] = [base, ours, theirs].map((cell) => ({ ...cell, source: sources.get(id) }));
+      }
       if (!ours || !theirs) {
-        if (!sameInput(base, ours ?? theirs)) cells.push(ours ?? theirs);
+        if (!base) {
+          cells.push(ours ?? theirs);
+        } else if (!sameInput(base, ours ?? theirs)) {
+          // Whoever deleted the cell may have moved its code to another one, so it could run twice.
+          const cell = tagged(ours ?? theirs);
+          delete cell.metadata[PAIR];
+          cells.push(cell);
+          conflicts += 1;
+        }
       } else if (sameInput(ours, theirs) || sameInput(base, ours) || sameInput(base, theirs)) {
         cells.push(mergeCell(base, ours, theirs));
       } else {
-        const tags = [...new Set([...(theirs.metadata?.tags ?? []), 'conflict'])];
-        cells.push(ours, { ...theirs, id: newId(), metadata: { ...theirs.metadata, tags } });
+        const other = { ...tagged(theirs), id: newId() };
+        const pair = { [PAIR]: ours.metadata?.[PAIR] ?? theirs.metadata?.[PAIR] ?? other.id };
+        cells.push(withMetadata(ours, pair), withMetadata(other, pair));
         conflicts += 1;
       }
     }
     return { cells, conflicts };
   };
 
-  globalThis.grampusMerge = { byId, mergeCells, mergeFields, same, sameInput, sameResult, text };
+  globalThis.grampusMerge = { PAIR, TAG, byId, mergeCells, mergeFields, same, sameInput, sameResult, text };
 })();

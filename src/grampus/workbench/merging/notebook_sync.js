@@ -2,12 +2,14 @@
 // the cursor stays where it is, and running cells keep running. It replaces methods of JupyterLab's `Context`.
 (() => {
   const { byId, mergeCells, mergeFields, same, sameInput, sameResult, text } = window.grampusMerge;
-  // How often a save starts over because somebody else has saved first.
+  const { ask, unmarkResolved } = window.grampusConflicts;
+  // How often a save starts over because somebody else has saved first, or a merge because the user types.
   const TRIES = 8;
   const syncs = new WeakMap();
 
   const newId = () => crypto.getRandomValues(new Uint32Array(2)).join('-');
   const sameInputs = (a, b) => a.length === b.length && a.every((cell, at) => sameInput(cell, b[at]));
+  const inputsOf = (cells) => cells.map(({ id, cell_type, source }) => ({ id, cell_type, source: text(source) }));
 
   // Replaces only the part that differs, which keeps the cursor in place.
   const setSource = (shared, source) => {
@@ -74,6 +76,8 @@
     #unconfirmed = null;
     // Running cells whose stored output somebody else has updated, as they were here at that time.
     #overtaken = new Map();
+    // True if the stored cells have other IDs than here, so that the interpreter wouldn't find them.
+    #hasOtherIds = false;
     #queue = Promise.resolve();
 
     constructor(app, context) {
@@ -106,7 +110,7 @@
     saveRunningCells() {
       const save = async () => {
         const stored = byId(this.#base.cells);
-        const isStored = (cell) => text(stored.get(cell.id)?.source) === cell.sharedModel.getSource();
+        const isStored = (cell) => !this.#hasOtherIds && text(stored.get(cell.id)?.source) === cell.sharedModel.getSource();
         if (!this.context.contentsModel.writable || this.#running().every(isStored)) return;
         await this.#save();
         this.#markIfSaved();
@@ -129,15 +133,41 @@
       if (model.dirty && same(model.toJSON(), this.#base)) model.dirty = false;
     }
 
+    // Returns the IDs that their cells have here, and the merged text of the cells that both have edited.
+    async #mergeSources(base, theirs) {
+      const current = () => inputsOf(this.context.model.toJSON().cells);
+      const result = { ids: theirs.map(({ id }) => id), sources: new Map() };
+      if (same(base, theirs)) return result;
+      try {
+        for (let tries = 0; tries < TRIES; tries += 1) {
+          const ours = current();
+          const { ids, sources } = await ask(this.#app, 'sources', { base, ours, theirs });
+          const [sent, now] = [byId(ours), byId(current())];
+          result.ids = ids;
+          result.sources = new Map(Object.entries(sources).filter(([id]) => same(sent.get(id), now.get(id))));
+          if (same(ours, current())) break;
+        }
+      } catch (error) {
+        // Saving has to work anyway. Cells that both have edited become conflicts.
+        console.warn(error);
+      }
+      return result;
+    }
+
     async #pull() {
       const { context } = this;
       const found = await this.#app.serviceManager.contents.get(context.path, { type: 'notebook', content: true });
       if (context.isDisposed) return false;
       const { model } = context;
-      const [ours, theirs, wasDirty] = [model.toJSON(), found.content, model.dirty];
+      const theirs = found.content;
       const isOwn = this.#unconfirmed && sameInputs(this.#unconfirmed.cells, theirs.cells);
       const base = isOwn && !sameInputs(this.#base.cells, theirs.cells) ? this.#unconfirmed : this.#base;
-      const { cells, conflicts } = mergeCells(base.cells, ours.cells, theirs.cells, newId);
+      const { ids, sources } = await this.#mergeSources(inputsOf(base.cells), inputsOf(theirs.cells));
+      if (context.isDisposed) return false;
+      this.#hasOtherIds = theirs.cells.some((cell, at) => cell.id !== ids[at]);
+      theirs.cells = theirs.cells.map((cell, at) => ({ ...cell, id: ids[at] }));
+      const [ours, wasDirty] = [model.toJSON(), model.dirty];
+      const { cells, conflicts } = mergeCells(base.cells, ours.cells, theirs.cells, newId, sources);
       const [before, mine, stored] = [base, ours, theirs].map((each) => byId(each.cells));
       for (const { id } of this.#running()) {
         if (!sameResult(before.get(id), stored.get(id))) this.#overtaken.set(id, mine.get(id));
@@ -167,7 +197,7 @@
     #warn({ author, name }, conflicts) {
       const cells = conflicts === 1 ? 'the same cell' : `the same ${conflicts} cells`;
       // JupyterLab shows 140 characters.
-      const message = `You and ${author} changed ${cells}. Their version is below yours in ${name}. Delete one of them.`;
+      const message = `You and ${author} changed ${cells}. ${name} won't run until you choose what to keep.`;
       this.#app.commands.execute('apputils:notify', { message, type: 'warning', options: { autoClose: false } });
     }
 
@@ -188,13 +218,14 @@
     async #save() {
       const { context } = this;
       for (let tries = 1; ; tries += 1) {
+        unmarkResolved(context.model);
         const options = context._createSaveOptions();
         options.content.metadata.grampus = this.#base.metadata.grampus;
         const onSaved = this.onSaving();
         this.#keepNewerOutput(options.content.cells);
         try {
           const saved = await this.#app.serviceManager.contents.save(context.path, options);
-          [this.#base, this.#unconfirmed] = [options.content, null];
+          [this.#base, this.#unconfirmed, this.#hasOtherIds] = [options.content, null, false];
           context._updateContentsModel(saved);
           onSaved();
           return saved;
