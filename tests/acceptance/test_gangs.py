@@ -8,6 +8,7 @@ import sys
 from contextlib import contextmanager
 from pathlib import Path
 
+import httpx
 import pytest
 
 from tests.acceptance.crew import WorkerProcess, credential, node_at
@@ -48,6 +49,17 @@ workflow: early
 tasks:
   train: {shell: '[ $GRAMPUS_RANK = 0 ] || sleep 600', nodes: 2, stall: 2s}
 """
+#: Only member 1 keeps anything in `late`.
+SHARDS = """
+workflow: shards
+tasks:
+  write:
+    shell: mkdir out; cd out; echo $RANK >part-$RANK; echo same >config; echo log$RANK >log
+    nodes: 2
+    files: [out]
+  late: {shell: '[ $RANK = 0 ] || echo late >late', nodes: 2, files: [late]}
+  read: {shell: 'cat {{ tasks.write.files }}/out/* {{ tasks.late.files }}/*'}
+"""
 
 
 @contextmanager
@@ -58,6 +70,7 @@ def two_workers(folder):
     started = []
     try:
         started.append(node_at(ground, port).ready())
+        ground.url = started[0].url
         started.append(WorkerProcess(ground, "w2", port, "--token-file", str(credential(ground))))
         started[-1].ready()
         yield ground
@@ -102,6 +115,36 @@ def test_members_meet_and_restart_together_from_their_checkpoints(tmp_path):
         assert ground.cli("submit", *flags, "--checkpoints", "sh", "-c", script).returncode == 0
         done = ground.cli("submit", "--no-folder", "--resume", "last")
         assert (done.returncode, done.stdout.count("step step\n")) == (0, 2), done.stderr
+
+        check_files_of_all_members(ground, client, tmp_path)
+
+
+def check_files_of_all_members(ground, client, folder):
+    script = "echo $RANK | tee log >part-$RANK.csv"
+    done = ground.cli("submit", "--no-folder", "--nodes", "2", "--", "sh", "-c", script)
+    assert "kept 3 files" in done.stderr
+    assert "different versions of log." in done.stderr
+    done = ground.cli("run", "files", "last", "--to", str(folder / "res"))
+    saved = {each.name: each.read_text() for each in (folder / "res").iterdir()}
+    assert saved == {"log": "0\n", "part-0.csv": "0\n", "part-1.csv": "1\n"}
+    assert "job.1 --to DIR" in done.stderr
+
+    def check(run):
+        run = client.wait(run, timeout=90)
+        log = "".join(piece.text for piece in client.logs(run, "read"))
+        assert log.split() == ["same", "log0", "0", "1", "late"], run.reason
+        assert "different versions of out/log." in str(run.warnings)
+        assert [each.name for each in client.files(run, "late").items] == ["late"]
+        assert len(client.files(run, "write.0").items) == 3
+        page = client.files(run, "write").items[-1]
+        assert httpx.get(ground.url + page.url).text == "1\n"
+        return run
+
+    first = check(client.start(ground.write("shards.yaml", SHARDS)))
+    second = check(client.rerun(first, "read"))
+    client.delete(first)
+    third = client.wait(client.rerun(second, "read"), timeout=90)
+    assert "no longer has them" in client.task(third, "read").reason
 
 
 @pytest.mark.peers

@@ -4,10 +4,12 @@ import json
 import os
 import shutil
 import socket
+from unittest.mock import Mock
 
 import pytest
 
 from grampus import context, task, workflow
+from grampus.domain.training.gang_files import join_files
 from grampus.domain.training.gangs import member_address, split_address
 from grampus.domain.training.member_variables import framework_variables
 from grampus.domain.workflow import Resources, Shell, Task
@@ -35,6 +37,15 @@ def complete(members, worker_env, **options):
 def test_addresses_have_ports_below_those_of_outgoing_connections(host):
     found = [split_address(member_address(host, token)) for token in (0, 2_767, 2_768)]
     assert found == [(host, 30_000), (host, 32_767), (host, 30_000)]
+
+
+def test_a_file_and_a_folder_of_one_name_clash():
+    entry = Mock(file_size=1, CRC=1)
+    kept = {"t": "a b/c/d", "t.1": "a/x b b2/x", "t.2": "a b/c/e b2"}
+    joined = join_files({name: dict.fromkeys(paths.split(), entry) for name, paths in kept.items()})
+    assert joined.owners == {"a": "t", "b/c/d": "t", "b2/x": "t.1", "b/c/e": "t.2"}
+    assert joined.hidden == {"t.1": ["a/x", "b"], "t.2": ["b2"]}
+    assert join_files({"t": {"a": entry}, "t.1": {"a": entry}}).warnings("r") == []
 
 
 def test_a_member_with_several_gpus_leaves_the_ranks_to_its_launcher():

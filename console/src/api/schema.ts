@@ -3317,6 +3317,7 @@ export interface components {
             attempt: number;
             items: components["schemas"]["TaskFile"][];
             left_out: string[];
+            warnings: string[];
         };
         TaskList: {
             items: components["schemas"]["TaskAnswer"][];

@@ -41,6 +41,11 @@ export function Files({ run, task, attempt }: { run: string; task: string; attem
       )}
       {data && <RegisterFiles run={run} task={task} kept={data} />}
       <FileList files={data?.items ?? []} place={path} />
+      {data?.warnings?.map((line) => (
+        <p key={line} className="files-left-out">
+          Warning: {line}
+        </p>
+      ))}
       {data?.left_out.map((line) => (
         <p key={line} className="files-left-out">
           Not kept: {line}

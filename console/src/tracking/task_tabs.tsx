@@ -68,11 +68,13 @@ export function TaskTabs({ run, task, attempt, hasCurvesBeside, children }: Tabs
   const [read, hasMetrics] = useTaskCurves(run, task)
   const isNotebook = task.kind === "notebook"
   const hasResult = task.output && (!isNotebook || task.state === "SUCCEEDED")
+  const members = task.members.filter((one) => one.attempt === attempt.attempt)
+  const hasFiles = [attempt, ...members].some((one) => one.files)
   const tabs: Record<string, string> = {
     log: isNotebook ? "Output" : "Log",
     ...(hasResult && { result: "Result" }),
     ...(hasMetrics && !hasCurvesBeside && { metrics: "Metrics" }),
-    ...(attempt.files && { files: "Files" }),
+    ...(hasFiles && { files: "Files" }),
   }
   // A task that has printed nothing opens with its result.
   const isSilent = attempt.state === "SUCCEEDED" && attempt.stdout + attempt.stderr === 0

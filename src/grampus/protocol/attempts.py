@@ -125,6 +125,13 @@ class Invocation(Struct, frozen=True, array_like=True):
     datasets: tuple[GivenDataset, ...] = ()
     #: Only for Airflow tasks that share a home.
     home: GivenHome | None = None
+    #: For the gangs in `files`, the archives of the members after the first, such as `train.1`.
+    member_files: dict[str, str] = {}
+
+    def members_of(self, task: str) -> dict[str, str]:
+        """Returns the part of `member_files` that belongs to an upstream task."""
+        archives = self.member_files.items()
+        return {name: hash for name, hash in archives if name.startswith(f"{task}.")}
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.

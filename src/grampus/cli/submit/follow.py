@@ -234,7 +234,10 @@ class _Job:
         if self._grid:
             yield f"  compare them:  grampus run metrics {view.id}"
             yield f"  get their files:  grampus run files {view.id} --to DIR"
-        elif count := len(self._client.files(view.id, TASK).items):
+            return
+        files = self._client.files(view.id, TASK)
+        yield from (f"warning: {each}" for each in files.warnings)
+        if count := len(files.items):
             kept = "1 file" if count == 1 else f"{count:,} files"
             yield f"  kept {kept}:  grampus run files {view.id} --to DIR"
 

@@ -56,6 +56,7 @@ from grampus.ledger.runs.queries.windows import read_window
 from grampus.ledger.runs.queries.work.arguments import passed_inputs, passed_names
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.looks import read_look
+from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_before_resume
 from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles
@@ -226,10 +227,15 @@ class AssignmentBuilder:
         if model is None and isinstance(task.action, Score):
             refusal = refusal or explain_rejection(self._queries, task.action.model, run.workflow)
         files: dict[str, str] = {}
+        member_files: dict[str, str] = {}
         for name in named.folders:
             files |= file_archives(self._queries, run.graph, order.run, name, MAX_ARCHIVES + 1)
-        if sum(map(bool, files.values())) > MAX_ARCHIVES:
-            files, refusal = {}, f"it would get the files of more than {MAX_ARCHIVES:,} elements"
+            members = read_member_files(self._queries, order.run, name)
+            member_files |= members.archives
+            refusal = refusal or members.loss
+        if sum(map(bool, files.values())) + len(member_files) > MAX_ARCHIVES:
+            files, member_files = {}, {}
+            refusal = f"it would get the files of more than {MAX_ARCHIVES:,} elements"
         datasets: tuple[GivenDataset, ...] = ()
         if run.graph.has_datasets:
             datasets, unknown = read_datasets(
@@ -265,6 +271,7 @@ class AssignmentBuilder:
                 seen=seen,
                 outlined=self._is_outlined(run, task),
                 files=files,
+                member_files=member_files,
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
                 splits_files=splits_files(task) and self._queries.has_version(SPLIT_VERSION),

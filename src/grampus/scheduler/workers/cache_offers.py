@@ -82,7 +82,8 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
                 given[f"the argument {name.removesuffix(PARAM_INPUT)}"] = value
             else:
                 given["its item" if name == ITEM_INPUT else f"the result of {name}"] = value
-    given |= {f"the files of {name}": hash for name, hash in invocation.files.items()}
+    archives = invocation.files | invocation.member_files
+    given |= {f"the files of {name}": hash for name, hash in archives.items()}
     given |= {f"the state of {name}": state for name, state in invocation.states.items()}
     for each in invocation.datasets:
         given[f"the dataset {each.dataset}"] = each.content and each.content.hash

@@ -43,8 +43,10 @@ class TaskFile(Struct, frozen=True):
 
 
 class TaskFiles(Struct, frozen=True, kw_only=True):
-    """The files of an attempt. `left_out` has a line for each file that wasn't kept, and why."""
+    """The files of an attempt. `left_out` has a line for each file that wasn't kept, and why.
+    For a gang, `warnings` says which of its members' files are missing."""
 
     attempt: int
     items: list[TaskFile]
     left_out: list[str] = []
+    warnings: list[str] = []

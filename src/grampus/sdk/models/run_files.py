@@ -62,7 +62,7 @@ def download_run_files(
                     on_progress(TransferProgress("downloading", done, total))
         request = {"run": run, "task": task, "attempt": kept.attempt, "path": path}
         notes = tuple(f"the task didn't keep {line}" for line in kept.left_out)
-        yield RunFiles(Path(folder, posixpath.normpath(path)), request, notes)
+        yield RunFiles(Path(folder, posixpath.normpath(path)), request, (*notes, *kept.warnings))
 
 
 def _choose_task(run: str, asked: str, tasks: list[TaskRun]) -> str:

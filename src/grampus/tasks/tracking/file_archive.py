@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
 
 MAX_FILES, MAX_BYTES = MAX_KEPT_FILES, BLOB_LIMIT
+UNMATCHED = "no file in the task's folder matches"
 _MAX_NAME_LENGTH = 512
 #: Maximum number of entries of folders that are looked at.
 _MAX_ENTRIES = 500_000
@@ -128,9 +129,7 @@ class _Search:
             elif found:
                 self._matched.add(pattern)
             elif source.is_expected and pattern not in self._matched:
-                self.left_out.append(
-                    LeftOut(pattern, "no file in the task's folder matches", "unmatched")
-                )
+                self.left_out.append(LeftOut(pattern, UNMATCHED, "unmatched"))
 
     def add_extras(self, extras: Iterable[Extra]) -> None:
         """Add them last. Like the files of earlier attempts, they only fill gaps."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import zipfile
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from functools import partial
@@ -41,6 +42,7 @@ from grampus.tasks.tracking.file_archive import (
     Source,
     pack,
 )
+from grampus.tasks.tracking.member_folders import join_folders
 from grampus.worker.datasets.work_paths import folders_of
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
@@ -70,24 +72,32 @@ class AttemptTracking:
         invocation: Invocation,
         fetch: Callable[[NeededBlob], Awaitable[None]],
         path_of: Callable[[str], str],
-    ) -> Invocation:
+    ) -> tuple[Invocation, tuple[str, ...]]:
         """Unpacks the files of upstream tasks. Returns the invocation with their folders among its
-        inputs. `path_of` returns the path of a blob. Raises what `fetch` raises,
+        inputs, and warnings. `path_of` returns the path of a blob. Raises what `fetch` raises,
         BadBundle and OSError."""
         root, inputs = self.folder_of(stem), dict(invocation.inputs)
+        warnings: list[str] = []
         for name, hash in invocation.files.items():
             # The files of the element `train.3` go to `train/3`.
             task, target = name.partition(".")[0], root / name.replace(".", "/")
             target.mkdir(mode=0o700, parents=True, exist_ok=True)
             if hash == EXPIRED_FILES:
                 raise BlobLost(describe_expired(invocation.run, task))
-            if hash:
+            members = invocation.members_of(name)
+            indexes = {}
+            for source, archive in (({name: hash} if hash else {}) | members).items():
                 lost = (
-                    f"the files of {name} are lost: no server has them any more. To make them"
+                    f"the files of {source} are lost: no server has them any more. To make them"
                     f" again, run: grampus run retry {invocation.run} --from {task}"
                 )
-                needed = NeededBlob(hash, f"the files of {name}", lost)
-                await _unpack(needed, fetch, path_of, root / "next.aside", target)
+                needed = NeededBlob(archive, f"the files of {source}", lost)
+                folder = root / source if members else target
+                await _unpack(needed, fetch, path_of, root / "next.aside", folder)
+                if members:
+                    indexes[source] = await asyncio.to_thread(_read_index, path_of(archive))
+            if members:
+                warnings += await asyncio.to_thread(join_folders, root, indexes, invocation.run)
             path = msgspec.json.encode(str(root / task))
             inputs[task + FILES_INPUT] = Value("json", path, None, len(path))
         if hash := invocation.earlier_files:
@@ -98,7 +108,7 @@ class AttemptTracking:
             )
             needed = NeededBlob(hash, "the files of its earlier attempts", lost)
             await _unpack(needed, fetch, path_of, root / "next.aside", root / _EARLIER)
-        return replace(invocation, inputs=inputs, files={}, earlier_files="")
+        return replace(invocation, inputs=inputs, files={}, earlier_files=""), tuple(warnings)
 
     def prepare(self, stem: str, task: Task, process: Process, folder: str, rank: int = 0) -> None:
         """Records which files to keep of a task. `folder` is the attempt's own. Raises OSError."""
@@ -219,6 +229,11 @@ class AttemptTracking:
 
     def folder_of(self, stem: str) -> Path:
         return self._folder / stem.replace("/", ".")
+
+
+def _read_index(archive: str) -> dict[str, zipfile.ZipInfo]:
+    with open(archive, "rb") as frame:
+        return zipfile.ZipFile(split_archive.open_whole(frame)).NameToInfo
 
 
 async def _unpack(

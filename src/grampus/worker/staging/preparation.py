@@ -376,7 +376,7 @@ class Preparation:
         )
         if invocation.files or invocation.earlier_files:
             staged.has_files_folder = True
-            staged.invocation = await self.tracking.unpack_inputs(
+            staged.invocation, staged.file_warnings = await self.tracking.unpack_inputs(
                 staged.stem,
                 invocation,
                 partial(self._fetch_input, staged, limit),

@@ -396,11 +396,11 @@ def _prepared(staged: StagedAttempt) -> Prepared:
     prepared = Prepared(staged.n, staged.port, names, staged.folder_record)
     if staged.datasets is not None:
         prepared = replace(prepared, warnings=tuple(staged.datasets.warnings))
-    if image is None and not staged.checkpoint_warning:
+    if image is None and not staged.checkpoint_warning and not staged.file_warnings:
         return prepared
     description, warning = ("", "") if image is None else (image.description, image.warning)
     warnings = tuple(filter(None, (warning, staged.checkpoint_warning, *prepared.warnings)))
-    return replace(prepared, image=description, warnings=warnings)
+    return replace(prepared, image=description, warnings=(*warnings, *staged.file_warnings))
 
 
 def _not_prepared(staged: StagedAttempt, error: Exception) -> PrepareFailed:

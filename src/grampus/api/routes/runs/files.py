@@ -6,7 +6,6 @@ address, in a sandbox (`signed_pages`).
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Mapping
 from typing import Annotated
 from urllib.parse import quote
@@ -26,13 +25,12 @@ from grampus.api.dependencies import (
 from grampus.api.http.request_guard import PAGES
 from grampus.api.lineage_recording import note_read
 from grampus.api.problems import responses
-from grampus.api.routes.runs.archive_index import index_of, read_archive
+from grampus.api.routes.runs.archive_index import read_archive
+from grampus.api.routes.runs.kept_files import Archives, find_archives, list_archives
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
 from grampus.api.signed_pages import PAGE_HEADERS, media_type, read_page_token, sign_page
-from grampus.domain.training.outcome import KeptFiles
 from grampus.errors import NotFound
-from grampus.ledger.runs.queries.work.tracking import files_of_attempt
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
@@ -51,18 +49,23 @@ Attempt = Annotated[
 async def list_files(
     shared: TheState, run: TheRun, task: TaskName, attempt: Attempt = None
 ) -> TaskFiles:
-    number, kept = await _find(shared.backend, run, task, attempt)
-    items = []
-    if kept.blob is not None:
-        base = sign_page(shared, _KIND, kept.blob)
-        with await shared.backend.blobs.open_file(kept.blob) as file:
-            members = (await asyncio.to_thread(index_of, kept.blob, file)).values()
-        for member in sorted(members, key=lambda each: each.filename):
-            name, url = member.filename, f"{base}/{quote(member.filename)}"
-            items.append(
-                TaskFile(name=name, size=member.file_size, media_type=media_type(name), url=url)
-            )
-    return TaskFiles(attempt=number, items=items, left_out=kept.left_out.splitlines())
+    archives = await _find(shared.backend, run, task, attempt)
+    files, warnings = await list_archives(shared.backend.blobs, archives)
+    hashes = list(archives.hashes.values())
+    subject = hashes[0] if len(hashes) == 1 else f"{run}.{task}.{archives.attempt}"
+    base = sign_page(shared, _KIND, subject)
+    items = [
+        TaskFile(
+            name=name, size=files[name].entry.file_size, media_type=media_type(name),
+            url=f"{base}/{quote(name)}",
+        )
+        for name in sorted(files)
+    ]  # fmt: skip
+    if archives.loss:
+        warnings = [*warnings, archives.loss]
+    return TaskFiles(
+        attempt=archives.attempt, items=items, left_out=archives.left_out, warnings=warnings
+    )
 
 
 @router.get(
@@ -83,11 +86,11 @@ async def get_file(
     request: Request,
     attempt: Attempt = None,
 ) -> Response:
-    _, kept = await _find(backend, run, task, attempt)
+    archives = await _find(backend, run, task, attempt)
     await note_read(backend, caller_of(request), run, task)
-    if kept.blob is None:
+    if not archives.hashes:
         raise NotFound(f"task {task} of run {run} has kept no files")
-    return await _send(backend, kept.blob, name, RAW, {})
+    return await _send(backend, archives, name, RAW, {})
 
 
 def add_pages(app: FastAPI) -> None:
@@ -95,37 +98,41 @@ def add_pages(app: FastAPI) -> None:
 
     async def get_page(request: Request) -> Response:
         shared: AppState = request.app.state.shared
-        hash = read_page_token(shared, _KIND, request.path_params["token"])
+        subject = read_page_token(shared, _KIND, request.path_params["token"])
         name = request.path_params["name"]
-        return await _send(shared.backend, hash, name, media_type(name), PAGE_HEADERS)
+        if "." in subject:
+            run, gang, attempt = subject.rsplit(".", 2)
+            archives = await _find(shared.backend, run, gang, int(attempt))
+        else:
+            archives = Archives("", 0, {"": subject}, [], "")
+        return await _send(shared.backend, archives, name, media_type(name), PAGE_HEADERS)
 
     app.router.add_route(
         f"{PAGES}{_KIND}/{{token}}/{{name:path}}", get_page, include_in_schema=False
     )
 
 
-async def _find(
-    backend: Backend, run: str, task: str, attempt: int | None
-) -> tuple[int, KeptFiles]:
-    found = await backend.reads.query(files_of_attempt, run, task, attempt)
+async def _find(backend: Backend, run: str, task: str, attempt: int | None) -> Archives:
+    found = await backend.reads.query(find_archives, run, task, attempt)
     if found is None:
         raise NotFound(f"run {run} has no task {task}")
-    return found[0], found[1] or KeptFiles(None, 0, 0)
+    return found
 
 
 async def _send(
-    backend: Backend, hash: str, name: str, kind: str, headers: Mapping[str, str]
+    backend: Backend, archives: Archives, name: str, kind: str, headers: Mapping[str, str]
 ) -> Response:
+    files = (await list_archives(backend.blobs, archives)).files
+    if name not in files:
+        raise NotFound(f"the task has kept no file {name[:200]}")
+    hash, entry = files[name]
+
     async def read() -> AsyncIterator[bytes]:
         with await backend.blobs.open_file(hash) as file:
-            index = await asyncio.to_thread(index_of, hash, file)
-            if name not in index:
-                raise NotFound(f"the task has kept no file {name[:200]}")
-            sent["Content-Length"] = str(index[name].file_size)
             yield b""
-            async for piece in read_archive(backend.blobs, file, index[name]):
+            async for piece in read_archive(backend.blobs, file, entry):
                 yield piece
 
-    sent, pieces = dict(headers), read()
+    sent, pieces = {**headers, "Content-Length": str(entry.file_size)}, read()
     await anext(pieces)  # Before the status is sent, because it can raise NotFound.
     return StreamingResponse(pieces, headers=sent, media_type=kind)

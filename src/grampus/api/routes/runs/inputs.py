@@ -49,7 +49,8 @@ async def get_inputs(
         return Response(msgspec.msgpack.encode(replace(invocation, inputs=inputs)), media_type=RAW)
     if part == "input" and name in invocation.inputs:
         return await raw_result(backend, invocation.inputs[name])
-    archive = {"code": invocation.bundle, "files": invocation.files.get(name)}.get(part)
+    files = invocation.files | invocation.member_files
+    archive = {"code": invocation.bundle, "files": files.get(name)}.get(part)
     if not archive:
         raise NotFound(f"{task} has no {part} {name}".strip())
     (await backend.blobs.open_file(archive)).close()  # Raises NotFound before the status is sent.

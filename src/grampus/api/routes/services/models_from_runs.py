@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 from pathlib import Path
 from typing import NamedTuple
@@ -12,26 +11,26 @@ from grampus.api.experiments.artifacts import store_parts
 from grampus.api.experiments.registration import describe_files
 from grampus.api.notes.note_room import require_spare
 from grampus.api.rights.rights import Rights
-from grampus.api.routes.runs.archive_index import index_of, read_archive
+from grampus.api.routes.runs.archive_index import read_archive
+from grampus.api.routes.runs.kept_files import Archives, find_archives, list_archives
 from grampus.api.routes.runs.runs import find_run
 from grampus.api.schemas.services.models import RunFilesRequest
 from grampus.domain.access.roles import Role
 from grampus.domain.model import MAX_FILES, Manifest, ModelFile, ModelOrigin
 from grampus.domain.model_from_run import choose_files
 from grampus.domain.tracking.metric_lines import SYSTEM
-from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.validation.model import check_manifest
 from grampus.errors import InvalidInput, NotFound, TooLarge
 from grampus.ledger.models.apply import MAX_METRICS
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work.tracking import files_of_attempt, metric_rows
+from grampus.ledger.runs.queries.work.tracking import metric_rows
 
 
 class KeptModel(NamedTuple):
     origin: ModelOrigin
     #: The last values that the task has logged.
     metrics: dict[str, float]
-    files: KeptFiles
+    files: Archives
 
 
 async def find_kept_model(backend: Backend, rights: Rights, asked: RunFilesRequest) -> KeptModel:
@@ -45,18 +44,18 @@ async def find_kept_model(backend: Backend, rights: Rights, asked: RunFilesReque
 def _read_kept_model(
     queries: RunQueries, run: str, task: str, attempt: int | None
 ) -> KeptModel | None:
-    inputs, found = queries.run_inputs(run), files_of_attempt(queries, run, task, attempt)
-    if inputs is None or found is None or found[1] is None or found[1].blob is None:
+    inputs, found = queries.run_inputs(run), find_archives(queries, run, task, attempt)
+    if inputs is None or found is None or not found.hashes:
         return None
     metrics: dict[str, float] = {}
     rows = metric_rows(queries, run, task, -1, 1)
     # The last values of a task say nothing about the files of an earlier attempt.
-    if rows and rows.rows and found == files_of_attempt(queries, run, task, None):
+    if rows and rows.rows and found == find_archives(queries, run, task, None):
         for name, values in rows.rows[0].summary.metrics.items():
             if math.isfinite(values.last) and not name.startswith(SYSTEM):
                 metrics[name] = values.last
     # Files that a rerun has taken over have the number 0.
-    return KeptModel(ModelOrigin(run, inputs[0], task, found[0] or 1), metrics, found[1])
+    return KeptModel(ModelOrigin(run, inputs[0], task, found.attempt or 1), metrics, found)
 
 
 def join_metrics(logged: dict[str, float], given: dict[str, float]) -> dict[str, float]:
@@ -70,17 +69,16 @@ async def describe_kept_model(
     backend: Backend, kept: KeptModel, path: str, scratch: Path | None
 ) -> Manifest:
     """Stores the kept files at `path` as those of a model, and returns its manifest."""
-    blob, task = kept.files.blob, f"task {kept.origin.task} of run {kept.origin.run}"
-    assert blob is not None
+    task = f"task {kept.origin.task} of run {kept.origin.run}"
+    found = (await list_archives(backend.blobs, kept.files)).files
+    chosen = choose_files(path, found, kept.files.left_out, task)
+    if len(chosen) > MAX_FILES:
+        raise TooLarge(f"{path} has more than {MAX_FILES:,} files: name a folder in it")
+    await require_spare(backend, sum(found[name].entry.file_size for name in chosen.values()))
     files: dict[str, ModelFile] = {}
-    with await backend.blobs.open_file(blob) as archive:
-        members = await asyncio.to_thread(index_of, blob, archive)
-        chosen = choose_files(path, members, kept.files.left_out.splitlines(), task)
-        if len(chosen) > MAX_FILES:
-            raise TooLarge(f"{path} has more than {MAX_FILES:,} files: name a folder in it")
-        await require_spare(backend, sum(members[name].file_size for name in chosen.values()))
-        for below, name in chosen.items():
-            pieces = read_archive(backend.blobs, archive, members[name])
+    for below, name in chosen.items():
+        with await backend.blobs.open_file(found[name].archive) as archive:
+            pieces = read_archive(backend.blobs, archive, found[name].entry)
             files[below] = ModelFile(name, *await store_parts(backend, pieces))
     manifest = await describe_files(backend, files, scratch)
     if problems := check_manifest(manifest):

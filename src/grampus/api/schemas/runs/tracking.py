@@ -54,3 +54,4 @@ class TaskFiles(Answer):
     attempt: int = Field(description="0 if there are none, or if they came from another run.")
     items: list[TaskFile]
     left_out: list[str] = Field(description="The files that were not kept, each with the reason.")
+    warnings: list[str] = Field(description="For a gang: which of its members' files are missing.")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from grampus.cli.output import note, short_size
+from grampus.cli.output import escape, note, short_size
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.templates.references import FILES_INPUT
@@ -25,6 +25,7 @@ from grampus.system.portable import IS_WINDOWS
 from grampus.system.project_root import find_root
 from grampus.tasks.launch import identity_variables, plan
 from grampus.tasks.spec import Input, Spec, encode_spec
+from grampus.tasks.tracking.member_folders import join_folders
 
 #: The folder with the run's version of the workflow.
 CODE = "code"
@@ -129,16 +130,23 @@ def _save_inputs(client: Client, invocation: Invocation, folder: Path) -> dict[s
         # As on a worker, the files of the element `train.3` go to `train/3`.
         task, target = name.partition(".")[0], folder.joinpath(*name.split("."))
         target.mkdir(parents=True, exist_ok=True)
+        indexes = {}
         if hash:
             note(f"downloading the files of {name}")
-            _save_archive(client, invocation, "files", name, target)
+            indexes[name] = _save_archive(client, invocation, "files", name, target)
+        if members := invocation.members_of(name):
+            for each in members:
+                indexes[each] = _save_archive(client, invocation, "files", each, folder / each)
+            for warning in join_folders(folder, indexes, invocation.run):
+                note(f"warning: {escape(warning)}")
         inputs[task + FILES_INPUT] = Input("json", msgspec.json.encode(str(folder / task)))
     return inputs
 
 
 def _save_archive(
     client: Client, invocation: Invocation, part: str, name: str, target: Path
-) -> None:
+) -> dict[str, zipfile.ZipInfo]:
+    """Returns its files by name."""
     archive = target.with_suffix(".zip")
     client.download_input(invocation.run, invocation.task, part, name, archive)
     with zipfile.ZipFile(archive) as file:
@@ -147,3 +155,4 @@ def _save_archive(
             if member.external_attr >> 16 & stat.S_IXUSR:
                 os.chmod(path, 0o755)
     archive.unlink()
+    return file.NameToInfo

@@ -94,6 +94,8 @@ def files(
             targets = _download(client, id, sources, names or ["*"], to or ".", force)
             if output is Format.json and targets:
                 print_json({name: str(path) for name, path in targets.items()})
+    for warning in found.warnings:
+        note(f"warning: {escape(warning)}")
     if output is Format.text and not names:
         for line in _left_out(sources):
             note(f"not kept: {escape(line)}")

@@ -103,11 +103,17 @@ def files_of_attempt(
 ) -> tuple[int, KeptFiles | None] | None:
     """Returns the number and the files of an attempt; by default, of the last one that has any.
     Files that were taken over from another run have the number 0. Returns None if there is no
-    such run or task."""
+    such run or task. In a gang, any member counts for the number, but the files are member 0's."""
     inputs = queries.run_inputs(run)
     graph = None if inputs is None else queries.graph(*inputs[:2])
     if graph is None or (index := graph.find(task)) is None:
         return None
+    if attempt is None and index in graph.gangs and task in graph.index:
+        attempt = queries.database.value(
+            "SELECT max(attempt) FROM outcome WHERE run = ? AND files IS NOT NULL"
+            " AND (task = ? OR task >= ? AND task < ?)",
+            (run, index, element_index(index, 0), element_index(index + 1, 0)),
+        )
     row = queries.has_version(BOOKING_VERSION) and queries.database.one(
         "SELECT attempt, files FROM outcome WHERE run = ?1 AND task = ?2 AND files IS NOT NULL"
         " AND (?3 IS NULL OR attempt = ?3) ORDER BY attempt DESC LIMIT 1",

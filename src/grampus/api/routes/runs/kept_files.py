@@ -1,0 +1,75 @@
+"""Finds the files of a task in its archives. A gang has one for each member."""
+
+from __future__ import annotations
+
+import asyncio
+import zipfile
+from typing import NamedTuple
+
+from grampus.api.backend import BlobStore
+from grampus.api.routes.runs.archive_index import index_of
+from grampus.domain.training.gang_files import join_files
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.work.member_files import read_member_files
+from grampus.ledger.runs.queries.work.tracking import files_of_attempt
+from grampus.tasks.tracking.file_archive import UNMATCHED
+
+_MAX_REMEMBERED = 2
+
+
+class Archives(NamedTuple):
+    run: str
+    attempt: int
+    #: The blobs by task or member, in the order of the ranks.
+    hashes: dict[str, str]
+    left_out: list[str]
+    #: See `MemberFiles.loss`.
+    loss: str
+
+
+class KeptFile(NamedTuple):
+    archive: str
+    entry: zipfile.ZipInfo
+
+
+class Listing(NamedTuple):
+    files: dict[str, KeptFile]
+    warnings: list[str]
+
+
+#: A download asks for each file separately.
+_listings: dict[tuple[object, ...], Listing] = {}
+
+
+def find_archives(queries: RunQueries, run: str, task: str, attempt: int | None) -> Archives | None:
+    """Returns None if there is no such run or task."""
+    if (found := files_of_attempt(queries, run, task, attempt)) is None:
+        return None
+    number, own = found
+    members = read_member_files(queries, run, task, number)
+    hashes = {task: own.blob} if own and own.blob else {}
+    left_out = own.left_out.splitlines() if own else []
+    for files in members.kept.values():
+        # Usually only the first member saves anything.
+        left_out += [line for line in files.left_out.splitlines() if not line.endswith(UNMATCHED)]
+    left_out = list(dict.fromkeys(left_out))
+    return Archives(run, number, hashes | members.archives, left_out, members.loss)
+
+
+async def list_archives(blobs: BlobStore, archives: Archives) -> Listing:
+    key = archives.run, *archives.hashes.items()
+    if key in _listings:
+        return _listings[key]
+    indexes = {}
+    for member, hash in archives.hashes.items():
+        with await blobs.open_file(hash) as file:
+            indexes[member] = await asyncio.to_thread(index_of, hash, file)
+    joined = await asyncio.to_thread(join_files, indexes)
+    files = {
+        path: KeptFile(archives.hashes[member], indexes[member][path])
+        for path, member in joined.owners.items()
+    }
+    listing = _listings[key] = Listing(files, joined.warnings(archives.run))
+    if len(_listings) > _MAX_REMEMBERED:
+        del _listings[next(iter(_listings))]
+    return listing
