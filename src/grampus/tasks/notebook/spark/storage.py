@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import glob
+import logging
 import re
 import uuid
 from functools import cached_property
@@ -74,10 +75,14 @@ class Storage:
 
     def _refusal(self, query: str) -> str:
         """Returns why Spark doesn't accept a query, or "". It only plans the query."""
+        level = logging.root.manager.disable
+        logging.disable(logging.ERROR)  # PySpark would also print the error in the cell.
         try:
             self._session.sql(query)
         except Exception as error:  # Data sources raise errors of any type.
             return str(error)
+        finally:
+            logging.disable(level)
         return ""
 
     def check_lasts(self, kind: str, name: str) -> None:
