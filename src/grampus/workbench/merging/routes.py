@@ -35,4 +35,4 @@ def _decode(body: bytes, kind: Any) -> Any:
     try:
         return msgspec.json.decode(body, type=kind)
     except msgspec.DecodeError as error:
-        raise HTTPError(400, "%s", error) from None
+        raise HTTPError(400, str(error)) from None
