@@ -136,8 +136,10 @@ def check_files_of_all_members(ground, client, folder):
         assert "different versions of out/log." in str(run.warnings)
         assert [each.name for each in client.files(run, "late").items] == ["late"]
         assert len(client.files(run, "write.0").items) == 3
-        page = client.files(run, "write").items[-1]
-        assert httpx.get(ground.url + page.url).text == "1\n"
+        assert client.files(run, "late").left_out == []
+        headers = {"Authorization": f"Bearer {(ground.data / 'token').read_text().strip()}"}
+        listing = httpx.get(f"{ground.url}/api/v1/runs/{run.id}/tasks/write/files", headers=headers)
+        assert httpx.get(ground.url + listing.json()["items"][-1]["url"]).text == "1\n"
         return run
 
     first = check(client.start(ground.write("shards.yaml", SHARDS)))

@@ -111,7 +111,9 @@ def test_the_key_does_not_reveal_equal_secrets_to_another_workflow(key):
 
 
 def test_a_new_field_of_an_invocation_is_considered_for_the_key():
-    in_key = "spec params tick tick_start tz inputs files states secrets outlined datasets"
+    in_key = (
+        "member_files spec params tick tick_start tz inputs files states secrets outlined datasets"
+    )
     # These count only if the task uses them. The worker checks that.
     in_record = "run workflow version task attempt fencing_token bundle gpus"
     in_record += " result_is_read files_are_read pins later_uses"

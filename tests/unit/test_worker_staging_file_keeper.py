@@ -120,7 +120,7 @@ def test_a_pattern_without_a_match_holds_the_files_of_a_success(attempt, exit, w
 @pytest.mark.parametrize(("rank", "count"), [(0, 2), (1, 1)])
 def test_only_the_first_member_of_a_gang_is_expected_to_save(attempt, rank, count):
     (attempt.folder / "model.pt").unlink()
-    attempt.staged.invocation = SimpleNamespace(rank=rank)
+    attempt.staged.invocation = SimpleNamespace(rank=rank, members=())
     attempt.leaves_out(LINK, UNMATCHED)
     expected = ("did not keep link: a link", "did not keep *.csv: no match")
     assert attempt.end().warnings == expected[:count]

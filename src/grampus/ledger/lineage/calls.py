@@ -7,8 +7,8 @@ from collections.abc import Collection
 import msgspec
 
 from grampus.domain.flow.elements import task_index
-from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.storage.sqlite import Database
 
 _CALLS = (

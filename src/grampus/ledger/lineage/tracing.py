@@ -27,11 +27,11 @@ from grampus.ledger.lineage.handlers import MAX_READS
 from grampus.ledger.lineage.inputs import INPUT, DatasetUses, count_reads, read_inputs
 from grampus.ledger.models.queries import read_version
 from grampus.ledger.packages.queries import list_resolutions
-from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
+from grampus.ledger.runs.views import AS_IN_RUN
 
 _RUN = """
 SELECT r.workflow, r.version, r.created, r.request, o.commit_id, o.branch, o.dirty FROM run r

@@ -13,6 +13,9 @@ from grampus.domain.run import AttemptState, RunState, TaskState, Value
 from grampus.domain.training.outcome import Outcome
 from grampus.domain.workflow import Deadline, Param, Schedule, Workflow
 
+#: Begins the reason of a reused task, before the ID of the earlier run.
+AS_IN_RUN = "as in run "
+
 
 class WorkflowView(Struct, frozen=True, kw_only=True):
     name: str

@@ -21,7 +21,6 @@ from grampus.ledger.apply_versions import (
     RERUN_VERSION,
 )
 from grampus.ledger.runs.apply.datasets.trials import may_count_for_tick
-from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import (
     RunDeleted,
@@ -33,6 +32,7 @@ from grampus.ledger.runs.events import (
     WorkflowApplied,
     WorkflowDeleted,
 )
+from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.storage.sqlite import Database

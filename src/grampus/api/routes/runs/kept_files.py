@@ -49,6 +49,8 @@ def find_archives(queries: RunQueries, run: str, task: str, attempt: int | None)
     members = read_member_files(queries, run, task, number)
     hashes = {task: own.blob} if own and own.blob else {}
     left_out = own.left_out.splitlines() if own else []
+    if any(each.blob and UNMATCHED not in each.left_out for each in members.kept.values()):
+        left_out = [line for line in left_out if not line.endswith(UNMATCHED)]
     for files in members.kept.values():
         # Usually only the first member saves anything.
         left_out += [line for line in files.left_out.splitlines() if not line.endswith(UNMATCHED)]

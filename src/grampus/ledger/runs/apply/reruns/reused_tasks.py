@@ -19,9 +19,7 @@ from grampus.ledger.runs.apply.rows.run_rows import finish_tasks, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnings
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
-
-#: Begins the reason of a reused task, before the ID of the earlier run.
-AS_IN_RUN = "as in run "
+from grampus.ledger.runs.views import AS_IN_RUN
 
 
 def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan) -> None:

@@ -13,8 +13,8 @@ from msgspec import msgpack
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import EXPIRED_FILES, describe_expired
 from grampus.domain.training.outcome import KeptFiles
-from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.views import AS_IN_RUN
 
 _MAX_RERUNS = 1_000
 
