@@ -1,4 +1,4 @@
-"""Finds the command that installs the missing package `grampus_raft` on this machine.
+"""Finds the command that installs `grampus_raft` where it is missing or too old.
 
 `grampus_raft` is in no package index. The command therefore names the place from which Grampus
 itself was installed; installers record it in `direct_url.json` (PEP 610).
@@ -14,7 +14,22 @@ from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+from packaging.version import Version
+
 from grampus.tasks import extras
+
+
+def describe_old_raft(python: str) -> str | None:
+    """Returns an error message if the installed extension is older than Grampus.
+
+    A newer one is accepted, so that a server can go back to the previous release."""
+    found, needed = extras.installed_version("grampus-raft"), extras.installed_version("grampus")
+    if found is None or needed is None or Version(found) >= Version(needed):
+        return None
+    return (
+        f"grampus_raft {found} is too old for a server of Grampus {needed}. To upgrade it,"
+        f" {install_advice(python)}"
+    )
 
 
 def install_advice(python: str) -> str:
@@ -28,8 +43,8 @@ def install_command(origin: Mapping[str, object], installer: Sequence[str]) -> s
         no_index = ["--no-index"] if "--find-links" in raft else []
         return f"run: {shlex.join([*installer, *no_index, *raft])}"
     return (
-        f"run: {shlex.join(installer)} grampus_raft-*.whl, with the file that `make dist` creates"
-        f" in the sources of Grampus; or there: {shlex.join(installer)} ./raft"
+        f"run: {shlex.join(installer)} {_wheel_pattern()}.whl, with the file that `make dist`"
+        f" creates in the sources of Grampus; or there: {shlex.join(installer)} ./raft"
     )
 
 
@@ -38,7 +53,7 @@ def installed_sources(with_raft: bool) -> list[str]:
     grampus, *raft = find_sources(_origin()) or ["YOUR_CHECKOUT", "YOUR_CHECKOUT/raft"]
     if "--find-links" in raft:
         # Grampus's dependencies need the index, where this name could be a stranger's package.
-        wheels = sorted(Path(raft[1]).glob(f"grampus_raft-*{platform.machine()}.whl"))
+        wheels = sorted(Path(raft[1]).glob(f"{_wheel_pattern()}{platform.machine()}.whl"))
         raft = [str(wheel) for wheel in wheels[-1:]]
     return [grampus, *raft] if with_raft else [grampus]
 
@@ -55,10 +70,16 @@ def find_sources(origin: Mapping[str, object]) -> list[str]:
     place = Path(unquote(urlsplit(url).path))
     if (place / "raft/Cargo.toml").is_file():
         return [str(place), str(place / "raft")]
-    if any(place.parent.glob("grampus_raft-*.whl")):
-        # pip chooses the wheel for this platform.
-        return [str(place), "--find-links", str(place.parent), "grampus-raft"]
+    if any(place.parent.glob(f"{_wheel_pattern()}.whl")):
+        # pip chooses the wheel for this platform. Without a version, it would keep an old one.
+        wanted = f"grampus-raft=={extras.installed_version('grampus')}"
+        return [str(place), "--find-links", str(place.parent), wanted]
     return [str(place)] if place.exists() else []
+
+
+def _wheel_pattern() -> str:
+    """Matches this release's wheels, without the suffix. Their folder may have older ones too."""
+    return f"grampus_raft-{extras.installed_version('grampus') or '*'}-*"
 
 
 def _origin() -> Mapping[str, object]:

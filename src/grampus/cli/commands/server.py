@@ -185,10 +185,13 @@ async def _run(config: Config, plan: StartOptions) -> None:
     import sys
 
     from grampus.cli.foreground import note_stopped, print_hints
+    from grampus.cli.missing_raft import describe_old_raft, install_advice
     from grampus.cli.output import note
     from grampus.errors import UsageError
     from grampus.processes.exit_timer import ExitTimer
 
+    if problem := describe_old_raft(sys.executable):
+        raise UsageError(problem)
     # Imported objects are never freed. Scanning them for garbage takes a fifth of the start time.
     gc.disable()
     try:
@@ -196,8 +199,6 @@ async def _run(config: Config, plan: StartOptions) -> None:
     except ModuleNotFoundError as error:
         if error.name != "grampus_raft":
             raise
-        from grampus.cli.missing_raft import install_advice
-
         raise UsageError(
             "a server of a cluster needs grampus_raft, which is not installed (`grampus up` does"
             f" not need it). To install it, {install_advice(sys.executable)}"

@@ -9,7 +9,7 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-from grampus.cli.missing_raft import install_advice, installed_sources
+from grampus.cli.missing_raft import describe_old_raft, install_advice, installed_sources
 from grampus.cli.setup.machine import Account, Machine
 from grampus.cli.setup.unit import Service
 from grampus.errors import Refused
@@ -44,6 +44,8 @@ def check_installation(machine: Machine, service: Service) -> None:
         raise Refused(
             f"a server needs grampus_raft. To install it, {install_advice(sys.executable)}"
         )
+    if service.role == "server" and (problem := describe_old_raft(sys.executable)):
+        raise Refused(problem)
 
 
 def _is_temporary(machine: Machine, path: Path) -> bool:
