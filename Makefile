@@ -34,6 +34,7 @@ DOCS_VENV := $(VENV)/docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all test-slow test-peers test-platforms test-older-airflows costs lowest raft generate console console-dev docs picture dist lint style format bench bench-readme soak fuzz clean
+.PHONY: test-release release-plan release-report is-root can-boot-guests soak-node soak-cluster soak-illnesses soak-healthy
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
@@ -43,6 +44,9 @@ help: ## this list
 	@echo "make test-slow  types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow"
 	@echo "make test-peers  the tests with large third-party programs, such as Spark, and all rotating variants (needs Java; ONLY=word for some)"
 	@echo "make test-platforms  grampus setup under systemd, the compose file and the chart's pods in virtual machines (needs root; ONLY=word for some)"
+	@echo "make test-release  every test of the project, for hours (SHARD=k/N for a part, MISSING=podman,Wine to excuse skips); resumes an interrupted run"
+	@echo "make release-plan  estimate how long that takes, and how many shards you need"
+	@echo "make release-report  check that the shards have passed and add up, and refresh the recorded costs"
 	@echo "make costs  measure new test files and put them into a tier (ONLY=word to measure files again)"
 	@echo "make lowest  the lowest version of each library that is allowed, together (CI does it too)"
 	@echo "make raft   build and test grampus_raft, the part in Rust that clusters need (make test-all does it too)"
@@ -343,37 +347,42 @@ test-slow: $(VENV)/dev.stamp
 		$(SLOWLY) --tier slow $(if $(RESUME),--resume); tests=$$?; \
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
+needs-peer-programs: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+
 # One at a time, because these programs use all cores.
-test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+test-peers: needs-peer-programs
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt HF_PYTHON=$(abspath $(VENV))/huggingface/bin/python $(PYTEST) --tier peers --only "$(ONLY)"
 	@$(if $(filter-out airflow,$(ONLY)),:,$(SUBMAKE) test-older-airflows)
 
-# One virtual machine at a time. Their disks are too large for /dev/shm.
+is-root:
+	@test `id -u` = 0 || { echo "These tests need root, to create namespaces and build Debian systems" >&2; exit 2; }
+
 GUEST_PACKAGES := mmdebstrap user-mode-linux qemu-system-x86 qemu-system-arm buildah e2fsprogs kmod
-test-platforms:
-	@test `id -u` = 0 || { echo "Run make test-platforms as root: it builds Debian systems" >&2; exit 2; }
+can-boot-guests: is-root
 	@for program in mmdebstrap linux.uml qemu-system-x86_64 qemu-system-aarch64 buildah mke2fs depmod; do \
 		command -v $$program >/dev/null || { echo "$$program is missing. Run: apt-get install $(GUEST_PACKAGES)" >&2; exit 2; }; done
 	@command -v micromamba >/dev/null || { echo "Install micromamba, which provides Helm and the kubelet" >&2; exit 2; }
+
+needs-guests: can-boot-guests
 	@$(SUBMAKE) $(VENV)/dev.stamp $(VENV)/raft.stamp $(VENV)/kubernetes.stamp $(VENV)/kubelet.stamp
 	@mkdir -p build/platforms
+
+# One virtual machine at a time. Their disks are too large for /dev/shm.
+test-platforms: needs-guests
 	@$(PYTEST) tests/platforms -o python_files='check_*.py' -vv --timeout=0 --basetemp=build/platforms/guests -k "$(ONLY)"
 
 # CI runs the tests of DAGs only on the newest Airflow 3, and on one version of Airflow 2.
-# Airflow 2.9 ignores branches in mapped groups, so those aren't compared.
-OTHER_AIRFLOWS_2 := 2.9.3 2.11.2
-OLDER_AIRFLOWS := 3.1.8 3.2.2
-test-older-airflows: needs-raft needs-airflow
-	@for version in $(OLDER_AIRFLOWS); do \
-		$(SUBMAKE) needs-airflow AIRFLOW=$$version && \
-		AIRFLOW_PYTHON=$(abspath $(VENV))/airflow-$$version/bin/python $(PYTEST) -m 'not peers' \
-			$(addprefix tests/acceptance/test_airflow_,assets.py groups_and_rest.py peer.py project.py providers.py waiting.py) || exit; \
-	done
-	@for version in $(OTHER_AIRFLOWS_2); do \
-		$(SUBMAKE) needs-airflow AIRFLOW_2=$$version && \
-		AIRFLOW_2_PYTHON=$(abspath $(VENV))/airflow-$$version/bin/python $(PYTEST) -m 'not peers' \
-			-k "not mapped_groups" $(addprefix tests/acceptance/test_airflow_,2.py waiting.py) || exit; \
-	done
+test-older-airflows: $(VENV)/dev.stamp needs-raft needs-airflow
+	@$(RELEASE) run --only airflow-
+
+# tests/tiers/release/suites.py lists what runs. Larger programs are installed when their turn comes.
+RELEASE = $(BIN)/python -m tests.tiers.release --missing "$(MISSING)"
+PART    = --shard "$(or $(SHARD),1/1)" --only "$(ONLY)"
+test-release: $(VENV)/dev.stamp $(VENV)/raft.stamp $(NEEDS_OF_CI) $(SPARK)
+	@exec $(RELEASE) run $(PART)
+
+release-plan release-report: release-%: $(VENV)/dev.stamp
+	@$(RELEASE) $* $(PART)
 
 # Without ONLY, it measures the files that the manifest lacks. ONLY=tests/ measures all of them.
 costs: $(VENV)/dev.stamp
@@ -395,11 +404,17 @@ bench-readme: $(VENV)/bench.stamp $(VENV)/rivals.stamp $(VENV)/raft.stamp
 	@$(BIN)/python -m benchmarks.nightly 3 --peers-python $(abspath $(VENV))/rivals/bin/python
 	@$(BIN)/python -m benchmarks.cluster --works failover --failovers 5
 
-soak: $(VENV)/dev.stamp $(RAFT)
+soak-node: $(VENV)/dev.stamp
 	@$(BIN)/python -m tests.soak --minutes $(or $(SOAK),10)
+soak-cluster: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster --minutes $(or $(SOAK),10)
+soak-illnesses: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.health
+soak-healthy: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.health --healthy $(or $(SOAK),10)
+
+soak: $(VENV)/dev.stamp $(RAFT)
+	@$(SUBMAKE) --jobs 1 soak-node soak-cluster soak-illnesses soak-healthy
 	@SOAK=$(or $(SOAK),10) $(BIN)/python -m pytest --tier soak --hypothesis-profile=soak --timeout=0
 
 fuzz: $(VENV)/dev.stamp $(VENV)/serving.stamp

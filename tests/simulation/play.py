@@ -11,7 +11,11 @@ import pytest
 
 from grampus.testing.world.seed_runner import Outcome, tell
 
-soaks = pytest.mark.skipif("SOAK" not in os.environ, reason="make soak plays it")
+
+def soaks(test):
+    """Marks a test that calls `Seeds.soak`."""
+    needs_minutes = pytest.mark.skipif("SOAK" not in os.environ, reason="make soak plays it")
+    return pytest.mark.more_seeds(needs_minutes(test))
 
 
 def in_turn(seeds: Iterable[int], size: int):

@@ -12,7 +12,7 @@ from tests.tiers import manifest, rotation, selection
 from tests.tiers.cpu_time import CpuTime
 from tests.tiers.results import Result, Results, fingerprint
 
-_RECORDED_MARKERS = {*REQUIREMENTS, "database", rotation.MARKER, *manifest.OUTSIDE_CI}
+RECORDED_MARKERS = {*REQUIREMENTS, "database", rotation.MARKER, *manifest.OUTSIDE_CI}
 
 
 def pytest_addoption(parser):
@@ -148,7 +148,7 @@ class TierRun:
         left_out = rotation.left_out(items, self._plan["turn"])
         items[:] = [item for item in items if item.nodeid not in left_out]
         for item in items:
-            markers = {marker.name for marker in item.iter_markers()} & _RECORDED_MARKERS
+            markers = {marker.name for marker in item.iter_markers()} & RECORDED_MARKERS
             self._markers[self._file_of(item)] |= markers
             if markers.isdisjoint(manifest.OUTSIDE_CI):
                 self._cases_of_ci[self._file_of(item)].add(item.nodeid)

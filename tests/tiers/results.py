@@ -49,7 +49,7 @@ class Results:
         self.path.write_text("\n".join(map(json.dumps, results)))
 
 
-def fingerprint(root):
+def fingerprint(root, without=()):
     """Returns a hash of all files that git doesn't ignore, or "" outside a git checkout."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     try:
@@ -60,6 +60,6 @@ def fingerprint(root):
     digest = hashlib.sha256()
     for name in names:
         path = root / os.fsdecode(name)
-        if path.is_file():
+        if path.is_file() and os.fsdecode(name) not in without:
             digest.update(name + b"\0" + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()[:16] if names else ""

@@ -1,6 +1,6 @@
 """Decides which test files run, and in which order."""
 
-from tests.tiers.manifest import tier_of
+from tests.tiers.manifest import SOAK_MARKERS, tier_of
 
 #: The values of `--tier`. A file that the manifest lacks is `new`, and also runs as a quick one.
 TIERS = ("quick", "slow", "peers", "soak", "new", "all")
@@ -15,10 +15,12 @@ def belongs_to(tier, file, cost):
     if tier == "peers":
         return "peers" in cost.markers or "rotates" in cost.markers
     if tier == "soak":
-        return not {"more_seeds", "covered_by"}.isdisjoint(cost.markers) or file.startswith(
-            _RANDOM_FOLDERS
-        )
+        return is_soaked(file, cost.markers)
     return tier_of(file, cost) == tier
+
+
+def is_soaked(file, markers):
+    return not set(SOAK_MARKERS).isdisjoint(markers) or file.startswith(_RANDOM_FOLDERS)
 
 
 def has_passed(result, tree):
