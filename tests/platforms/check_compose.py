@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from grampus.ledger.versions import newest
 from tests.platforms import debian, images, manual, programs
 from tests.platforms.guest import UserModeLinux
 from tests.platforms.operating import LOST_AND_REPEATED, SHORT_LEASE, UNDISTURBED, WORK, Operator
@@ -59,12 +60,12 @@ def test_compose_through_an_upgrade_crashes_a_shutdown_and_a_power_cut(guest):
     guest.sh(f"docker tag grampus:release grampus; cd /srv\n{manual.START_COMPOSE}")
     data = "/var/lib/docker/volumes/grampus_server-0/_data/node"
     cluster = Operator(guest, f"{COMPOSE} exec server-0 grampus", "https://localhost:8470", data)
-    released = wait_for_all_servers(cluster)["apply_version"]
+    wait_for_all_servers(cluster)
     cluster.publish()
 
     task = cluster.hold()
     guest.sh(f"docker tag grampus:checkout grampus; {COMPOSE} up -d --no-deps {' '.join(SERVERS)}")
-    cluster.get("/cluster", until=lambda status: status["apply_version"] > released)
+    cluster.get("/cluster", until=lambda status: status["apply_version"] == newest())
     assert task.finish() == UNDISTURBED
     guest.sh(f"{COMPOSE} up -d")
     cluster.check_new_work()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.ledger.versions import newest
 from tests.platforms import manual, systemd
 from tests.platforms.operating import (
     LOST_AND_REPEATED,
@@ -68,11 +69,10 @@ def test_a_server_and_a_worker_through_crashes_a_shutdown_and_a_power_cut(guest)
 def test_an_upgrade_of_the_server_and_then_of_the_worker(guest):
     cluster = start_server(guest)
     start_worker(cluster)
-    released = cluster.get("/cluster")["apply_version"]
     survivor, stopped = cluster.hold(), cluster.hold()
     systemd.install_checkout(guest)
     guest.sh("systemctl restart grampus-server")
-    guest.until(lambda: cluster.get("/cluster")["apply_version"] > released)
+    guest.until(lambda: cluster.get("/cluster")["apply_version"] == newest())
     assert survivor.finish() == UNDISTURBED
     cluster.check_new_work()
 

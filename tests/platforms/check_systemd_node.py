@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.ledger.versions import newest
 from tests.platforms import manual, systemd
 from tests.platforms.operating import STOPPED_AND_REPEATED, UNDISTURBED, WORK, Operator
 from tests.wheels import make_wheel
@@ -119,7 +120,7 @@ def test_an_upgrade_from_the_last_release(guest):
     systemd.install_checkout(guest)
     guest.sh("systemctl restart grampus")
     assert task.finish() == STOPPED_AND_REPEATED
-    guest.until(lambda: node.get("/cluster")["apply_version"] > 10)
+    guest.until(lambda: node.get("/cluster")["apply_version"] == newest())
     node.succeeded(earlier)
     node.check_new_work()
 

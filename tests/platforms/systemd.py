@@ -13,13 +13,6 @@ from tests.platforms.operating import WORK
 
 GRAMPUS = "sudo -Hu grampus /opt/grampus/bin/grampus"
 UNATTENDED = "--yes --timeout 9m"
-#: The last release has no `setup`, so the checkout's sets up the released program.
-_SET_UP_RELEASE = """
-import sys
-sys.path.insert(0, "/share/src")
-from grampus.cli.main import main
-main()
-"""
 
 
 @contextmanager
@@ -29,16 +22,11 @@ def machine(folder: Path, version: str) -> Iterator[Guest]:
     with closing(guest):
         guest.boot()
         guest.sh(f"install -d -m 777 {WORK}")
-        if version == "release":
-            shutil.copytree(programs.source("checkout") / "src", guest.share / "src")
-            (guest.share / "set_up.py").write_text(_SET_UP_RELEASE)
         yield guest
 
 
 def set_up(guest: Guest, command: str) -> str:
     """Runs a `grampus setup` command of the manual, and returns its output."""
-    if (guest.share / "set_up.py").exists():
-        command = command.replace("bin/grampus setup", "bin/python /share/set_up.py setup")
     return guest.sh(f"cd {WORK}; {command} {UNATTENDED} 2>&1")
 
 
@@ -61,4 +49,6 @@ def crash(guest: Guest, unit: str) -> None:
 def install_checkout(guest: Guest) -> None:
     """Upgrades the installation in place, while its programs keep running."""
     shutil.copytree(programs.installation("checkout") / "wheels", guest.share / "wheels")
+    released = guest.sh("/opt/grampus/bin/grampus --version")
     guest.sh("/opt/grampus/bin/pip install --no-index -f /share/wheels /share/wheels/grampus-*.whl")
+    assert guest.sh("/opt/grampus/bin/grampus --version") != released

@@ -7,8 +7,9 @@ what is in them. 373c609 is the first release, without what `fill_services` adds
 version 3, without what `fill_vault` adds. e246d57 has version 4, without `flows.py`. 9c57266 has
 version 5, without `alerts.py`. cef9340 has version 6 and 277d7d1 version 7, both without `team.py`.
 ce5ea6d has version 8 and a snapshot of its node, without `analytics.py`. 09e5bd9 is 0.2.0, with
-version 9, without `production.py`. 6317416 is 0.3.0, with version 10. A new format version gets
-folders of its own. A task in them waits for two minutes, so they pass only after that.
+version 9, without `production.py`. 6317416 is 0.3.0, with version 10, without `lasting_data.py`.
+dd4689c is 0.4.0, with version 11. A new format version gets folders of its own. A task in them
+waits for two minutes, so they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`
 are taken away: with them a folder that lies elsewhere is a copy, which is refused.
@@ -37,6 +38,7 @@ from tests.ports import free_ports
 from tests.promises.alerts import fill_alerts
 from tests.promises.analytics import evict_large_blobs, fill_analytics, provide_airflow
 from tests.promises.flows import fill_flows
+from tests.promises.lasting_data import fill_lasting_data
 from tests.promises.production import fill_production, provide_index
 from tests.promises.team import fill_team
 
@@ -44,7 +46,7 @@ from tests.promises.team import fill_team
 HOSTS = {name: f"127.84.71.{number}" for number, name in enumerate("abc", 1)}
 READY = r"ready (http://[0-9.]+:\d+)\n"
 #: Enough for all attempts that wait for the file `go` at the same time.
-SLOTS = 11
+SLOTS = 12
 PYTHON = """
 import datetime
 
@@ -219,6 +221,7 @@ def main(out: Path) -> None:
             ground.wait_for_version()
             with ground.client(60) as client:
                 fill_production(client, ground)
+                fill_lasting_data(client, ground)
                 fill_analytics(client, ground, [ground.data])
                 fill(client, ground)
                 client.save_snapshot(ground.folder / "backup.tar")
@@ -250,6 +253,7 @@ def main(out: Path) -> None:
             site.wait_for_version()
             with site.client(60) as client:
                 fill_production(client, site)
+                fill_lasting_data(client, site)
                 fill_analytics(client, site, [site.folder_of(name) for name in "abc"])
                 fill(client, site)
         finally:

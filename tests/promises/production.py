@@ -168,7 +168,8 @@ def check_pins(client):
 def check_lineage(client):
     (old,) = client.runs("training")
     lineage = client.models.lineage("fare@1")
-    (source,), (promotion,), (period,) = lineage.runs, lineage.promotions, lineage.periods
+    (source,), (promotion,) = lineage.runs, lineage.promotions
+    (period,) = [each for each in lineage.periods if each.service != "quotes"]
     assert (source.run, promotion.alias, period.service) == (old.id, "prod", "fares")
     assert "distances" in {task.name for task in source.tasks}
     assert [each.version for each in client.models.served_by("fares", at=period.began)] == [1]

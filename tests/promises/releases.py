@@ -3,7 +3,7 @@
 import tarfile
 from pathlib import Path
 
-NEWEST = "6317416"
+NEWEST = "dd4689c"
 
 
 def unpack_program(release, folder):

@@ -27,6 +27,7 @@ from tests.acceptance.node import Ground, until
 from tests.promises.alerts import check_alerts
 from tests.promises.analytics import check_analytics, check_dag_runs, provide_airflow
 from tests.promises.flows import check_flows
+from tests.promises.lasting_data import check_lasting_data
 from tests.promises.make_folders import MODEL, PYTHON, READY, YAML, listen_at, post_order
 from tests.promises.production import check_production, provide_index
 from tests.promises.releases import NEWEST
@@ -41,6 +42,7 @@ WITHOUT_ALERTS = {*WITHOUT_FLOWS, "9c57266"}
 WITHOUT_TEAM = {*WITHOUT_ALERTS, "cef9340", "277d7d1"}
 WITHOUT_ANALYTICS = {*WITHOUT_TEAM, "ce5ea6d"}
 WITHOUT_PRODUCTION = {*WITHOUT_ANALYTICS, "09e5bd9"}
+WITHOUT_LASTING_DATA = {*WITHOUT_PRODUCTION, "6317416"}
 
 
 def with_marks(releases):
@@ -90,6 +92,8 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
         check_analytics(client, ground, is_restored=is_restored, can_suspend=can_suspend)
     if release not in WITHOUT_PRODUCTION:
         check_production(client)
+    if release not in WITHOUT_LASTING_DATA:
+        check_lasting_data(client, ground, is_restored=is_restored)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
@@ -208,7 +212,7 @@ def adopt_worker(site):
             ledger.execute("UPDATE session SET machine = ? WHERE machine LIKE '%@%'", (here,))
 
 
-# Every run opens the ledger of each release above, and the oldest and newest Raft folders here.
+# Every run opens the oldest and the newest ledger above, so all clusters take turns.
 @pytest.mark.raft
 @pytest.mark.rotates("release")
 @pytest.mark.parametrize("release", with_marks(RELEASES))

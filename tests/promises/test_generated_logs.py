@@ -25,11 +25,14 @@ STORIES = {
     "Backfills": (5, 500),
     "Services": (5, 500),
     "Calls": (9, 1_000),
+    "Datasets": (11, 750),
+    "Links": (11, 500),
+    "Assets": (11, 375),
 }
 VERSIONS = range(5, RELEASED + 1)
 GENERATE = """
 import sys, msgspec, grampus
-from tests.promises.generated.stories import generate
+from tests.promises.generated.playing import generate
 
 assert grampus.__file__.startswith(sys.argv[1]), grampus.__file__
 wanted = msgspec.msgpack.decode(sys.stdin.buffer.read())

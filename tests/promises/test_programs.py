@@ -29,9 +29,10 @@ from tests.promises.make_folders import PYTHON, YAML
 
 pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
-RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416")
+RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416", "dd4689c")
 #: The releases that come with their servers and workers, and their apply versions.
-COMPLETE = {"373c609": 1, "09e5bd9": 9, "6317416": 10}
+COMPLETE = {"373c609": 1, "09e5bd9": 9, "6317416": 10, "dd4689c": 11}
+WITHOUT_DIAGNOSTICS = {"373c609", "09e5bd9", "6317416"}
 
 PROGRAM = """
 import asyncio, os, sys
@@ -234,7 +235,8 @@ def recorded(flag: str):
 
 @pytest.mark.rotates("release")
 @pytest.mark.parametrize(
-    ("release", "client_is_new"), [("09e5bd9", False), ("09e5bd9", True), ("6317416", False)]
+    ("release", "client_is_new"),
+    [("09e5bd9", False), ("09e5bd9", True), ("6317416", False), ("dd4689c", False)],
 )
 def test_the_calls_that_a_release_has_recorded_are_replayed(
     tmp_path: Path, programs: Path, release: str, client_is_new: bool
@@ -298,6 +300,7 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
 ) -> None:
     """The first upgraded server goes back once. The worker keeps the program of the release."""
     released = [*python_of(programs, release), *COMMAND[1:]]
+    old_servers, old_workers = (["c"], ["w"]) if release in WITHOUT_DIAGNOSTICS else ([], [])
     upgraded.three(released)
     prepare(upgraded)
     with upgraded.client() as client:
@@ -320,8 +323,8 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
         with upgraded.client() as client:
             assert client.wait(run, 60).state == "SUCCEEDED"
         if name == "b":
-            until(lambda: too_old_for_diagnostics(upgraded) == ["c", "w"])
-    until(lambda: too_old_for_diagnostics(upgraded) == ["w"])
+            until(lambda: too_old_for_diagnostics(upgraded) == old_servers + old_workers)
+    until(lambda: too_old_for_diagnostics(upgraded) == old_workers)
     with upgraded.client() as client:
         until(lambda: client.cluster().apply_version == newest())
         assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"

@@ -30,7 +30,7 @@ def restore(ground, file, *options):
 
 
 @pytest.mark.rotates("release")
-@pytest.mark.parametrize("release", with_marks(["ce5ea6d", "09e5bd9", NEWEST]))
+@pytest.mark.parametrize("release", with_marks(["ce5ea6d", "09e5bd9", "6317416", NEWEST]))
 def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(release, tmp_path):
     unpack(release, "snapshot", tmp_path)
     ground = without_rust(tmp_path / "first")

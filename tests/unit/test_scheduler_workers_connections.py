@@ -17,6 +17,7 @@ from grampus.protocol import (
     FindDeleted,
     Forget,
     GetConnectedWorkers,
+    GetDiagnostics,
     Goodbye,
     Hello,
     Load,
@@ -169,6 +170,14 @@ async def test_the_scheduler_learns_how_many_slots_unkillable_attempts_hold() ->
     await register(roster, line)
     roster.on_messages(line, [Load(7, 1, 1, stuck=(4, 5))])
     assert WorkerTroubled(7, "", frozenset({4, 5}), 2) in office.events
+
+
+@looped
+async def test_a_worker_from_before_diagnostics_is_not_asked_for_them() -> None:
+    roster, _, (line, _) = a_roster(Clock())
+    await register(roster, line)
+    with pytest.raises(Refused, match="older Grampus"):
+        await roster.diagnose(GetDiagnostics(0, session=7), 1)
 
 
 async def look(clock: Clock, ms: int) -> None:

@@ -1,6 +1,5 @@
 """What users do with each subject. `moves` returns the moves of a story with their weights."""
 
-from contextlib import closing, suppress
 from itertools import cycle, product
 
 from grampus.domain.flow.calls import TIMER, Call, Changes, NewCall
@@ -14,7 +13,7 @@ from grampus.ledger.services import commands as s
 from grampus.ledger.services.queries.requests import list_retiring
 from grampus.scheduler.starts.backfill_planner import BackfillPlanner
 from tests.promises.generated import definitions
-from tests.promises.generated.cluster import Cluster, NothingToDo
+from tests.promises.generated.cluster import Cluster
 from tests.promises.generated.definitions import MINUTE, OVERLAPS, valid
 
 _RECENT = "SELECT id, workflow, tick FROM run WHERE ended IS NOT NULL ORDER BY ended DESC LIMIT 4"
@@ -255,19 +254,8 @@ class Services(Cluster):
         (live,) = self.pick("SELECT live FROM service")
         self.do(s.ReportErrors, "web", live, self.one_of("", "all failed"))
         self.do(s.EndProbation, "web", live, self.chance(0.5), "its gates")
+        self.do(s.MarkEmbeddings, "web", live, self.chance(0.5))
 
     def steer(self):
         rare = self.one_of(s.StopService, s.DeleteService, s.RenewServiceToken)
         self.do(self.one_of(s.RestartService, s.RollBackService, rare), "web", "ann")
-
-
-def generate(story, version, seed, length):
-    """Returns so many entries of the story with that name."""
-    stories = {each.__name__: each for each in (Graphs, Schedules, Backfills, Calls, Services)}
-    with closing(stories[story](version, f"{version}/{seed}")) as cluster:
-        cluster.publish()
-        moves, weights = zip(*cluster.moves().items(), strict=True)
-        while len(cluster.entries) < length:
-            with suppress(NothingToDo):
-                cluster.rng.choices(moves, weights)[0]()
-        return cluster.entries[:length]

@@ -1,0 +1,21 @@
+"""Plays a story by choosing its moves at random."""
+
+from contextlib import closing, suppress
+
+from tests.promises.generated.cluster import NothingToDo
+from tests.promises.generated.data_stories import Assets, Datasets, Links
+from tests.promises.generated.stories import Backfills, Calls, Graphs, Schedules, Services
+
+_STORIES = (Graphs, Schedules, Backfills, Calls, Services, Datasets, Links, Assets)
+
+
+def generate(story, version, seed, length):
+    """Returns so many entries of the story with that name."""
+    stories = {each.__name__: each for each in _STORIES}
+    with closing(stories[story](version, f"{version}/{seed}")) as cluster:
+        cluster.publish()
+        moves, weights = zip(*cluster.moves().items(), strict=True)
+        while len(cluster.entries) < length:
+            with suppress(NothingToDo):
+                cluster.rng.choices(moves, weights)[0]()
+        return cluster.entries[:length]
