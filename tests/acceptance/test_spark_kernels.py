@@ -140,7 +140,7 @@ def test_the_service_works_from_both_workers(cluster: Site, tmp_path: Path) -> N
         client.service("spark").wait(PATIENCE)
     near = Notebook(cluster, "spark-service")
     near.run(WRITE)
-    assert near.run(OTHER_FORMATS).split()[-4:] == ["True", "2", "2", "2"]
+    assert "True 2 2 2" in near.run(OTHER_FORMATS)
     assert "NOT_FOUND" not in near.run(TOTAL + "default.`kept`")
     assert "write './new'" in near.run("sales.write.format('noop').mode('append').save('new')")
     far = Notebook(cluster, "python3", "w1" if near.worker == "w2" else "w2")

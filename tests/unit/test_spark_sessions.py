@@ -1,5 +1,6 @@
 """Which Spark a kernel uses, how its session is renewed, and what it may write."""
 
+import logging
 import os
 import sys
 from types import SimpleNamespace
@@ -199,6 +200,13 @@ def test_paths_of_any_format(server, tmp_path, monkeypatch, source, path, outcom
     expected = f"{tmp_path}/{path}" if outcome == "resolved" else path
     assert (plan.paths, plan.options) == ([expected], {"path": expected})
     assert warn.call_count == (outcome == "reported")
+    assert not logging.root.manager.disable
+
+
+def test_a_local_spark_finds_unclear_paths_itself(server, tmp_path, capsys):
+    local = Mock(storage.LocalServer, is_here=True)
+    assert not storage.Storage(server.kernel()(), local, tmp_path).is_path("lance", "new")
+    assert "lance" not in capsys.readouterr().err
 
 
 SOURCES = Mock(is_file_format="Geo".__eq__, is_path=lambda source, text: source == "org.Geo")
@@ -215,6 +223,7 @@ SOURCES = Mock(is_file_format="Geo".__eq__, is_path=lambda source, text: source 
         "create table t using csv options (path '@a') as select * from u where path = 'a'",
         "create table t using iceberg options (path 'db.t') location '/t'",
         "select * from Geo.`@a` join shop.`b` join other.`@./c`",
+        "select * from t where path = 'a'",
         "create table t using org.Geo options (path '@a')",
         "",
     ],
