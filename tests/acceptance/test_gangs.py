@@ -143,6 +143,8 @@ def check_files_of_all_members(ground, client, folder):
         return run
 
     first = check(client.start(ground.write("shards.yaml", SHARDS)))
+    ground.cli("run", "debug", first.id, "read", "--to", str(folder / "case"))
+    assert (folder / "case/inputs/write/out/part-1").exists()
     second = check(client.rerun(first, "read"))
     client.delete(first)
     third = client.wait(client.rerun(second, "read"), timeout=90)
