@@ -253,3 +253,11 @@ def test_a_folder_of_another_build_of_an_unreleased_version_is_refused(
 
 def test_users_can_send_the_commands_of_every_subject() -> None:
     assert As in versions.SUBJECTS[-1].contains, "`As` applies only the subjects listed above it"
+
+
+def test_proposals_during_an_upgrade_compose_no_handlers(monkeypatch) -> None:
+    ledger = Ledger(None)
+    ledger.check_apply_version([PUT])
+    monkeypatch.setattr(versions, "handlers", lambda _: pytest.fail("they were composed again"))
+    ledger.check_apply_version([PUT])
+    ledger.close()

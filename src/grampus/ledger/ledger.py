@@ -14,7 +14,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
-from functools import partial, reduce
+from functools import cache, partial, reduce
 from operator import or_
 from pathlib import Path
 from typing import Any, Protocol
@@ -236,11 +236,11 @@ class Ledger:
         version = self._version  # Another thread may raise it meanwhile.
         if version == self._newest:
             return
-        known = versions.handlers(version)
+        known = _known_commands(version)
         for data in (*commands, *map(without_actor, commands)):
             command = self._decoder.decode(data)
             kind = type(command)
-            unknown = kind not in {*known.keys, *known.runs, *COMMAND_TYPES}
+            unknown = kind not in known
             if unknown or getattr(command, "needs", 1) > version:
                 raise VersionMismatch(
                     f"the cluster is at apply version {version}, and this needs a newer one:"
@@ -391,3 +391,10 @@ class Ledger:
 
     def close(self) -> None:
         self._db.close()
+
+
+@cache
+def _known_commands(version: int) -> frozenset[type]:
+    """Composing the handlers takes far longer than a proposal."""
+    handlers = versions.handlers(version)
+    return frozenset({*handlers.keys, *handlers.runs, *COMMAND_TYPES})
