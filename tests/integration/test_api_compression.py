@@ -12,7 +12,7 @@ from api_node import Node, json_value, play, play_live, shell
 from grampus.api.http.compression import accepts_gzip
 
 IDENTITY = {"Accept-Encoding": "identity"}
-DOCUMENT = "/api/v1/openapi.json"
+DOCUMENT = "/api/v1/workflows/wide"
 
 
 async def raw(client: httpx.AsyncClient, method: str, path: str) -> tuple[httpx.Headers, bytes]:
@@ -21,8 +21,11 @@ async def raw(client: httpx.AsyncClient, method: str, path: str) -> tuple[httpx.
         return answer.headers, b"".join([piece async for piece in answer.aiter_raw()])
 
 
-def test_a_large_text_is_compressed_and_head_has_the_same_headers(tmp_path: Path) -> None:
+def test_a_large_text_is_compressed_and_head_has_the_same_headers(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("grampus.api.http.compression.MAX_INLINE_BYTES", 1000)
+
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        await node.apply(shell("wide", *(f"t{n}" for n in range(50))))
         plain = await client.get(DOCUMENT, headers=IDENTITY)
         assert "content-encoding" not in plain.headers
         assert plain.headers["content-length"] == str(len(plain.content))

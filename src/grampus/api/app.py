@@ -7,6 +7,7 @@ in `http/listener.py`.
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -238,7 +239,7 @@ def create_app(
     app.router.routes.sort(key=lambda each: getattr(each, "operation_id", "") not in first)
     problems.install(app)
     ledger_tag.install(app)
-    document: list[bytes] = []
+    document, describing = list[bytes](), asyncio.Lock()
 
     @app.get(
         OPENAPI,
@@ -254,8 +255,9 @@ def create_app(
     )
     async def get_document() -> Response:
         # Created at the first request, because this takes longer than the rest of the start.
-        if not document:
-            document.append(msgspec.json.encode(describe(app)))
+        async with describing:
+            if not document:
+                document.append(await backend.reads.work.run(OPENAPI, _encode_document))
         return Response(document[0], media_type="application/json")
 
     check_rules(app.routes)
@@ -280,6 +282,13 @@ def create_app(
     if prefix := removable_prefix(url, (getattr(route, "path", "") for route in app.routes)):
         app.add_middleware(PublicPath, prefix=prefix)
     return app
+
+
+def _encode_document(queries: object) -> bytes:
+    """Runs in a work process, because it takes seconds."""
+    no_backend: Any = None
+    app = create_app(no_backend, RunNotifier(), token="-", listen="127.0.0.1")
+    return msgspec.json.encode(describe(app))
 
 
 def describe(app: FastAPI) -> dict[str, Any]:

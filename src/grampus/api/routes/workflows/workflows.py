@@ -10,6 +10,7 @@ from fastapi import Path, Query, Request, Response
 
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.encoded import encode_workflow, encode_workflows
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import (
@@ -21,8 +22,6 @@ from grampus.api.requests import paging
 from grampus.api.requests.bodies import BUNDLE_LIMIT, WORKFLOW_LIMIT, json_body, read_body
 from grampus.api.requests.label_filter import Owners, Tags, read_label_filter
 from grampus.api.requests.version_support import propose_newer
-from grampus.api.reruns.outdated_views import count_by_workflow
-from grampus.api.responses import workflow_answer
 from grampus.api.rights.rights import TheRights, rights_of
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.routes.runs.runs import no_workflow
@@ -37,22 +36,15 @@ from grampus.api.schemas.workflows.workflows import (
     WorkflowRequest,
 )
 from grampus.domain.access.roles import Role
-from grampus.domain.flow.downgrade import without_new_marks
 from grampus.domain.required_version import describe_new_features, required_apply_version
-from grampus.domain.strict_rules import without_marks
 from grampus.errors import NotFound, Refused
-from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.commands import (
     DeleteWorkflow,
     PauseWorkflow,
     apply_workflow_command,
 )
-from grampus.ledger.runs.queries.queries import RunQueries
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
-
-#: By User-Agent. They read the definition for `run start -p`, and refuse fields they don't know.
-_FOR_EARLIER_CLIENTS = {None: without_marks, "grampus": without_new_marks}
 
 Name = Annotated[str, Path(description="Name of the workflow.", max_length=64, examples=["hello"])]
 Version = Annotated[
@@ -101,6 +93,7 @@ async def apply_workflow(
     "/workflows",
     operation_id="listWorkflows",
     summary="List workflows by name",
+    response_model=WorkflowPage,
 )
 async def list_workflows(
     backend: TheBackend,
@@ -111,24 +104,19 @@ async def list_workflows(
     cursor: paging.Cursor = None,
     tag: Tags = None,
     owner: Owners = None,
-) -> WorkflowPage:
+) -> Response:
     after, labels = paging.read_name(cursor), read_label_filter(tag, owner)
-    views = await backend.reads.query(
-        RunQueries.workflows, limit + 1, after, rights.visible, labels
+    body = await backend.reads.encode(
+        rights.caller.user, encode_workflows, limit, after, rights.visible, labels
     )
-    more = paging.of_name(views[limit - 1].name) if len(views) > limit else None
-    outdated = await backend.reads.query(count_by_workflow)
-    items = [
-        workflow_answer(view).model_copy(update={"outdated": outdated[view.name]})
-        for view in views[:limit]
-    ]
-    return WorkflowPage(items=items, next=more)
+    return Response(body, media_type="application/json")
 
 
 @router.get(
     "/workflows/{name}",
     operation_id="getWorkflow",
     summary="Show a workflow",
+    response_model=WorkflowAnswer,
     responses=responses("not-found"),
 )
 async def get_workflow(
@@ -137,16 +125,16 @@ async def get_workflow(
     name: Name,
     version: Version = None,
     passwords: Passwords = False,
-) -> WorkflowAnswer:
+) -> Response:
+    rights, user_agent = rights_of(request), request.headers.get("user-agent")
     if passwords:
-        rights_of(request).require(name, Role.AUTHOR)
-    view = await backend.reads.query(RunQueries.workflow, name, version)
-    if view is None:
+        rights.require(name, Role.AUTHOR)
+    body = await backend.reads.encode(
+        rights.caller.user, encode_workflow, name, version, passwords, user_agent
+    )
+    if not body:
         raise no_workflow(name, version)
-    if make_readable := _FOR_EARLIER_CLIENTS.get(request.headers.get("user-agent")):
-        view = msgspec.structs.replace(view, definition=make_readable(view.definition))
-    origin = await backend.reads.query(read_origin, name, view.version)
-    return workflow_answer(view, passwords, origin)
+    return Response(body, media_type="application/json")
 
 
 @router.post(

@@ -6,6 +6,7 @@ A query sees a committed state that includes every answer that was given before 
 from __future__ import annotations
 
 import asyncio
+import math
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -16,12 +17,16 @@ from grampus.errors import Overloaded
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.work_process.processes import WorkProcesses
+from grampus.ledger.runs.queries.workflows import TooHeavy
 from grampus.storage.sqlite import Database
 
 #: A query that takes longer is interrupted and raises Overloaded. In seconds.
 QUERY_TIMEOUT = 10.0
 #: Maximum number of times that `query_with_retries` starts a query.
 MAX_TRIES = 3
+#: A response with more bytes of definitions is built in a work process.
+MAX_LIGHT_BYTES = 256 * 1024
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -37,6 +42,7 @@ class RunReaders:
         self._local = threading.local()
         self._opened: list[Database] = []
         self._outcomes = OutcomeCache()
+        self.work = WorkProcesses(path)
 
     def _queries(self) -> RunQueries:
         """Returns the queries of the current thread, and starts the timeout of the next one."""
@@ -59,6 +65,22 @@ class RunReaders:
         return await loop.run_in_executor(
             self._pool, lambda: query(self._queries(), *args, **kwargs)
         )
+
+    async def encode(self, user: str, query: Callable[..., bytes], *args: object) -> bytes:
+        """Runs a module's function that builds a response: like `query` if it turns out to be
+        small, and otherwise like `WorkProcesses.run`."""
+
+        def if_light(queries: RunQueries) -> bytes | None:
+            queries.max_bytes = MAX_LIGHT_BYTES
+            try:
+                return query(queries, *args)
+            except TooHeavy:
+                return None
+            finally:
+                queries.max_bytes = math.inf
+
+        light = await self.query(if_light)
+        return await self.work.run(user, query, *args) if light is None else light
 
     async def query_on_loop(
         self, query: Callable[Concatenate[RunQueries, P], T], *args: P.args, **kwargs: P.kwargs
@@ -84,6 +106,7 @@ class RunReaders:
 
     def close(self) -> None:
         """Waits for running queries, then closes the connections."""
+        self.work.close()
         self._pool.shutdown(wait=True)
         for db in self._opened:
             db.close()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 from grampus.domain.access.visible import Visible
@@ -16,13 +17,22 @@ _WORKFLOW = """
 SELECT w.name, v.version, w.paused, v.applied_at,
     (SELECT count(*) FROM run r WHERE r.workflow = w.name
         AND r.state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')),
-    {trial}
+    {trial}, length(v.content)
 FROM workflow w JOIN workflow_version v ON v.name = w.name
 """
 
 
+class TooHeavy(Exception):
+    """The definitions that a query would return have more than its `max_bytes`."""
+
+
 def read_workflow(
-    db: Database, graphs: GraphCache, trial: str, name: str, version: int | None
+    db: Database,
+    graphs: GraphCache,
+    trial: str,
+    name: str,
+    version: int | None,
+    max_bytes: float = math.inf,
 ) -> WorkflowView | None:
     """Returns the given version of a workflow, or the newest one. Returns None for a deleted
     workflow, unless `version` is given."""
@@ -31,7 +41,7 @@ def read_workflow(
     else:
         where, args = "WHERE w.name = ? AND v.version = ?", (name, version)  # type: ignore[assignment]
     row = db.one(_WORKFLOW.format(trial=trial) + where, args)
-    return None if row is None else _view(db, graphs, row)
+    return None if row is None else _views(db, graphs, [row], max_bytes)[0]
 
 
 def read_workflows(
@@ -43,6 +53,7 @@ def read_workflows(
     after: str,
     visible: Visible,
     labels: Labels,
+    max_bytes: float,
 ) -> list[WorkflowView]:
     """Returns the newest versions of workflows by name, beginning after the name `after`. Excludes
     services if `services` is true, which requires their schema."""
@@ -54,7 +65,7 @@ def read_workflows(
         " ORDER BY w.name LIMIT ?",
         (after, limit),
     )
-    return [_view(db, graphs, row) for row in rows]
+    return _views(db, graphs, rows, max_bytes)
 
 
 def read_versions(
@@ -70,8 +81,16 @@ def read_versions(
     return [VersionView(version, at, bool(trial)) for version, at, trial in rows]
 
 
+def _views(
+    db: Database, graphs: GraphCache, rows: list[tuple[Any, ...]], max_bytes: float
+) -> list[WorkflowView]:
+    if sum(size for *_, size in rows) > max_bytes:
+        raise TooHeavy
+    return [_view(db, graphs, row) for row in rows]
+
+
 def _view(db: Database, graphs: GraphCache, row: tuple[Any, ...]) -> WorkflowView:
-    name, version, paused, applied_at, active, trial = row
+    name, version, paused, applied_at, active, trial, _ = row
     graph = graphs.get(db, name, version)
     assert graph is not None
     return WorkflowView(

@@ -1,0 +1,1 @@
+"""Runs work that grows with its input in child processes of a server."""

@@ -1,0 +1,144 @@
+"""Starts work processes on demand, and lets users take turns at them.
+
+On the event loop, such work would hold up Raft's heartbeats. On a thread, it would still compete
+with all other requests for the interpreter's lock.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import pickle
+import socket
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from weakref import WeakValueDictionary
+
+from grampus.errors import Overloaded
+from grampus.ledger.runs.queries.work_process.frames import HEADER, Kind
+
+log = logging.getLogger("grampus.server")
+
+MAX_PROCESSES = 2
+#: How many requests of one user may wait or run.
+MAX_PER_USER = 32
+#: Seconds for a request, including its wait, and after which an unused process ends.
+TIMEOUT_S, IDLE_S = 120.0, 300.0
+_PROGRAM = "grampus.ledger.runs.queries.work_process.main"
+
+
+class _Child:
+    def __init__(self, ledger: Path) -> None:
+        self._socket, theirs = socket.socketpair()
+        with theirs:
+            try:
+                self.process = subprocess.Popen(
+                    [sys.executable, "-P", "-m", _PROGRAM, str(ledger)],
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    start_new_session=True,
+                )
+            except OSError:
+                self._socket.close()
+                raise
+        self._socket.setblocking(False)
+
+    async def ask(self, request: bytes) -> tuple[Kind, bytes]:
+        """Raises OSError if the process has ended."""
+        frame = HEADER.pack(Kind.REQUEST, len(request)) + request
+        await asyncio.get_running_loop().sock_sendall(self._socket, frame)
+        kind, size = HEADER.unpack(await self._receive(HEADER.size))
+        return Kind(kind), await self._receive(size)
+
+    async def _receive(self, size: int) -> bytes:
+        pieces = []
+        while size:
+            piece = await asyncio.get_running_loop().sock_recv(self._socket, min(size, 1 << 20))
+            if not piece:
+                raise ConnectionError("it has ended")
+            pieces.append(piece)
+            size -= len(piece)
+            await asyncio.sleep(0)  # `sock_recv` doesn't yield while there is data.
+        return b"".join(pieces)
+
+    def end(self) -> None:
+        """It blocks until the kernel has freed the process's memory."""
+        self.process.kill()
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(5)
+        self._socket.close()
+
+
+class WorkProcesses:
+    """Use it from one event loop."""
+
+    def __init__(self, ledger: Path) -> None:
+        self._ledger = ledger
+        self._free = asyncio.Semaphore(MAX_PROCESSES)
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()
+        self._requests = Counter[str]()
+        #: Each unused process, with the timer that ends it.
+        self._idle: dict[_Child, asyncio.TimerHandle] = {}
+        self._is_closed = False
+
+    async def run(self, user: str, function: Callable[..., bytes], *arguments: object) -> bytes:
+        """Calls a module's function with `RunQueries` and the arguments. A user gets one process at
+        a time. Raises the function's GrampusError, or Overloaded."""
+        if self._requests[user] >= MAX_PER_USER:
+            raise Overloaded(f"{MAX_PER_USER} of your large requests are waiting: try again later")
+        self._requests[user] += 1
+        turn = self._turns.setdefault(user, asyncio.Lock())
+        try:
+            async with asyncio.timeout(TIMEOUT_S), turn, self._free:
+                kind, answer = await self._ask(pickle.dumps((function, arguments)))
+        except TimeoutError:
+            text = f"this request took over {TIMEOUT_S:g} s: ask for less, or try again later"
+            raise Overloaded(text) from None
+        except OSError as error:
+            log.warning("a work process has failed in %s: %s", function.__name__, error)
+            text = "the server's process for large requests has failed: try again, or see its log"
+            raise Overloaded(text) from None
+        finally:
+            self._requests -= Counter([user])
+        if kind is Kind.ERROR:
+            raise pickle.loads(answer)
+        return answer
+
+    async def _ask(self, request: bytes) -> tuple[Kind, bytes]:
+        child = self._take()
+        try:
+            answer = await child.ask(request)
+        except BaseException:
+            self._end(child)
+            raise
+        self._idle[child] = asyncio.get_running_loop().call_later(IDLE_S, self._end, child)
+        if self._is_closed:
+            self.close()
+        return answer
+
+    def _take(self) -> _Child:
+        while self._idle:
+            child, timer = self._idle.popitem()
+            timer.cancel()
+            if child.process.poll() is None:
+                return child
+            self._end(child)
+        return _Child(self._ledger)
+
+    def _end(self, child: _Child) -> None:
+        self._idle.pop(child, None)
+        loop = asyncio.get_running_loop()
+        # First, a cancelled read has to take the socket out of the loop.
+        loop.call_soon(loop.run_in_executor, None, child.end)
+
+    def close(self) -> None:
+        """Ends the unused processes. The others end with their requests."""
+        self._is_closed = True
+        while self._idle:
+            child, timer = self._idle.popitem()
+            timer.cancel()
+            child.end()
