@@ -138,6 +138,8 @@ class _Direct:
         if self._node.cut_off:
             raise NoQuorum("nobody else answers")
 
+    confirm_leadership = read_barrier
+
 
 class Node:
     """Serves from its own thread until the `with` block ends."""

@@ -131,6 +131,10 @@ class UnreliableReplica:
         await asyncio.sleep(0)
         return answers
 
+    async def confirm_leadership(self) -> None:
+        if self.failed:
+            raise Stopped("the log has stopped")
+
     async def read_barrier(self) -> None:
         self.barriers += 1
         if self.failed:

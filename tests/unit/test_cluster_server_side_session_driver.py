@@ -27,6 +27,8 @@ class Replica:
         self.in_barrier()
         await asyncio.sleep(0)
 
+    confirm_leadership = read_barrier
+
 
 class Reads:
     async def sessions(self) -> tuple[int, list[SessionInfo]]:

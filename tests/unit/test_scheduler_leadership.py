@@ -344,3 +344,18 @@ def test_a_stop_also_applies_to_the_next_leadership(tmp_path: Path) -> None:
         assert stage.worker.assigned == []
 
     play(tmp_path, scenario)
+
+
+def test_keep_alives_wait_for_apply_only_until_the_leadership_has_begun(tmp_path: Path) -> None:
+    async def behind() -> None:
+        raise NoQuorum("this server has applied 1 of 2 entries")
+
+    async def scenario(stage: Stage) -> None:
+        stage.replica.lead()
+        await stage.leadership.held.wait()
+        stage.replica.read_barrier = behind
+        assert await stage.leadership.confirm_leadership()
+        stage.leadership.epoch = 0
+        assert not await stage.leadership.confirm_leadership()
+
+    play(tmp_path, scenario)

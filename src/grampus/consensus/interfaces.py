@@ -99,6 +99,12 @@ class Replica(Protocol):
         that were answered, on any server, before this call. Raises NoQuorum or Stopped."""
         ...
 
+    async def confirm_leadership(self) -> None:
+        """Waits until a majority has confirmed, since this call, that this server leads. Unlike a
+        read barrier, it doesn't wait for `apply`. The caller limits the time. Raises NotLeader or
+        Stopped."""
+        ...
+
     async def wait_until_leader(self) -> None:
         """Returns once this replica leads. Raises Stopped when it ends."""
         ...

@@ -85,7 +85,7 @@ class Leadership:
         #: Set by the owner in a cluster. Returns True while this server lacks processor time.
         self.is_starved: Callable[[], bool] = lambda: False
         self._barrier = SharedBarrier(
-            replica.read_barrier,
+            self._ask_majority,
             lambda: barrier_gap_s(self._count_workers()),
             lambda: MAX_PATIENCE if self.is_starved() else patience(self._count_workers()),
         )
@@ -139,6 +139,15 @@ class Leadership:
             return False
         # The barrier also passes if another server leads by now, so the term must be the same.
         return self.is_open and replica.is_leader and replica.term == term
+
+    async def _ask_majority(self) -> None:
+        """Nothing replaces an attempt before this leader has applied its loss, so a keep-alive
+        needn't wait for `apply`. But earlier leaders may have replaced one: their entries are only
+        known to be applied once this leadership has its epoch."""
+        if self.epoch:
+            await self._replica.confirm_leadership()
+        else:
+            await self._replica.read_barrier()
 
     def _count_workers(self) -> int:
         scheduler = self.scheduler

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
+from grampus.consensus.membership.conditions import ELECTIONS_WINDOW_S
 from tests.acceptance.lan import ip
 from tests.acceptance.node import until
 from tests.integration.mock_s3 import mock_s3
@@ -174,6 +175,8 @@ class Illnesses:
             alerts = alerts_of(self.pager)
             return Counter(each["incident"] for each in alerts if each["resolved"] == resolved)
 
+        # Several illnesses depose the leader, which adds up to a condition of its own.
+        until(lambda: ("frequent_elections", "") not in self._listed(), ELECTIONS_WINDOW_S + 60, 5)
         until(lambda: incidents(True) == incidents(False), WITHIN, 1)
         for each in alerts_of(self.pager):
             print(" ", each["reason"])

@@ -155,11 +155,12 @@ class SessionDriver:
         self._inbox.insert(0, LeadershipBegan(revision, ttls, revoked))
 
     async def _barrier(self, round: int) -> None:
-        """Runs a read barrier and reports its result to the core."""
+        """Asks a majority whether this server leads, and reports that to the core. It needn't wait
+        for `apply`: the core knows which sessions have expired, because it ends them itself."""
         passed = True
         try:
             async with asyncio.timeout(BARRIER_TIMEOUT_S):
-                await self._replica.read_barrier()
+                await self._replica.confirm_leadership()
         except (GrampusError, TimeoutError):
             passed = False
         self._add_input(BarrierEnded(round, passed))

@@ -4,7 +4,7 @@
 - The time of a session counts from the beginning of this leadership, not from before. Every
   session gets its full time again when there was no step for more than MAX_STEP_GAP_MS, because no
   keep-alive could be received then.
-- A keep-alive is answered only after a read barrier has passed that began after its arrival: then
+- A keep-alive is answered only after a barrier, a majority's answer, that began after its arrival:
   no other server can have led meanwhile. One barrier serves all waiting keep-alives. Those that
   arrive while it runs wait for the next one. With many sessions there is a pause between barriers.
 - A session whose keep-alive is waiting does not expire. One whose end was proposed is never

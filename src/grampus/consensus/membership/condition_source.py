@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from grampus.consensus.membership.conditions import (
+    ELECTIONS_WINDOW_S,
     NO_LEADER_MS,
     ClusterView,
+    election_conditions,
     lasting_conditions,
     server_conditions,
 )
@@ -28,7 +30,8 @@ class ServerConditions:
         silent = [(self._replica.term, row.name) for row in view.rows if row.state == "silent"]
         self._silent_since = {key: self._silent_since.get(key, now) for key in silent}
         silent_ms = {name: now - since for (_, name), since in self._silent_since.items()}
-        return list(lasting_conditions(view, silent_ms))
+        elections = self._replica.count_elections(ELECTIONS_WINDOW_S)
+        return [*lasting_conditions(view, silent_ms), *election_conditions(elections)]
 
     def without_leader(self) -> list[Condition]:
         """Returns what this server sees while it knows no leader that could record it."""

@@ -23,6 +23,8 @@ from grampus.protocol.vitals import DAMAGED, PLANNED
 DOWN_AFTER_MS, RESTART_MS = 10_000, 120_000
 #: How long an election may take before the cluster counts as having no leader.
 NO_LEADER_MS = 5_000
+#: So many elections in so many seconds are more than a rolling restart causes.
+FREQUENT_ELECTIONS, ELECTIONS_WINDOW_S = 5, 600
 
 
 class ClusterView(Struct, frozen=True):
@@ -83,6 +85,19 @@ def advice(view: ClusterView) -> list[str]:
     explained = {each.subject for each in conditions if each.kind not in ("low_disk", "clock_skew")}
     rest = [row for row in view.rows if row.name not in explained]
     return sentences + advice_on_members(rest, view.voters, view.can_lose)
+
+
+def election_conditions(count: int) -> Iterator[Condition]:
+    """`count` is the number of elections within ELECTIONS_WINDOW_S."""
+    if count >= FREQUENT_ELECTIONS:
+        yield Condition(
+            "frequent_elections",
+            "",
+            f"the cluster has had {FREQUENT_ELECTIONS} or more elections in the last"
+            f" {ELECTIONS_WINDOW_S // 60} minutes",
+            'to find the cause, search the servers\' logs for "asks for votes" and "held up"',
+            severity="warning",
+        )
 
 
 def disk_conditions(reports: Mapping[str, int]) -> Iterator[Condition]:

@@ -26,6 +26,7 @@ from grampus.consensus.members import Conf, Members
 from grampus.consensus.raft.applier import Applier, Committed
 from grampus.consensus.raft.async_log import AsyncLog
 from grampus.consensus.raft.commit_notifier import CommitNotifier
+from grampus.consensus.raft.election_causes import Before, explain_change
 from grampus.consensus.raft.log_disk_monitor import LogDiskMonitor
 from grampus.consensus.raft.log_retention import LogRetention
 from grampus.consensus.raft.node import MAX_ELECTION_TICKS, make_node
@@ -40,6 +41,7 @@ from grampus.consensus.slow_disk import PeerDisks
 from grampus.errors import GrampusError, NoQuorum, NotLeader, Overloaded, Refused
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import Entry, HardState
+from grampus.system.thread_progress import ThreadProgress
 
 log = logging.getLogger("grampus.consensus.turns")
 T = TypeVar("T")
@@ -107,6 +109,7 @@ class ReadyLoop:
             durable_log, threads[0], state.log_disk, limits.inline_sync, lambda: self._next_tick
         )
         self._log_thread, self._ledger_thread = threads
+        self._ledger_progress = ThreadProgress()
         self._transport = transport
         self._snapshot_receiver = snapshot_receiver
         self._proposals = proposals
@@ -178,6 +181,8 @@ class ReadyLoop:
             self.divider.on_woken(now - due)
             if now - due > TICK_MS / 1000:
                 self._state.log_disk.on_delay(due, now)
+            if self._ledger_progress.has_advanced():
+                self._state.ledger_disk.on_start(now)
             self._proposals.expire(now)
             self._disk_monitor.check(now)
 
@@ -368,7 +373,9 @@ class ReadyLoop:
     async def _on_ledger_thread(self, call: Callable[..., T], *args: Any) -> T:
         self._state.ledger_disk.on_start(self._loop.time())
         try:
-            return await self._loop.run_in_executor(self._ledger_thread, call, *args)
+            return await self._loop.run_in_executor(
+                self._ledger_thread, self._ledger_progress.call, call, *args
+            )
         finally:
             self._state.ledger_disk.on_end(self._loop.time())
 
@@ -393,6 +400,7 @@ class ReadyLoop:
     def _on_role_change(self, leader: int, role: int) -> None:
         state = self._state
         was_leader = state.role == ROLE_LEADER
+        self._note_election(leader, role)
         if leader != state.raft_leader:
             state.leader_changes += bool(leader)
             state.leader_since = self._loop.time()
@@ -407,13 +415,24 @@ class ReadyLoop:
             self.applier.hurry()
             log.info("this server leads in term %d", state.hard_state.term)
         elif leader:
-            member = state.known_members.find(leader)
-            log.info(
-                "server %s leads in term %d",
-                member.name if member else leader,
-                state.hard_state.term,
-            )
+            log.info("server %s leads in term %d", self._name(leader), state.hard_state.term)
         state.notify_changed()
+
+    def _note_election(self, leader: int, role: int) -> None:
+        state, now = self._state, self._loop.time()
+        name = self._name(state.raft_leader) if state.raft_leader else ""
+        before = Before(state.role, name, state.leader_gone, now - state.leader_heard_at)
+        has_new_term = state.hard_state.term > state.led_term
+        if explanation := explain_change(before, role, has_new_term):
+            log.info("%s", explanation)
+        if leader and has_new_term:
+            if state.led_term:
+                state.elections.append(now)
+            state.led_term = state.hard_state.term
+
+    def _name(self, id: int) -> str:
+        member = self._state.known_members.find(id)
+        return member.name if member else str(id)
 
     def _send(self, messages: list[tuple[int, int, bytes]]) -> None:
         if not messages:

@@ -179,6 +179,9 @@ class RaftReplica:
     async def read_barrier(self) -> None:
         await self._forwarder.read_barrier()
 
+    async def confirm_leadership(self) -> None:
+        await self._forwarder.read_index()
+
     def set_patience(self, patience: Callable[[], int]) -> None:
         """`patience` returns the factor by which timeouts are longer: see `tick_divider`."""
         self._ready_loop.divider.patience_for_workers = patience
@@ -319,6 +322,11 @@ class RaftReplica:
     def leader_changes(self) -> int:
         """How many times this replica has learned of a new leader."""
         return self._state.leader_changes
+
+    def count_elections(self, within_s: float) -> int:
+        """Returns how many new terms have got a leader in the last seconds, up to a limit."""
+        now = self._loop.time()
+        return sum(now - at < within_s for at in self._state.elections)
 
     def _on_hanging(self, seconds: float) -> None:
         """Called on the thread of the `DiskHangLogger`."""

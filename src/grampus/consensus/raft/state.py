@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 
 from grampus.consensus.interfaces import Stopped, error_text
 from grampus.consensus.members import Members
 from grampus.consensus.slow_disk import SlowDiskDetector
 from grampus.storage.wal.record import HardState
 
-#: Role of a leader, as raft-rs numbers it.
-ROLE_LEADER = 2
-#: Seconds after which a call of the ledger counts as hanging: its callers have timed out by then.
+#: Roles, as raft-rs numbers them. The fourth is that of a server during its pre-vote.
+ROLE_FOLLOWER, ROLE_CANDIDATE, ROLE_LEADER = 0, 1, 2
+_MAX_ELECTIONS = 100
+#: A call of the ledger counts as hanging once it has used no processor time for so many seconds.
 LEDGER_HANGING_S = 10.0
 
 
@@ -43,6 +45,9 @@ class ReplicaState:
         self.role = 0
         self.raft_leader = 0
         self.leader_changes = 0
+        #: The last term whose leader was known, and the loop times at which later terms got theirs.
+        self.led_term = 0
+        self.elections = deque[float](maxlen=_MAX_ELECTIONS)
         #: Loop time of the last change of the leader, or of its loss.
         self.leader_since = self._loop.time()
         #: Loop time of the last contact with a leader.

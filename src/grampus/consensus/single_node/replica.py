@@ -109,6 +109,10 @@ class SingleNodeReplica:
         """Returns immediately, as all answered commands are applied. Raises Stopped."""
         self._check_open()
 
+    async def confirm_leadership(self) -> None:
+        """Returns immediately, as there is no other node. Raises Stopped."""
+        self._check_open()
+
     async def wait_until_leader(self) -> None:
         """Returns immediately, as there is no other node. Raises Stopped."""
         self._check_open()

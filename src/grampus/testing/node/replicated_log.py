@@ -222,6 +222,9 @@ class SimLog:
         if not self._leads.is_set() and self._world.rng.random() < 0.3:
             raise NoQuorum("there is no leader")
 
+    async def confirm_leadership(self) -> None:
+        await self.read_barrier()
+
     async def wait_until_leader(self) -> None:
         if not self._stopped:
             await self._leads.wait()
