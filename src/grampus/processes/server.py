@@ -61,6 +61,7 @@ from grampus.server.bootstrap.assembly import PeerOptions
 from grampus.server.bootstrap.identity import ServerIdentity
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
+from grampus.server.diagnostics.loop_blocks import LoopBlocks
 from grampus.server.diagnostics.other_servers import OtherServers
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
@@ -366,9 +367,11 @@ class ClusterNode:
         (registration,) = self._tasks.start(
             lifecycle.keep_registered(self._blob_repair, self._problems, services.gateway_at)
         )
+        loop_blocks = LoopBlocks()
         try:
             await self._tasks.wait_for_failure()
         finally:
+            loop_blocks.stop()
             clear_cancellation()
             on_stop(str(self._tasks.failure or ""))
             self._peers.send_stopping(self._tasks.failure)

@@ -1,0 +1,54 @@
+"""A server names what blocks its event loop, and tells a busy thread from an idle one."""
+
+import logging
+import sys
+import threading
+from types import SimpleNamespace
+
+from grampus.server.diagnostics import loop_blocks
+from grampus.system.thread_progress import ThreadProgress
+from tests import waiting_async
+from tests.looped import looped
+from tests.waiting import PATIENCE, until
+
+
+@looped
+async def test_a_block_is_logged_with_its_route_but_not_its_address(monkeypatch, caplog):
+    seen, describe = threading.Event(), loop_blocks.describe_work
+
+    def sample(frame):
+        if cause := describe(frame):
+            threading.Timer(loop_blocks.LONG_S, seen.set).start()
+        return cause
+
+    def handle(scope):
+        blocks = loop_blocks.LoopBlocks()
+        assert seen.wait(PATIENCE)
+        return blocks
+
+    monkeypatch.setattr(loop_blocks, "describe_work", sample)
+    caplog.set_level(logging.INFO)
+    route = SimpleNamespace(path="/pages/{signature}")
+    blocks = handle({"method": "GET", "path": "/pages/secret", "route": route})
+    await waiting_async.until(lambda: "of processor time, in GET /pages/{signature}" in caplog.text)
+    blocks.stop()
+    assert "secret" not in caplog.text
+
+
+def test_a_command_is_named_by_its_type():
+    module = {"__name__": "grampus.ledger.ledger", "sys": sys}
+    apply = eval("lambda command: sys._getframe()", module)
+    found = loop_blocks.describe_work(apply(SimpleNamespace(value="secret")))
+    assert found == "the command SimpleNamespace (grampus.ledger.ledger.<lambda>)"
+
+
+def test_only_a_call_that_computes_advances():
+    progress, end = ThreadProgress(), threading.Event()
+    thread = threading.Thread(target=progress.call, args=(end.wait, PATIENCE))
+    thread.start()
+    until(progress.has_advanced)
+    until(lambda: not progress.has_advanced())
+    assert thread.is_alive()
+    end.set()
+    thread.join()
+    assert not progress.has_advanced()
