@@ -8,6 +8,7 @@ from fastapi import Path
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import check_rights, packed_for_log
+from grampus.api.definitions.walking import walk
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.plans import Plan, describe_other
 from grampus.api.problems import WRITES, responses
@@ -101,7 +102,7 @@ async def _read_version(backend: Backend, uploads: Uploads, name: str, version: 
 
 async def _member(backend: Backend, workflow: Workflow, each: EarlierMember, by: str) -> Member:
     packed = await packed_for_log(backend, workflow)
-    at, needs = backend.clock.now(), required_apply_version(workflow)
+    at, needs = backend.clock.now(), await walk(required_apply_version, workflow)
     if workflow.service is None:
         return apply_workflow_command(at, workflow.name, needs, packed)
     return ApplyService(at, workflow.name, needs, packed, each.replicas, by)

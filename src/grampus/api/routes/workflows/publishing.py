@@ -20,6 +20,7 @@ from grampus.api.definitions.admission import packed_for_log, receive_definition
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.remarks import remarks_on
+from grampus.api.definitions.walking import walk
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import (
     WRITES,
@@ -220,7 +221,7 @@ async def _member(
 ) -> Member:
     """Returns the command that would publish the definition alone."""
     packed = await packed_for_log(backend, workflow, files)
-    at, needs = backend.clock.now(), required_apply_version(workflow)
+    at, needs = backend.clock.now(), await walk(required_apply_version, workflow)
     if workflow.service is None:
         return apply_workflow_command(at, workflow.name, needs, packed)
     return ApplyService(at, workflow.name, needs, packed, item.replicas, author)

@@ -15,6 +15,7 @@ from fastapi import Response
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import Purpose, admit
+from grampus.api.definitions.walking import walk
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
@@ -94,7 +95,7 @@ async def start_trial(
         at=at,
         run=id,
         workflow=workflow.name,
-        needs=max(required_apply_version(workflow), 2),
+        needs=max(await walk(required_apply_version, workflow), 2),
         packed=packed,
         params=msgspec.json.encode(params),
         request=await asyncio.to_thread(request_hash, workflow, body),
@@ -150,7 +151,7 @@ async def _submit_with_callees(
             why = f'the trial would run your copy of {name}, which start("{name}") avoids'
             uploads.rights.require(name, Role.AUTHOR, why=why)
         workflow, packed = await admit(backend, uploads, definition, purpose)
-        needs = max(required_apply_version(workflow), 2)
+        needs = max(await walk(required_apply_version, workflow), 2)
         callees.append(
             StoreCallee(trial.at, trial.run, workflow.name, needs, packed, b"{}", "", 0, trial.tick)
         )
