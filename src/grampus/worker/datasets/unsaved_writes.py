@@ -47,7 +47,9 @@ def _may_have_written(state: AttemptDatasets) -> bool:
     for name, copy in state.copies.items():
         if (loan := copy.record.loan) is not None and loan.writes:
             folder, opened = loan.locate(), state.opened.get(name)
-            if folder is None or opened is None or find_changes(folder, opened, lambda *_: None):
+            if folder is None or opened is None:
+                return True
+            if find_changes(folder, opened, copy.saved_ns(), lambda *_: None):
                 return True
     return False
 
