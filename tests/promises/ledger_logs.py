@@ -22,6 +22,7 @@ import msgspec
 from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.ledger import Ledger
+from tests import ledger_copies
 
 FOLDER = Path(__file__).parent / "ledger"
 TESTS = Path(__file__).parents[1]
@@ -143,10 +144,30 @@ def logs_of_tests(file, sources=SOURCES):
     ]
 
 
+def inherited(version, logs):
+    """Returns the previous version's logs with the commands that no test sends any more."""
+
+    def tags(log):
+        return {tag_of(command) for entry in log.entries for command in entry}
+
+    def raised(command):
+        tag, *fields = msgspec.msgpack.decode(command)
+        is_newest = tag == "raise-version" and fields[1] == version - 1
+        return encode_command(RaiseVersion(fields[0], version)) if is_newest else command
+
+    missing = tags_of_version(version).difference(*map(tags, logs))
+    return [
+        Log(log.name, [list(map(raised, entry)) for entry in log.entries])
+        for log in read_logs(version - 1)
+        if tags(log) & missing
+    ]
+
+
 def record(version, logs):
     limited = (limited_to(version, log) for log in logs)
     distinct = {msgspec.msgpack.encode(log.entries): log for log in limited}
     chosen = [replay(log) for log in covering(distinct.values())]
+    chosen += [replay(log) for log in inherited(version, chosen)]
     FOLDER.mkdir(exist_ok=True)
     (FOLDER / f"{version}.msgpack.xz").write_bytes(lzma.compress(msgspec.msgpack.encode(chosen)))
     print(f"version {version}: {len(chosen)} of {len(distinct)} logs")
@@ -155,5 +176,6 @@ def record(version, logs):
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as temporary:
         recorded = logs_of_tests(Path(os.environ.get("LEDGER_LOGS", f"{temporary}/logs")))
+    ledger_copies.install()
     for number in sys.argv[1:]:
         record(int(number), recorded)

@@ -16,26 +16,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = [
-    "unit/test_ledger_airflow_waits.py",
-    "unit/test_ledger_assets.py",
-    "unit/test_ledger_catch_up.py",
-    "unit/test_ledger_conditions.py",
-    "unit/test_ledger_dataset_runs.py",
-    "unit/test_ledger_datasets.py",
-    "unit/test_ledger_deployment_rollback.py",
-    "unit/test_ledger_deployments.py::test_a_rollback_happens_once_and_leaves_the_settings_alone",
-    "unit/test_ledger_failed_dags.py",
-    "unit/test_ledger_homes.py",
-    "unit/test_ledger_links.py",
-    "unit/test_ledger_lock_keys.py",
-    "unit/test_ledger_packages.py::test_each_group_has_its_own_pins",
-    "unit/test_ledger_run_warnings.py",
-    "unit/test_ledger_service_addresses.py",
-    "unit/test_ledger_service_preflight.py",
-    "unit/test_records_keeper.py::test_no_race_loses_or_doubles_a_record",
-    "unit/test_records_keeper.py::test_a_reader_keeps_its_version_only_until_records_expire",
-]
+UNRELEASED = []
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """
 import json, sys, msgspec
