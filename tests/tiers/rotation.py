@@ -3,6 +3,7 @@
 A test marked `rotates("kind")` runs with one value of its parameter `kind`, plus the values listed
 in `always`. Its other parameters keep all their values. Within a file, each test starts one variant
 further than the previous one, so a file with several such tests covers every variant in each run.
+If you name several parameters, their combinations take turns.
 """
 
 import os
@@ -27,18 +28,29 @@ def current_turn(root):
     return int(done.stdout[:4], 16) if done.returncode == 0 else 0
 
 
-def left_out(items, turn):
-    """Returns the IDs of the cases that don't run in this turn."""
-    if turn is None:
-        return set()
+def _groups(items):
+    """Returns the lists of cases that take turns with each other."""
     groups = defaultdict(list)
     for item in items:
         if marker := item.get_closest_marker(MARKER):
             others = dict(item.callspec.params)
-            if others.pop(marker.args[0]) not in marker.kwargs.get("always", ()):
+            values = [others.pop(name) for name in marker.args]
+            if values[0] not in marker.kwargs.get("always", ()):
                 groups[item.path, item.originalname, repr(others)].append(item.nodeid)
+    return groups
+
+
+def shares(items):
+    """Returns in what part of all turns each rotating case runs."""
+    return {test: 1 / len(variants) for variants in _groups(items).values() for test in variants}
+
+
+def left_out(items, turn):
+    """Returns the IDs of the cases that don't run in this turn."""
+    if turn is None:
+        return set()
     found, offsets = set(), Counter()
-    for (file, *_), variants in groups.items():
+    for (file, *_), variants in _groups(items).items():
         del variants[(turn + offsets[file]) % len(variants)]
         offsets[file] += 1
         found.update(variants)

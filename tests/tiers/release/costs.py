@@ -75,10 +75,12 @@ def refresh(root, jobs, records):
         elif job.file in markers:
             cases = record.cases.values()
             durations[job.name] = sum(case.cpu for case in cases) * _SECONDS_PER_CPU_SECOND
-            turn = [case for case in cases if case.is_in_turn]
-            cpu, wall = sum(case.cpu for case in turn), sum(case.wall for case in turn)
-            recorded = tuple(sorted(markers[job.file] & RECORDED_MARKERS))
-            costs[job.file] = manifest.Cost(cpu, wall, len(turn), recorded)
+            costs[job.file] = manifest.Cost(
+                cpu=sum(case.share * case.cpu for case in cases),
+                wall=sum(case.share * case.wall for case in cases),
+                cases=round(sum(case.share for case in cases)),
+                markers=tuple(sorted(markers[job.file] & RECORDED_MARKERS)),
+            )
     existing = {file: cost for file, cost in costs.items() if (root / file).exists()}
     (root / MANIFEST).write_text(manifest.render(existing))
     names = sorted(job.name for job in jobs if job.name in durations)

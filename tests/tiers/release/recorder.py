@@ -80,11 +80,11 @@ class FileRecorder:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, items):
-        left_out = rotation.left_out(items, turn=0)
+        shares = rotation.shares(items)
         result = yield
         items.sort(key=lambda item: self._places[item.path])
         for item in items:
-            case = Case(is_in_turn=item.nodeid not in left_out)
+            case = Case(share=shares.get(item.nodeid, 1))
             self._files[file_of(item.nodeid)].cases[item.nodeid] = case
         for record in self._files.values():
             if not record.cases:
@@ -98,7 +98,7 @@ class FileRecorder:
         before = record.cases[item.nodeid]
         record.cases[item.nodeid] = Case("failed", "pytest ended during this test")
         self._records.put(record)
-        self._current = case = Case("passed", is_in_turn=before.is_in_turn)
+        self._current = case = Case("passed", share=before.share)
         cpu, wall = self._cpu_time.seconds(), time.monotonic()
         result = yield
         case.cpu, case.wall = self._cpu_time.seconds() - cpu, time.monotonic() - wall

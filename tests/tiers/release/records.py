@@ -18,8 +18,8 @@ class Case(msgspec.Struct):
     outcome: str = "not run"
     reason: str = ""
     markers: tuple[str, ...] = ()
-    #: False for the rotating variants that the manifest's cost leaves out.
-    is_in_turn: bool = True
+    #: In what part of CI's runs it has its turn.
+    share: float = 1
     cpu: float = 0
     wall: float = 0
 

@@ -9,7 +9,7 @@ from tests.tiers import manifest, selection
 MAKE = ("make", "--no-print-directory", "--silent")
 #: For each minute, Hypothesis tries 25 times as many examples as in CI.
 SOAK = {"SOAK": "1"}
-PLATFORM_FILES = ("-o", "python_files=test_*.py *_test.py check_*.py")
+PLATFORM_FILES = ("-o", "python_files=test_*.py *_test.py platforms/check_*.py")
 #: Reasons for skipping a test that no installation can remove.
 INAPPLICABLE = ("Airflow 2.9 has no", "the emulation of Airflow 2 runs only on")
 
