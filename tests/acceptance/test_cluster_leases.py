@@ -109,6 +109,7 @@ def test_an_attempt_that_lives_outlives_every_change_of_leader(tmp_path: Path) -
         assert "LOST" not in town.cli("run", "story", town.run).stdout
 
 
+@pytest.mark.rotates("how")
 @pytest.mark.parametrize("how", ["kill", "hold"])
 def test_an_attempt_that_is_dead_is_lost_in_bounded_time_under_the_next_leader(
     tmp_path: Path, how: str

@@ -66,6 +66,7 @@ def ground(tmp_path: Path) -> Iterator[Site]:
         yield made
 
 
+@pytest.mark.rotates("fault")
 @pytest.mark.parametrize("fault", ["kill", "hold"])
 def test_a_lock_outlives_its_leader_and_goes_on_when_it_is_given_up(
     ground: Site, fault: str

@@ -85,6 +85,7 @@ def nothing_came_of_it(client: Client) -> None:
     assert client.kv.get("/k").value == b"new"
 
 
+@pytest.mark.rotates("role")
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_its_successor_is_there_when_it_goes_on(ground: Site, role: str) -> None:
     leader = ground.leader()

@@ -37,6 +37,7 @@ def check_reported(ground, reason):
     assert reason in status.stdout + status.stderr
 
 
+@pytest.mark.rotates("method")
 @pytest.mark.parametrize("method", ["__init__", "listen"])
 def test_a_gateway_that_crashes_is_reported_until_it_works(method, tmp_path):
     ground = Ground(tmp_path)

@@ -67,6 +67,7 @@ def test_a_command_warns_only_if_the_original_is_used(run):
     assert "changed its copy of out/new, but `show` uses the original" in warning.text
 
 
+@pytest.mark.rotates("dynamic")
 @both_kinds
 def test_equal_paths_stay_equal(run, client, dynamic):
     ended = run(PATHS)
@@ -74,6 +75,7 @@ def test_equal_paths_stay_equal(run, client, dynamic):
     assert not ended.warnings
 
 
+@pytest.mark.rotates("dynamic")
 @both_kinds
 def test_a_cached_task_warns_once_its_argument_is_used_later(run):
     assert not run("rows = load(); fill_once(rows); show(1)").warnings

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from grampus.domain.run import RunState, TaskState
 from tests.acceptance.node import Ground
 from tests.differential.programs import IDIOMS, generated
@@ -40,22 +42,23 @@ if __name__ == "__main__":
 """
 
 
-def test_idioms_and_generated_programs(tmp_path: Path) -> None:
+@pytest.mark.rotates("other_params")
+@pytest.mark.parametrize("other_params", [False, True])
+def test_idioms_and_generated_programs(tmp_path: Path, other_params: bool) -> None:
     ground, project = Ground(tmp_path), tmp_path / "project"
     project.mkdir()
     path = write(project, "\n".join([*IDIOMS, INNER_TASK, *map(generated, range(3))]))
     with ground.up(), ground.client() as client:
         deployed = ground.cli("deploy", str(project))
         assert deployed.returncode == 0, deployed.stderr
-        for other_params in (False, True):
-            with imported(path) as module:
-                run = client.start("flow", module.OTHER if other_params else {})
-            ended, tasks = client.wait(run, timeout=120), client.tasks(run)
-            failed = [task for task in tasks if task.state is TaskState.FAILED]
-            assert ended.state is RunState.SUCCEEDED, str(failed)
-            names = [task.name for task in tasks if task.state is TaskState.SUCCEEDED]
-            outputs = {name: client.result(run, name) for name in names if is_show(name)}
-            assert shown(outputs) == plain_results(path, other_params)
+        with imported(path) as module:
+            run = client.start("flow", module.OTHER if other_params else {})
+        ended, tasks = client.wait(run, timeout=120), client.tasks(run)
+        failed = [task for task in tasks if task.state is TaskState.FAILED]
+        assert ended.state is RunState.SUCCEEDED, str(failed)
+        names = [task.name for task in tasks if task.state is TaskState.SUCCEEDED]
+        outputs = {name: client.result(run, name) for name in names if is_show(name)}
+        assert shown(outputs) == plain_results(path, other_params)
 
         command = [sys.executable, ground.write("script.py", SCRIPT)]
         done = subprocess.run(command, env=ground.env, capture_output=True, text=True, timeout=60)

@@ -121,7 +121,7 @@ both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dy
 in_turn = pytest.mark.rotates("dynamic")
 
 
-@pytest.mark.rotates("seed")
+@pytest.mark.rotates("seed", "dynamic")
 @pytest.mark.parametrize("seed", range(2 * len(EDITS)))
 @both_kinds
 def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, seed, dynamic):
@@ -208,7 +208,7 @@ def FLOW():
 
 
 @both_kinds
-@pytest.mark.rotates("inner")
+@pytest.mark.rotates("inner", "dynamic")
 @pytest.mark.parametrize("inner", [False, True])
 def test_sub_workflows_continue(project, dynamic, inner):
     run = project.start(f"""

@@ -219,6 +219,7 @@ def test_filter_nest_and_the_ways_there(site, tabs):
 
 
 @pytest.mark.nodejs
+@pytest.mark.rotates("theme")
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_pages_are_accessible(site, tabs, theme):
     two = f"{site.ids['tree-2']}+{site.ids['tree-9']}"
