@@ -35,7 +35,9 @@ print("goes on")
 """
 
 
-@pytest.mark.parametrize("release", ["cef9340", "277d7d1", "ce5ea6d", "09e5bd9", "6317416"])
+@pytest.mark.parametrize(
+    "release", ["cef9340", "277d7d1", "ce5ea6d", "09e5bd9", "6317416", "dd4689c"]
+)
 def test_a_running_task_can_use_grampus_after_an_upgrade(release: str, tmp_path: Path) -> None:
     unpack_program(release, tmp_path)
     today = Path(__file__).parents[2] / "src"
