@@ -46,6 +46,11 @@ def test_no_other_extension_is_called_too_old(installed, version):
     assert missing_raft.describe_old_raft("python") is None
 
 
+def test_sources_that_are_not_installed_accept_any_extension(installed):
+    installed.update({"grampus": None, "grampus-raft": "0.1.0"})
+    assert missing_raft.describe_old_raft("python") is None
+
+
 def test_the_wheel_of_an_earlier_release_is_never_recommended(tmp_path):
     (tmp_path / "grampus_raft-0.1.0-cp311-abi3-linux.whl").touch()
     origin = {"url": (tmp_path / "grampus-0.9.0-any.whl").as_uri()}
