@@ -193,3 +193,5 @@ def test_a_chat_keeps_all_choices_and_the_error_that_ends_its_stream():
     chunks = ({"choices": [{"index": at, "delta": messages[at]}]} for at in (1, 0))
     broken = record({"n": 2}, stream(*chunks, {"error": "full"}))
     assert read_rows(broken, ()).rows == [row | {"output_error": "full"}]
+    refused = record({"n": 2}, stream({"error": "full"}))
+    assert read_rows(refused, ()).rows == [{"input_n": 2, "output": None, "output_error": "full"}]

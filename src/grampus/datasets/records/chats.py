@@ -38,6 +38,8 @@ def read_stream(body: bytes) -> Fields:
         for choice in chunk.get("choices") or ():
             delta = choice.get("delta") or {"content": choice.get("text")}
             _merge(messages.setdefault(_index(choice), {}), delta)
+    if failure and not messages:
+        return {"output": None} | failure
     choices = [{"index": index, "message": each} for index, each in messages.items()]
     return read_choices(choices) | failure
 
