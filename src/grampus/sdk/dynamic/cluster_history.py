@@ -83,7 +83,9 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
 class ClusterHistory:
     def __init__(self, spec: Spec, is_legacy: bool = False) -> None:
         self._spec, self._pid = spec, os.getpid()
-        self.folders = OwnFolders(spec.bundle or "", spec.scratch, spec.source)
+        self.folders = OwnFolders(spec.bundle or "", spec.scratch)
+        if hasattr(spec, "source"):  # A task that 0.4.0 has started lacks both fields.
+            self.folders = self.folders._replace(source=spec.source)
         self.is_legacy = is_legacy
         if not attempt_addresses():
             _exit("the workflow function has no server to connect to yet", REPLAY_EXIT)
