@@ -117,3 +117,14 @@ def test_files_that_cannot_be_opened_make_no_version_even_without_a_holdout(mode
     done = models.update("m", data={"score": 0.9}, unchecked=True)
     assert (done.changed, done.model) == (False, "m@1")
     assert done.reason.startswith("the new model fails: ValueError")
+
+
+def test_load_and_update_warn_of_a_module_that_is_not_stored(models, monkeypatch, capsys):
+    Path("m.pkl").write_bytes(b"cscored\nScored\np0\n(tR.")
+    Path("scored.py").unlink()
+    models.add("m", "m.pkl", alias="prod")
+    Path("scored.py").write_text("class Scored: predict = partial_fit = lambda self, x, y=0: x")
+    monkeypatch.syspath_prepend(Path.cwd())
+    models.load("m")
+    models.update("m", np.ones((1, 1)), np.ones(1), unchecked=True)
+    assert capsys.readouterr().err.count("imports 'scored', which isn't stored") == 2

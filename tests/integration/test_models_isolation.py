@@ -20,7 +20,9 @@ import psutil
 import pytest
 
 from grampus.domain.model import ModelFormat
+from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
 from grampus.sdk.models.loaded import LoadedModel
+from grampus.tasks import secret_values
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.isolation.isolated_model import open_isolated
 from grampus.tasks.models.isolation.own_code import has_own_code
@@ -85,6 +87,7 @@ def project(tmp_path, monkeypatch):
     folder = probe(tmp_path / "project", 100)
     write(folder, "own_shop/__init__.py", "")
     monkeypatch.syspath_prepend(folder / "files")
+    monkeypatch.setenv("PYTHONPATH", str(folder / "files"), prepend=":")  # As in a notebook task.
     yield folder
     for name in [each for each in sys.modules if each.startswith("own_")]:
         del sys.modules[name]
@@ -98,6 +101,7 @@ def model(tmp_path_factory):
 def test_two_versions_and_the_caller_each_keep_their_modules(project, tmp_path, capsys):
     before = importlib.import_module("own_shop.probe")
     write(project, "own_unstored.py", "RATE = 7")
+    write(project, "own_plain/rates.py", "RATE = 8")
     versions = [load(probe(tmp_path / str(rate), rate)) for rate in (2, 3)]
     in_thread = "ThreadPoolExecutor().submit(importlib.import_module, 'own_shop.late').result()"
     for code in ("RATE", "late()", f"{in_thread}.RATE"):
@@ -106,6 +110,8 @@ def test_two_versions_and_the_caller_each_keep_their_modules(project, tmp_path, 
     assert capsys.readouterr().err == ""
     assert ask(versions[0], "__import__('own_unstored').RATE") == 7
     assert "imports 'own_unstored', which isn't stored with it" in capsys.readouterr().err
+    assert ask(versions[0], "importlib.import_module('own_plain.rates').RATE") == 8
+    assert "imports 'own_plain.rates', which isn't stored" in capsys.readouterr().err
     with pytest.raises(ModuleNotFoundError, match="own_nowhere"):
         ask(versions[0], "__import__('own_nowhere')")
 
@@ -165,6 +171,23 @@ def test_a_version_without_code_needs_no_process(tmp_path):
     assert not has_own_code(version(tmp_path, ModelFormat.ONNX, "m.pkl"))
 
 
+@pytest.mark.parametrize("protocol", range(6))
+def test_a_version_without_code_warns_of_the_callers_modules(project, tmp_path, capsys, protocol):
+    def warned(kind):
+        warn_of_unstored_modules(version(tmp_path, kind, "m.pkl"))
+        return [line.split("'")[1] for line in capsys.readouterr().err.splitlines()]
+
+    step = importlib.import_module("own_shop.probe").late
+    write(tmp_path, "m.pkl", pickle.dumps([np.ones(1), step], protocol))
+    write(tmp_path, "MLmodel", "flavors:\n  python_function:\n    loader_module: own_helper\n")
+    assert warned(ModelFormat.SKLEARN) == ["own_shop"]
+    assert warned(ModelFormat.MLFLOW) == ["own_helper", "own_shop"]
+    write(tmp_path, "own_shop/probe.py", "")
+    assert warned(ModelFormat.SKLEARN) == []
+    write(tmp_path, "m.pkl", b"c__main__\nNet\np0\n.")
+    assert warned(ModelFormat.SKLEARN) == ["__main__"]
+
+
 def test_errors_keep_their_classes(model, project):
     with pytest.raises(WrongInput, match="code"):
         model.predict({"other": 1})
@@ -183,6 +206,10 @@ def test_the_model_shares_the_callers_surroundings(model, tmp_path, monkeypatch,
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SHOP", "open")
     assert ask(model, "os.getcwd() + os.environ['SHOP']") == f"{tmp_path}open"
+    monkeypatch.setattr(secret_values, "_held", secret_values.SecretValues({"secrets.key": "k"}))
+    assert (
+        ask(model, "importlib.import_module('grampus.sdk.context').held().secrets()['key']") == "k"
+    )
     monkeypatch.delenv("SHOP")
     assert not ask(model, "'SHOP' in os.environ")
     for count in (600_000, 1):

@@ -262,3 +262,10 @@ def test_names_for_columns(folder: Path) -> None:
         assert signature.inputs == (Tensor("X", datatype, (-1, 2), ("hour", "wind")),)
     assert "allowed: 2 names" in refusal("m.onnx", columns=["hour"])
     assert "a name occurs twice" in refusal("m.onnx", columns=["hour", "hour"])
+
+
+@pytest.mark.parametrize("content", [b"cown_net\nNet\np0\n.", b"\x80\x02]qccown_net\nNet\nqda."])
+def test_a_pickle_with_an_old_protocol_brings_its_modules(folder: Path, content: bytes) -> None:
+    (folder / "m.pkl").write_bytes(content)
+    (folder / "own_net.py").write_text("class Net: ...")
+    assert paths(prepare("m.pkl")) == {"m.pkl", "own_net.py"}

@@ -383,6 +383,7 @@ class Models:
         from grampus.tasks.failure import TaskFailure
 
         with needs_extra("models.load", "serving"):
+            from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
             from grampus.sdk.models.loaded import LoadedModel
             from grampus.tasks.models.isolation.isolated_model import open_isolated
 
@@ -392,6 +393,7 @@ class Models:
             manifest = write_files(self._transport, found, folder / "files", IGNORE)
             (folder / "manifest.json").write_bytes(manifest.content())
             opened = LoadedModel(open_isolated(folder))
+            warn_of_unstored_modules(folder)
         except BaseException as error:
             shutil.rmtree(folder, ignore_errors=True)
             if isinstance(error, TaskFailure):

@@ -8,8 +8,7 @@ from pathlib import Path
 
 from grampus.sdk.models.formats.code_files import own_module_files
 from grampus.sdk.models.formats.mlflow_folder import MlflowModel
-from grampus.sdk.models.formats.pickle_file import read_pickle_facts
-from grampus.sdk.models.formats.skops_file import SKOPS, read_skops_facts
+from grampus.sdk.models.formats.named_modules import mlflow_modules
 from grampus.sdk.models.model_files import SourceFile
 
 #: MLflow puts the modules of `code_paths` into this folder.
@@ -22,10 +21,7 @@ def missing_modules(
     """Returns the files of the user's modules that the model imports, and that MLflow hasn't saved
     with it. `paths`: the files in `folder`. `other`: where modules are searched after `folder`."""
     modules = {model.script.removesuffix(".py")} if model.script in paths else set()
-    for path in paths:
-        if "/" not in path.removeprefix("data/") and path.endswith((".pkl", SKOPS)):
-            read = read_skops_facts if path.endswith(SKOPS) else read_pickle_facts
-            modules.update(read(folder / path).modules)
+    modules |= mlflow_modules(folder, paths) - {"__main__"}
     saved = {_top_module(path.removeprefix(_CODE)) for path in paths if path.startswith(_CODE)}
     _, files = own_module_files(modules - saved, folder, other)
     return [

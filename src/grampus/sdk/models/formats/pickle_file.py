@@ -23,7 +23,7 @@ _NAME = rb"([A-Za-z_][\w.]{0,254})"
 #: an earlier text, and the instruction to import. Before each name is its length. Pickles before
 #: protocol 4, of 2018, are not searched for imports.
 _IMPORT = re.compile(
-    rb"(?=\x8c(.)" + _NAME + rb"\x94?(?:\x95.{8})?(?:\x8c(.)" + _NAME + rb"|h.|j.{4})\x94?\x93)",
+    rb"\x8c(?=(.)" + _NAME + rb"\x94?(?:\x95.{8})?(?:\x8c(.)" + _NAME + rb"|h.|j.{4})\x94?\x93)",
     re.DOTALL,
 )
 #: Matches the version of scikit-learn, after the length of its text.

@@ -24,6 +24,7 @@ from grampus.sdk.models.formats.code_files import (
 from grampus.sdk.models.formats.examples import EXAMPLE_PATH, translate_mlflow_example
 from grampus.sdk.models.formats.mlflow_code import missing_modules, python_note
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL, check_inner_folder, read_mlmodel
+from grampus.sdk.models.formats.named_modules import old_pickle_modules
 from grampus.sdk.models.formats.pickle_file import PickleFacts, read_pickle_facts
 from grampus.sdk.models.formats.skops_file import SKOPS, read_skops_facts, with_stable_numbers
 from grampus.sdk.models.model_files import SourceFile, display, list_model_files, source_file
@@ -166,7 +167,8 @@ def from_pickle(
             " import: define it in a module, import it from there, and save the model again"
         )
         raise InvalidInput([Problem(text, display(path))])
-    names, found = own_module_files(facts.modules, folder, modules)
+    named = {*facts.modules, *old_pickle_modules(path)} - {"__main__"}
+    names, found = own_module_files(sorted(named), folder, modules)
     others = [module for module in facts.modules if module not in names]
     versions = {"scikit-learn": facts.sklearn, "skops": facts.skops}
     known = {name: version for name, version in versions.items() if version}

@@ -68,6 +68,13 @@ def _serve_others(listener: Listener, calls: _Calls) -> None:
         threading.Thread(target=calls.answer, args=(_accept(listener),), daemon=True).start()
 
 
+def describe_unstored(module: str, path: str) -> str:
+    return (
+        f"warning: the model imports {module!r}, which isn't stored with it, so it uses {path}."
+        " To store it, add the model again with --include"
+    )
+
+
 class _ProjectFinder:
     """Finds a module in the caller's project only if it is nowhere else, and warns about it. The
     order of `sys.path` isn't enough: any module wins over a folder without `__init__.py`."""
@@ -79,15 +86,15 @@ class _ProjectFinder:
         sys.meta_path.insert(sys.meta_path.index(PathFinder), self)
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        if path is not None or not (callers := PathFinder.find_spec(name, self._folders)):
+        if isinstance(path, list):  # Only a package without `__init__.py` can be in both places.
             return None
-        found = PathFinder.find_spec(name, [x for x in sys.path if x not in self._folders])
+        places = list(sys.path if path is None else path)
+        project = [os.path.join(folder, *name.split(".")[:-1]) for folder in self._folders]
+        if not (callers := PathFinder.find_spec(name, [x for x in places if x in project])):
+            return None
+        found = PathFinder.find_spec(name, [x for x in places if x not in project])
         if found is None and callers.origin and threading.get_ident() not in self.reading:
-            print(
-                f"warning: the model imports {name!r}, which isn't stored with it, so it uses"
-                f" {callers.origin}. To store it, add the model again with --include",
-                file=sys.stderr,
-            )
+            print(describe_unstored(name, callers.origin), file=sys.stderr)
         return found
 
 

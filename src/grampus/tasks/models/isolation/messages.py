@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 import cloudpickle
 
 from grampus.tasks.failure import TaskFailure, one_line
+from grampus.tasks.secret_values import SecretValues, held, hold
 from grampus.tasks.user_traceback import user_traceback
 
 STOP = b"."
@@ -43,16 +44,19 @@ class Surroundings(NamedTuple):
 
     cwd: str
     variables: dict[str, str]
+    #: Those of `context()`.
+    secrets: SecretValues
 
     @classmethod
     def here(cls) -> Surroundings:
         try:
-            return cls(os.getcwd(), os.environ.copy())
+            return cls(os.getcwd(), os.environ.copy(), held())
         except FileNotFoundError:
-            return cls("", os.environ.copy())
+            return cls("", os.environ.copy(), held())
 
     def apply(self, before: Surroundings) -> None:
         """Applies only what the caller has changed, so that the model's own settings stay."""
+        hold(self.secrets)
         if self.cwd and self.cwd != before.cwd:
             os.chdir(self.cwd)
         for name in before.variables.keys() - self.variables.keys():
