@@ -221,6 +221,7 @@ def shell(command: str):
 
 ALL_CHANGES = CHANGES | {
     "mapped": write_mapped,
+    "cached by a library": shell("echo index > __pycache__/flow.nbi"),
     "folder linked": link_folder,
     "replaced": lambda at: (at / "steps/run.sh").rename(at / "flow.py"),
     "copied with its time": shell("cp -p next.py flow.py"),
@@ -295,8 +296,8 @@ def compile_later(module: Path) -> Path:
 async def test_a_compiled_file_lasts_until_it_is_damaged(kind, source, store) -> None:
     path = await store.take(source, EVER)
     compiled = compile_later(Path(path, "flow.py"))
-    write(path, "__pycache__/flow.txt")
-    (compiled.parent / "folder").mkdir()
+    write(path, "__pycache__/flow.pyc.1234")
+    (compiled.parent / "folder.pyc").mkdir()
     await release(store, path, source, "imports")
     assert store._history.never_writes(source.path, "imports")
     assert await store.take(source, now()) == path

@@ -121,6 +121,7 @@ def repair(source: str, target: str, paths: set[str]) -> None:
     """Restores these paths of a copy, which start with "/". Raises TreeModified, OSError."""
     # All sources have the same time, so Python wouldn't notice a stale compiled file.
     compiled = {f"{path.rpartition('/')[0]}/{_CACHE}" for path in paths if path.endswith(".py")}
+    compiled |= {path.rpartition("/")[0] for path in paths if f"/{_CACHE}/" in path}
     restored: list[str] = []
     for path in sorted(paths | compiled, key=lambda path: path.split("/")):
         if restored and path.startswith(f"{restored[-1]}/"):

@@ -60,7 +60,7 @@ class CheckedTree:
         changes = self._watch.changes()
         if not changes:
             return changes
-        return frozenset(path for path in changes if not _parent(path).endswith(f"/{COMPILED}"))
+        return frozenset(path for path in changes if not _is_from_python(path))
 
     def check_now(self, since: Since) -> bool | None:
         """Like `check`, but returns None where that would hold up the event loop."""
@@ -165,6 +165,9 @@ class CheckedTree:
     def _sift_compiled(self, folder: str) -> None:
         for name in os.listdir(self.path + folder):
             path = f"{folder}/{name}"
+            # Such a file can't just be deleted: unlike Python, its writer may depend on it.
+            if not _is_from_python(path) and self._read_at > -math.inf:
+                raise _Differs(path)
             with suppress(OSError):
                 if self._is_compiled_well(path):
                     continue
@@ -192,6 +195,12 @@ class CheckedTree:
 
 def _parent(path: str) -> str:
     return path.rpartition("/")[0]
+
+
+def _is_from_python(path: str) -> bool:
+    """Python writes a compiled file as `NAME.pyc.NUMBER` first."""
+    folder, _, name = path.rpartition("/")
+    return folder.endswith(f"/{COMPILED}") and "pyc" in name.split(".")[1:]
 
 
 def _crc(path: str, size: int) -> int:
