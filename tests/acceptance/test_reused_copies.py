@@ -138,10 +138,18 @@ def test_no_task_changes_what_the_next_one_gets(user, reused):
         command += "{ test -w a.txt || chmod -R u+w .; } && OLD=$(mktemp -d) && cp -a . $OLD"
         command += f" && {change} && touch -h -r $OLD/a.txt a.txt && touch -r $OLD ."
         user.run_in(reused, command)
-        if reused == "environment":
+        if reused == "environment" and name == "new file":  # Packages do that themselves.
+            assert not user.last.warnings
+        elif reused == "environment":
             assert "its Python environment changed" in user.last.warnings[0].text
         assert user.run_in(reused, SHOW) == ORIGINAL, name
         assert reused == "model" or not user.last.warnings
+
+
+def test_a_package_that_a_task_adds_is_removed_with_a_warning(user):
+    folder = user.run("environment", "mkdir ../more && touch ../more/x.py && pwd")
+    assert "site-packages/more)" in user.last.warnings[0].text
+    assert user.run("environment", "test -e ../more || pwd") == folder
 
 
 def test_a_change_in_one_environment_reaches_no_other(user):

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import hashlib
 import os
+import shutil
 import subprocess
 import sys
 from functools import partial
@@ -18,6 +21,7 @@ from grampus.domain.definition.requirements import canonical_lines
 from grampus.tasks.installer.variables import installer_environment
 from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments import environments as environments_module
+from grampus.worker.staging.environments.cached_wheels import _find_faults
 from grampus.worker.staging.environments.environment_build import (
     EnvironmentFailed,
 )
@@ -178,3 +182,45 @@ async def test_an_offline_worker_refuses_only_a_changed_cache(tmp_path: Path, ha
         await install(3)
     run_cache_command(env, tmp_path, "clean", "whale")
     await install(3)
+
+
+@looped
+async def test_overlapping_tasks_that_add_files_take_turns_on_two_copies(tmp_path: Path) -> None:
+    requires = canonical_lines([make_wheel(tmp_path, "whale", "").name])
+    environments, tables, earlier = made(tmp_path), [], ""
+    for _ in range(4):
+        while (environment := environments.acquire(requires)) is None:
+            await environments.make(requires, tmp_path)
+        claim, seal = environments.claim(requires, "")
+        assert seal.check()
+        assert all(table.exists() for table in tables[-1:])
+        tables.append(Path(environment.python).with_name("table"))
+        tables[-1].touch(exist_ok=False)
+        assert not seal.check()
+        environments.release(earlier)
+        earlier = claim
+    assert tables[:2] == tables[2:]
+
+
+@looped
+async def test_a_cached_wheel_that_uv_cannot_install_is_fetched_again(tmp_path: Path) -> None:
+    wheel = make_wheel(tmp_path, "whale", "").name
+    env = {**made(tmp_path)._env, "UV_CACHE_DIR": str(tmp_path / "uv"), "UV_OFFLINE": "0"}
+    environments = Environments(tmp_path / "online", env, SystemClock())
+    await environments.make(canonical_lines([wheel]), tmp_path)
+    for number, damage in enumerate([lambda at: (at / "METADATA").write_text(""), shutil.rmtree]):
+        (info,) = (tmp_path / "uv").glob("archive-v*/*/whale-*")
+        damage(info)
+        requires = canonical_lines([wheel, f"--constraint x>{number}"])
+        await environments.make(requires, tmp_path)
+        assert environments.has(requires)
+
+
+def test_a_wheel_may_be_signed_and_use_a_stronger_hash(tmp_path: Path) -> None:
+    (info := tmp_path / "whale-1.dist-info").mkdir()
+    digest = base64.urlsafe_b64encode(hashlib.sha512(b"song").digest()).decode()
+    (info / "RECORD").write_text(f"whale.py,sha512={digest},4")
+    (info / "RECORD.jws").touch()
+    for text, faults in (("song", []), ("bark", ["whale.py"])):
+        (tmp_path / "whale.py").write_text(text)
+        assert list(_find_faults(info)) == faults

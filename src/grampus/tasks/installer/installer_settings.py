@@ -142,7 +142,7 @@ def _uv_index_source(env: Mapping[str, str]) -> str:
 
 def is_uv_offline(env: Mapping[str, str]) -> bool:
     """Returns True if a variable or a `uv.toml` keeps uv away from the network."""
-    return bool(env.get("UV_OFFLINE") or _find_uv_setting(env, ("offline",)))
+    return _is_true(env.get("UV_OFFLINE", "")) or bool(_find_uv_setting(env, ("offline",)))
 
 
 def _find_uv_setting(env: Mapping[str, str], keys: Collection[str]) -> str:

@@ -53,6 +53,7 @@ class _Kept(Struct):
     used_at: int
     users: int = 0
     stamp: str = ""
+    former_name: str = ""
 
 
 class KeptFolders:
@@ -111,9 +112,20 @@ class KeptFolders:
     def retire(self, name: str) -> None:
         """Gives a folder to no further attempt."""
         kept = self._kept.pop(name)
+        kept.former_name = name
         self._retired[kept.path.name] = kept
         with suppress(OSError):
             (kept.path / _MARK).unlink()
+
+    def unused_retired(self, name: str) -> list[Path]:
+        """Returns the retired folders that had this name, and have no user."""
+        return [x.path for x in self._retired.values() if x.former_name == name and not x.users]
+
+    def reinstate(self, path: Path) -> None:
+        """Gives a retired folder its name back. Raises OSError."""
+        kept = self._retired[path.name]
+        self.add(kept.former_name, path, kept.size, kept.stamp)
+        del self._retired[path.name]
 
     def acquire(self, claim: str) -> Path | None:
         """Returns a folder and adds a user, or None if there is no such folder."""

@@ -9,6 +9,7 @@ import threading
 from collections.abc import Collection
 from contextlib import suppress
 
+from grampus.worker.process.file_tree import remove
 from grampus.worker.process.tree_stamp import tree_stamp
 from grampus.worker.staging.checks.contents import COMPILED
 from grampus.worker.staging.checks.watch import Watch
@@ -25,24 +26,58 @@ class SealedFolder:
         self._checking = threading.Lock()
         #: A path that has changed, relative to the top; "." if it isn't known which.
         self.difference = ""
+        #: The new files and folders, if they are the only difference.
+        self.added: frozenset[str] = frozenset()
+        self._may_clean = False
 
     def is_untouched(self) -> bool:
         """Returns True if `check` would. It doesn't block."""
         # In this order, because a check in a thread takes the changes before it looks at them.
         is_quiet = self._foreign(self._watch.changes()) == []
-        return is_quiet and not self._checking.locked() and not self.difference
+        return is_quiet and not (self._checking.locked() or self.difference or self.added)
+
+    def clean_later(self) -> None:
+        """Lets the next check remove what was `added`. Nobody may use the folder until then."""
+        self._may_clean, self.difference = True, ""
 
     def check(self) -> bool:
         """Returns True if nothing has changed. It blocks. The first check may raise OSError."""
         with self._checking:
             if not self.stamp:
                 _separate_links(self._path)
-            if not self.difference and (touched := self._foreign(self._watch.take())) != []:
-                found = tree_stamp(self._path, self._own, self._watch.add_folder)
-                self.stamp = self.stamp or found
-                if not found or found != self.stamp:
-                    self.difference = min(touched or [""]).lstrip("/") or "."
+            if self._may_clean:
+                self._clean()
+            if self.added or not self.difference:
+                self._compare()
             return not self.difference
+
+    def _compare(self) -> None:
+        touched = self._foreign(self._watch.take())
+        if touched == [] and (self.difference or not self.added):
+            return
+        found = tree_stamp(self._path, self._own, self._watch.add_folder)
+        self.stamp = self.stamp or found
+        if found and found == self.stamp:
+            self.difference, self.added = "", frozenset()
+            return
+        paths = self.added.union(touched or (), self._foreign(self._watch.changes()) or ())
+        self.added = paths if self._is_same_without(paths) else frozenset()
+        self.difference = min(touched or paths or [""]).lstrip("/") or "."
+
+    def _is_same_without(self, paths: frozenset[str]) -> bool:
+        if not self.stamp or not paths or "" in paths:
+            return False
+        return tree_stamp(self._path, paths.union(self._own)) == self.stamp
+
+    def _clean(self) -> None:
+        self._may_clean = False
+        if self._is_same_without(self.added):  # So no folder has become a link.
+            for path in sorted(self.added):
+                with suppress(OSError):
+                    try:
+                        os.unlink(self._path + path)
+                    except IsADirectoryError:
+                        remove(self._path + path)
 
     def _foreign(self, changes: frozenset[str] | None) -> list[str] | None:
         if changes is None:

@@ -13,10 +13,15 @@ def describe_changed_bundle(path: str) -> str:
     )
 
 
+def are_inside_packages(added: frozenset[str]) -> bool:
+    """Such files get no warning, because packages generate them, and users can't prevent that."""
+    return bool(added) and all("/" in path.partition("/site-packages/")[2] for path in added)
+
+
 def describe_changed_environment(path: str) -> str:
     return (
         f"its Python environment changed while it ran{_example(path)}, and other tasks share it."
-        " Later tasks get a new one. List packages in `requires`, and write files elsewhere"
+        " Later tasks get the original. List packages in `requires`, and write files elsewhere"
     )
 
 

@@ -12,6 +12,7 @@ import os
 import struct
 import termios
 import threading
+import time
 from functools import cache
 from pathlib import Path
 
@@ -23,6 +24,8 @@ _ATTRIB, _OVERFLOW, _REMOVED, _DONT_FOLLOW = 0x4, 0x4000, 0x8000, 0x2000000
 _FOLDER_EVENTS = 0x2 | _ATTRIB | 0x8 | 0x40 | 0x80 | 0x100 | 0x200 | 0x400 | 0x800
 _EVENT = struct.Struct("iIII")
 _SMALLEST_DEFAULT_LIMIT = 8192
+#: When watches run out, those of trees that nobody has asked about for so long are freed.
+IDLE_S = 60.0
 _lock = threading.RLock()
 
 
@@ -36,10 +39,12 @@ class Watch:
             self._kernel = _inotify()
         self._numbers: set[int] = set()
         self._changes: set[str] | None = None
+        self.asked_at = time.monotonic()
 
     def changes(self) -> frozenset[str] | None:
         """Returns the paths that may have changed, or None if they aren't known."""
         with _lock:
+            self.asked_at = time.monotonic()
             self._kernel.read_events()
             return None if self._changes is None else frozenset(self._changes)
 
@@ -55,8 +60,12 @@ class Watch:
 
     def add_folder(self, path: str) -> None:
         """Watches a folder's entries. Half of the user's watches are left to other programs."""
-        if not self._add(path, _FOLDER_EVENTS, self._kernel.limit // 2):
-            self.stop()
+        most = self._kernel.limit // 2
+        with _lock:
+            if self._changes is not None and len(self._kernel.places) >= most:
+                self._kernel.free_idle()
+            if not self._add(path, _FOLDER_EVENTS, most):
+                self.stop()
 
     def add_file(self, path: str) -> None:
         """Notices a new hard link, which the file's folder doesn't, while watches are plentiful."""
@@ -72,6 +81,7 @@ class Watch:
             if number < 0:
                 return False
             self._numbers.add(number)
+            kernel.watches.add(self)
             kernel.places.setdefault(number, {})[self] = path
             return True
 
@@ -80,6 +90,7 @@ class Watch:
         kernel = self._kernel
         with _lock:
             self._changes = None
+            kernel.watches.discard(self)
             while self._numbers:
                 number = self._numbers.pop()
                 del kernel.places[number][self]
@@ -95,6 +106,8 @@ class Watch:
 
     def on_removed(self, number: int) -> None:
         self._numbers.discard(number)
+        if not self._numbers:
+            self._kernel.watches.discard(self)
 
 
 class _Inotify:
@@ -106,10 +119,17 @@ class _Inotify:
         self.fd: int = self.libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         #: By the kernel's number: who watches that folder or file, and its path in their tree.
         self.places: dict[int, dict[Watch, str]] = {}
+        self.watches: set[Watch] = set()
         try:
             self.limit = int(Path("/proc/sys/fs/inotify/max_user_watches").read_text())
         except (OSError, ValueError):
             self.limit = _SMALLEST_DEFAULT_LIMIT
+
+    def free_idle(self) -> None:
+        """Unused environments stay for a week, and would leave no watches for those in use."""
+        oldest = min(self.watches, key=lambda watch: watch.asked_at, default=None)
+        if oldest is not None and time.monotonic() - oldest.asked_at > IDLE_S:
+            oldest.stop()
 
     def read_events(self) -> None:
         """Reads only what is queued now, because attempts keep adding events."""
@@ -122,7 +142,7 @@ class _Inotify:
             number, mask, _, length = _EVENT.unpack_from(data, at)
             at += _EVENT.size + length
             if mask & _OVERFLOW:
-                for watch in {watch for watches in self.places.values() for watch in watches}:
+                for watch in list(self.watches):
                     watch.stop()
             elif mask & _REMOVED:
                 for watch in self.places.pop(number, {}):

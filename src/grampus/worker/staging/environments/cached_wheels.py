@@ -11,6 +11,7 @@ import csv
 import hashlib
 import logging
 import os
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -22,6 +23,11 @@ from grampus.worker.staging.environments.environment_build import EnvironmentFai
 from grampus.worker.staging.environments.installer_cache import find_cache, run_cache_command
 
 log = logging.getLogger("grampus.worker")
+
+_REFUSED = re.compile(r"Failed to install: (\w[\w.]*)-([^-\s]+)-\S+\.whl")
+#: The list and its signatures have no hashes.
+_UNLISTED = ("RECORD", "RECORD.jws", "RECORD.p7s")
+_ALGORITHMS = {each for each in hashlib.algorithms_guaranteed if not each.startswith("shake")}
 
 
 class CachedWheels:
@@ -57,6 +63,22 @@ class CachedWheels:
                 are_intact = False
         return are_intact
 
+    def remove_refused(self, output: str) -> bool:
+        """Returns True if uv has failed to install a wheel that was damaged in its cache, and
+        is removed now. `output` is uv's. Raises EnvironmentFailed."""
+        if (refused := _REFUSED.search(output)) is None:
+            return False
+        package, version = refused.groups()
+        name = _normalize(f"{package}-{version}.dist-info")
+        infos = [info for info in self.list() if _normalize(info.name) == name]
+        damaged = {info: min(faults) for info in infos if (faults := _find_faults(info))}
+        for info, file in damaged.items():
+            self._remove(info, file)
+        if not infos and not is_uv_offline(self._env):  # Even its list is gone.
+            run_cache_command(self._env, self._folder, "clean", "--force", package)
+            return True
+        return bool(damaged)
+
     def _remove(self, info: Path, file: str) -> None:
         wheel, package = info.parent, info.name.partition("-")[0]
         problem = f"{wheel / file} in uv's cache isn't what its package lists"
@@ -71,6 +93,10 @@ class CachedWheels:
         remove(str(wheel))
 
 
+def _normalize(name: str) -> str:
+    return name.lower().replace(".", "_")
+
+
 def _find_faults(info: Path) -> dict[str, str]:
     """Returns the files that differ from a wheel's RECORD, with their hashes; "" if missing."""
     try:
@@ -82,19 +108,20 @@ def _find_faults(info: Path) -> dict[str, str]:
     for folder, _, files in os.walk(info.parent):
         names.update(os.path.relpath(f"{folder}/{name}", info.parent) for name in files)
     faults = {}
-    for name in sorted(names - {f"{info.name}/RECORD"}):
+    for name in sorted(names - {f"{info.name}/{each}" for each in _UNLISTED}):
         if COMPILED not in name.split("/"):
-            found = _hash(info.parent / name)
+            algorithm = listed.get(name, "").partition("=")[0]
+            found = _hash(info.parent / name, algorithm if algorithm in _ALGORITHMS else "sha256")
             if not found or found != listed.get(name):
                 faults[name] = found
     return faults
 
 
-def _hash(path: Path) -> str:
+def _hash(path: Path, algorithm: str) -> str:
     """Returns a file's hash as RECORD has it, or "" if it can't be read."""
     try:
         with path.open("rb") as file:
-            digest = hashlib.file_digest(file, "sha256").digest()
+            digest = hashlib.file_digest(file, algorithm).digest()
     except OSError:
         return ""
-    return "sha256=" + base64.urlsafe_b64encode(digest).decode().rstrip("=")
+    return f"{algorithm}=" + base64.urlsafe_b64encode(digest).decode().rstrip("=")

@@ -38,6 +38,7 @@ from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.staging.blob_transfer import SendRequest
 from grampus.worker.staging.checks.sealed_folder import SealedFolder
 from grampus.worker.staging.checks.warnings import (
+    are_inside_packages,
     describe_changed_environment,
     describe_changed_model,
 )
@@ -77,11 +78,16 @@ class Dependencies(Struct, frozen=True):
         seals = self.environment_seal, self.model_seal
         return all(seal is None or seal.is_untouched() for seal in seals)
 
+    def check(self) -> bool:
+        """Returns False if a program has changed one of the two. It blocks."""
+        return all(seal.check() for seal in (self.environment_seal, self.model_seal) if seal)
+
     def describe_changes(self) -> list[str]:
         """Returns a warning for each of the two that a program has changed. It blocks."""
         warnings = []
-        if self.environment_seal is not None and not self.environment_seal.check():
-            warnings.append(describe_changed_environment(self.environment_seal.difference))
+        seal = self.environment_seal
+        if seal is not None and not seal.check() and not are_inside_packages(seal.added):
+            warnings.append(describe_changed_environment(seal.difference))
         if self.model_seal is not None and not self.model_seal.check():
             warnings.append(describe_changed_model(self.model_seal.difference))
         return warnings
@@ -162,7 +168,7 @@ class SharedFolders:
         """Like `take_now`, but looks for changes where that gives up."""
         while (taken := self._acquire(invocation, task, since)) is not None:
             try:
-                if not await asyncio.to_thread(taken.describe_changes):
+                if await asyncio.to_thread(taken.check):
                     await self.environments.save_stamps()
                     return taken
             except BaseException:

@@ -118,10 +118,9 @@ class Environments:
             self._seals[path] = _seal(path, self._kept.stamp(name))
         # The Python from which it was made may be gone too.
         if self._seals[path].difference or not os.path.exists(interpreter(path)):
-            log.warning("the environment %s has changed, so it is made again", path)
-            self._seals.pop(path).close()
-            self._kept.retire(name)
-            return None
+            path = self._replace(name, path)
+            if path is None:
+                return None
         self._kept.acquire(name)
         try:
             if path not in self._connected:
@@ -132,6 +131,21 @@ class Environments:
         except BaseException:
             self._kept.release(name)
             raise
+
+    def _replace(self, name: str, changed: Path) -> Path | None:
+        """Returns an unused copy of an environment that only has to be cleaned, if there is one.
+        Some packages write a file beside their code whenever they are imported."""
+        self._kept.retire(name)
+        if not self._seals[changed].added:
+            self._seals.pop(changed).close()
+        for path in self._kept.unused_retired(name):
+            seal = self._seals.get(path)
+            if seal is not None and seal.added and os.path.exists(interpreter(path)):
+                self._kept.reinstate(path)
+                seal.clean_later()
+                return path
+        log.warning("the environment %s has changed, so it is made again", changed)
+        return None
 
     def claim(self, requires: Sequence[str], variant: str) -> tuple[str, SealedFolder]:
         """Returns the claim and the seal of the environment that `acquire` has just returned."""
@@ -326,13 +340,19 @@ class Environments:
         self, folder: Path, requires: Sequence[str], source: Path | None, fill: _Fill
     ) -> Pins | None:
         """Starts over if it may have taken a changed package from uv's cache."""
-        for _ in range(_MAX_TRIES):
+        for tries in range(_MAX_TRIES):
             before = await asyncio.to_thread(self._wheels.list)
             build = Build(folder, requires, source, self._env)
-            await build.create()
-            pins = await fill(build, folder)
-            if await asyncio.to_thread(self._wheels.were_intact, folder, before):
-                return pins
+            try:
+                await build.create()
+                pins = await fill(build, folder)
+            except EnvironmentFailed as error:
+                is_last = tries == _MAX_TRIES - 1
+                if is_last or not await asyncio.to_thread(self._wheels.remove_refused, error.log):
+                    raise
+            else:
+                if await asyncio.to_thread(self._wheels.were_intact, folder, before):
+                    return pins
             await _remove(folder)
         raise EnvironmentFailed("packages keep changing in uv's cache: check the worker's disk")
 
