@@ -41,11 +41,20 @@ def switch():
     subprocess.run(["cp", "-p", "pair/b.txt", "pair/a.txt"], check=True)
     return Path("pair/a.txt")
 
+def read_table():
+    import whale
+    print(whale.table, whale.table.read_text())
+
 def large():
     return "x" * 3_000_000
 
 def distinct(text):
     print(set(text))
+"""
+WHALE = """\
+from pathlib import Path
+table = Path(__file__).parent / "pair/table"
+table.touch(exist_ok=False)
 """
 RUN = "printenv COMMAND | sh"
 IN_ENVIRONMENT = f"cd $VIRTUAL_ENV/lib/*/site-packages/pair && {RUN}"
@@ -112,7 +121,7 @@ class User:
 def user(tmp_path_factory):
     ground = Ground(tmp_path_factory.mktemp("reused"))
     pair = {f"pair/{name}": text for name, text in FILES.items()}
-    make_wheel(ground.folder, "whale", "", more=pair)
+    make_wheel(ground.folder, "whale", WHALE, more=pair)
     make_wheel(ground.folder / "index", "orca", "", more=pair)
     settings = f'no-index = true\nfind-links = ["{ground.folder}/index"]\n'
     ground.env["UV_CONFIG_FILE"] = str(ground.write("settings.toml", settings))
@@ -138,9 +147,7 @@ def test_no_task_changes_what_the_next_one_gets(user, reused):
         command += "{ test -w a.txt || chmod -R u+w .; } && OLD=$(mktemp -d) && cp -a . $OLD"
         command += f" && {change} && touch -h -r $OLD/a.txt a.txt && touch -r $OLD ."
         user.run_in(reused, command)
-        if reused == "environment" and name == "new file":  # Packages do that themselves.
-            assert not user.last.warnings
-        elif reused == "environment":
+        if reused == "environment":
             assert "its Python environment changed" in user.last.warnings[0].text
         assert user.run_in(reused, SHOW) == ORIGINAL, name
         assert reused == "model" or not user.last.warnings
@@ -150,6 +157,13 @@ def test_a_package_that_a_task_adds_is_removed_with_a_warning(user):
     folder = user.run("environment", "mkdir ../more && touch ../more/x.py && pwd")
     assert "site-packages/more)" in user.last.warnings[0].text
     assert user.run("environment", "test -e ../more || pwd") == folder
+
+
+def test_a_reused_process_never_loses_the_file_that_its_package_has_generated(user):
+    reader = f't: {{python: "flow:read_table", reuse: true, requires: [{WHEEL}]}}'
+    user.publish("generated", reader)
+    assert user.run("generated") == user.run("generated") == user.run("generated")
+    assert not user.last.warnings
 
 
 def test_a_change_in_one_environment_reaches_no_other(user):

@@ -58,6 +58,15 @@ def test_any_other_change_is_final(top, seal, change, may_clean):
     assert (top / "lib/x").exists()
 
 
+def test_a_file_that_cannot_be_removed_is_final(top, seal, monkeypatch):
+    run(top, "touch lib/x")
+    assert not seal.check()
+    seal.clean_later()
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "unlink", os.rmdir)
+        assert (seal.check(), seal.added) == (False, frozenset())
+
+
 def test_only_files_inside_packages_get_no_warning():
     inside = frozenset({"/lib/site-packages/ply/parsetab.py"})
     assert warnings.are_inside_packages(inside)

@@ -28,9 +28,12 @@ _ATTEMPT_VARIABLES = dict.fromkeys(
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def shared_process(invocation: Invocation, process: Process, folder: str) -> SharedProcess:
+def shared_process(
+    invocation: Invocation, process: Process, folder: str, cleanings: int = 0
+) -> SharedProcess:
     """Returns the description of the process that an attempt with `reuse` needs. `folder` is its
-    working directory."""
+    working directory. `cleanings` counts how often its environment has lost added files, which an
+    earlier process may need."""
     made = plan(invocation.spec)
     task = made.task
     assert isinstance(task.action, Python)
@@ -44,6 +47,7 @@ def shared_process(invocation: Invocation, process: Process, folder: str) -> Sha
         # The next process of the worker removes the folders of this one.
         os.path.dirname(folder),
         [each.removeprefix(folder) for each in process.argv],
+        cleanings,
         task.cwd,
         made.templated_env,
         "GRAMPUS_API" in process.env,

@@ -217,7 +217,9 @@ class StagedAttempts:
         shared = None
         if process.is_shared:
             assert staged.folder is not None
-            shared = shared_process(staged.invocation, process, staged.folder)
+            seal = staged.dependencies.environment_seal if staged.dependencies else None
+            cleanings = seal.cleanings if seal else 0
+            shared = shared_process(staged.invocation, process, staged.folder, cleanings)
         return Launch(
             n=n,
             argv=process.argv,

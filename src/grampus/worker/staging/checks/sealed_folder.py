@@ -29,6 +29,8 @@ class SealedFolder:
         #: The new files and folders, if they are the only difference.
         self.added: frozenset[str] = frozenset()
         self._may_clean = False
+        #: How often those were removed.
+        self.cleanings = 0
 
     def is_untouched(self) -> bool:
         """Returns True if `check` would. It doesn't block."""
@@ -47,7 +49,9 @@ class SealedFolder:
                 _separate_links(self._path)
             if self._may_clean:
                 self._clean()
-            if self.added or not self.difference:
+                self._compare()
+                self.added = frozenset()  # What is left can't be removed.
+            elif self.added or not self.difference:
                 self._compare()
             return not self.difference
 
@@ -71,6 +75,7 @@ class SealedFolder:
 
     def _clean(self) -> None:
         self._may_clean = False
+        self.cleanings += 1
         if self._is_same_without(self.added):  # So no folder has become a link.
             for path in sorted(self.added):
                 with suppress(OSError):
