@@ -120,7 +120,6 @@ class CallerHost(Host):
         """Applies the model of the node that `Client()` finds."""
         import grampus  # Not at the top, because `Client` is in a higher layer than this module.
         from grampus.domain.model import Manifest
-        from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
         from grampus.tasks.models.isolation.own_code import run_isolated
         from grampus.tasks.scoring.table_scoring import score_tables
 
@@ -138,7 +137,7 @@ class CallerHost(Host):
             Path(folder, "manifest.json").write_bytes(manifest)
             run = run_id(os.urandom(8))
             arguments = (action, folder, source, target, run, self.spec.task.name)
-            warn_of_unstored_modules(Path(folder))
+            client.models._warn_of_unstored(Path(folder))
             return run_isolated(Path(folder), score_tables, *arguments)
 
 

@@ -383,7 +383,6 @@ class Models:
         from grampus.tasks.failure import TaskFailure
 
         with needs_extra("models.load", "serving"):
-            from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
             from grampus.sdk.models.loaded import LoadedModel
             from grampus.tasks.models.isolation.isolated_model import open_isolated
 
@@ -393,7 +392,7 @@ class Models:
             manifest = write_files(self._transport, found, folder / "files", IGNORE)
             (folder / "manifest.json").write_bytes(manifest.content())
             opened = LoadedModel(open_isolated(folder))
-            warn_of_unstored_modules(folder)
+            self._warn_of_unstored(folder)
         except BaseException as error:
             shutil.rmtree(folder, ignore_errors=True)
             if isinstance(error, TaskFailure):
@@ -401,6 +400,12 @@ class Models:
             raise
         weakref.finalize(opened, shutil.rmtree, folder, ignore_errors=True)
         return opened
+
+    def _warn_of_unstored(self, folder: Path) -> None:
+        """`local()` calls this too, because it can't import this package."""
+        from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
+
+        warn_of_unstored_modules(folder)
 
     def update(
         self,
