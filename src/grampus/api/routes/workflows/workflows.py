@@ -10,7 +10,6 @@ from fastapi import Path, Query, Request, Response
 
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
-from grampus.api.definitions.encoded import encode_workflow, encode_workflows
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.definitions.walking import walk
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
@@ -26,6 +25,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights, rights_of
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.routes.runs.runs import no_workflow
+from grampus.api.routes.workflows.encoded import encode_workflow, encode_workflows
 from grampus.api.schemas.base import PAGE
 from grampus.api.schemas.workflows.workflows import (
     WORKFLOW_PAGE_LIMIT,
