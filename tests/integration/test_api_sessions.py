@@ -10,7 +10,10 @@ from typing import Any
 import pytest
 
 from grampus.api.routes.keys import kv_sessions
-from tests.integration.api_node import Node, play, problem_of
+from grampus.consensus.single_node.replica import SingleNodeReplica
+from grampus.errors import NoQuorum
+from tests.integration.api_node import Node, play, problem_of, shell
+from tests.integration.api_team import add_user, begin_task, upgrade
 from tests.waiting import PATIENCE
 
 SESSIONS, KEY = "/api/v1/sessions", "/api/v1/kv/%2Fa"
@@ -160,3 +163,23 @@ def test_what_cannot_be_is_refused(tmp_path: Path, path: str, body: Any) -> None
         problem_of(answer, 422, "invalid-input")
 
     play(tmp_path, scenario)
+
+
+def test_a_tasks_keep_alive_does_not_wait_for_apply(tmp_path, monkeypatch):
+    async def behind(self):
+        raise NoQuorum("a large write is being applied")
+
+    async def scenario(node):
+        await upgrade(node)
+        anna = await add_user(node, "anna", "author", "*")
+        await anna.apply(shell("etl"))
+        task = await begin_task(node, await anna.start("etl"))
+        session = (await task.do("POST", "/sessions", {"name": "s"}))["session"]
+        path = f"/sessions/{session}/keep-alive"
+        await task.do("POST", path)
+        monkeypatch.setattr(SingleNodeReplica, "read_barrier", behind)
+        for sender in (anna, task):
+            await sender.do("POST", path)
+        assert "a large write" in (await task.send("PUT", f"/kv/api/v1{path}", b"")).text
+
+    play_kept(tmp_path, scenario)

@@ -47,6 +47,8 @@ WORKBENCH_PATHS = (*NOTE_PATHS, "/api/v1/interpreters")
 #: The route that says where a service is. Gateways accept the credentials that may use it.
 ADDRESS_PATH = "/api/v1/services/{name}/address"
 _ADDRESS = re.compile(ADDRESS_PATH.format(name="[^/]+"))
+#: It is checked like a read, or a task would lose its locks during a long `apply`.
+_KEEP_ALIVE = re.compile(r"/api/v1/sessions/\d+/keep-alive")
 
 
 class AttemptCredentials:
@@ -60,7 +62,7 @@ class AttemptCredentials:
         """Returns the caller if a live attempt sends this request, and may use its path. Raises
         NoQuorum, and Unauthorized if it may use the path only with other methods."""
         headers, key = Headers(scope=scope), self._token.endpoint_key
-        writes = scope["method"] not in ("GET", "HEAD")
+        writes = scope["method"] not in ("GET", "HEAD") and not _KEEP_ALIVE.fullmatch(scope["path"])
         authorization, is_call = headers.get("authorization", ""), scope["path"] == "/api/v1/calls"
         attempt = await find_attempt(self._backend, key, authorization, writes, on_loop=is_call)
         if attempt is None:
