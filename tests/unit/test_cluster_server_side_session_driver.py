@@ -72,3 +72,18 @@ async def test_does_not_confirm_a_keep_alive_between_two_leaderships() -> None:
         with pytest.raises(NotLeader):
             await driver.keep_alive(1)
         await driver.keep_alive(1)
+
+
+@looped
+async def test_a_second_leadership_confirms_nothing_until_it_has_caught_up(monkeypatch) -> None:
+    """The leader in between may have ended the session."""
+    replica = Replica()
+
+    async def behind() -> None:
+        raise TimeoutError
+
+    async with driving(replica) as driver:
+        replica.term = 7
+        monkeypatch.setattr(replica, "read_barrier", behind)
+        with pytest.raises(NotLeader):
+            await driver.keep_alive(1)

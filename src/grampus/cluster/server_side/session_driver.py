@@ -130,14 +130,13 @@ class SessionDriver:
     async def _update_leadership(self) -> None:
         """Informs the core when this server begins or ceases to lead."""
         leads, term = self._replica.is_leader, self._replica.term
-        if not leads:
-            if self._term is not None:
-                self._term = None
-                # This must precede the result of a read barrier. The barrier may have passed while
-                # another server led, which has measured the sessions by other keep-alives.
-                self._inbox.insert(0, LeadershipEnded())
+        if self._term is not None and not (leads and term == self._term):
+            self._term = None
+            # This must precede the result of a barrier. Another server may have led meanwhile, and
+            # ended sessions by entries that this one hasn't applied yet.
+            self._inbox.insert(0, LeadershipEnded())
             return
-        if term == self._term:
+        if not leads or term == self._term:
             return
         try:
             async with asyncio.timeout(BARRIER_TIMEOUT_S):
