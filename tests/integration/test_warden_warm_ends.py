@@ -59,7 +59,7 @@ def test_ends_an_unused_preforked_process_and_replaces_a_killed_one(
     tell(tmp_path, SPARE, story)
 
 
-@pytest.mark.rotates("kind")
+@pytest.mark.rotates("kind", always=["pid-namespace"])
 @pytest.mark.parametrize("victim", ["warm shim", "prepared process", "outer shim"])
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_reports_a_killed_warm_attempt_when_it_has_ended(
