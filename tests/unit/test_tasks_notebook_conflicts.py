@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from grampus.tasks.notebook.conflicts import PAIR, describe_conflict
+from grampus.tasks.notebook.conflicts import PAIR, describe_conflict, find_conflicts
 
 GIT = "<<<<<<< HEAD\na = 1\n=======\na = 2\n>>>>>>> feature"
 NBDIME = "<<<<<<< local\na = 1\n=======\na = 2\n>>>>>>> remote"
@@ -49,6 +49,15 @@ def test_an_open_conflict_is_named(second, advice):
 )
 def test_other_notebooks_have_none(second):
     assert describe(second) == ""
+
+
+@pytest.mark.parametrize("form", ["`{}`", "Some text\n{}\nMore text"], ids=["nbdev", "jupytext"])
+def test_markers_in_text_cells_enclose_two_versions_of_the_code(form):
+    start, middle, end = (cell(form.format(line), "markdown") for line in GIT.split("\n")[::2])
+    example = cell(GIT, "markdown")
+    assert list(dict(find_conflicts([example, start, cell(), middle, cell(), end]))) == [1]
+    assert not list(find_conflicts([cell(), start, middle, end, cell()]))
+    assert not list(find_conflicts([start, cell(), example]))
 
 
 def test_markers_in_the_json_are_located():

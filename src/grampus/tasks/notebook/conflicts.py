@@ -21,6 +21,7 @@ _NBDIME_MARKERS = re.compile(
     r"(<{7} local|>{7} remote|<{7} (LOCAL|REMOTE) CELL DELETED >{7})((\*\*|</b>)</span>)?\r?$",
     re.M,
 )
+_TEXT_MARKERS = re.compile(r"^`?(<{7}|>{7}) ", re.M)
 _LONG_STRING = re.compile(r"""('{3}|"{3}).*?\1""", re.S)
 _CODE_BLOCK = re.compile(r"^(```|~~~).*?^\1", re.S | re.M)
 _KEEP_ONE = "Keep one version, and delete the lines with <<<<<<<, ======= and >>>>>>>"
@@ -54,6 +55,7 @@ def find_conflicts(cells: list[dict[str, Any]]) -> Iterator[tuple[int, str]]:
     """Yields the index of each cell with an open conflict, and how to resolve it."""
     all_metadata = [cell.get("metadata") or {} for cell in cells]
     versions = Counter(each.get(PAIR) for each in all_metadata)
+    openings = set(_find_openings(cells))
     for index, cell in enumerate(cells):
         metadata = all_metadata[index]
         is_tagged, pair = TAG in (metadata.get("tags") or ()), metadata.get(PAIR)
@@ -61,8 +63,22 @@ def find_conflicts(cells: list[dict[str, Any]]) -> Iterator[tuple[int, str]]:
             yield index, f"Delete the version that you don't want, and remove the tag `{TAG}`"
         elif is_tagged and versions[pair] > 1:
             yield index, "The notebook has two versions of that cell: delete one of them"
-        elif _has_markers(cell):
+        elif index in openings or _has_markers(cell):
             yield index, _KEEP_ONE
+
+
+def _find_openings(cells: list[dict[str, Any]]) -> Iterator[int]:
+    """Yields the text cells that open a conflict around code cells, as after a merge with nbdev or
+    Jupytext. Both versions of that code would run without an error."""
+    opening, last_code = None, -1
+    for index, cell in enumerate(cells):
+        if cell.get("cell_type") == "code":
+            last_code = index
+            continue
+        for marker in _TEXT_MARKERS.findall(_CODE_BLOCK.sub("", _source(cell))):
+            if marker.startswith(">") and opening is not None and opening < last_code:
+                yield opening
+            opening = index if marker.startswith("<") else None
 
 
 def _has_markers(cell: dict[str, Any]) -> bool:
