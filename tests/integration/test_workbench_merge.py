@@ -30,6 +30,10 @@ CASES = [
     ("a c", "a b:late c", "a c"),
     ("c a b", "a2 b c", "c a2 b"),
     ("a x b c", "c b a", "c b a x"),
+    ("c a b", "b a c", "c b a"),
+    ("b a c", "c a b", "c b a"),
+    ("b c a", "a c b", "c b a"),
+    ("b a c", "b a c", "b a c"),
     ("a1 b:ours c", "a:late b c", "a1:late b:ours c"),
     ("a:old b:ours c", "a2:new b:theirs c", "a2:new b:ours c"),
 ]
@@ -58,6 +62,13 @@ def test_cells_merge_by_id():
         )
 
 
+def test_opposite_moves_leave_the_other_cells_in_order():
+    given = json.dumps([cells("a x y b"), cells("x y a b"), cells("a b x y")])
+    call = f"grampusMerge.mergeCells(...{given}).cells.map((cell) => cell.id)"
+    program = f"{SCRIPT.read_text()}\nconsole.log(...{call})"
+    assert subprocess.check_output(["node"], input=program, text=True) == "x y a b\n"
+
+
 #: The base, ours, theirs and the result. Each letter is a line, and "!" marks an open conflict.
 EDITS = [
     ("abc de", "Abc de", "abC de", "AbC de"),
@@ -72,6 +83,10 @@ EDITS = [
     ("abc de", "de", "abc de new", "de new"),
     ("abc de", "abc de new", "abC de new", "abC de new"),
     ("a s b s", "a s b S", "a b s", "a b S"),
+    ("x st x st", "x sT x st", "x nst x st", "x nsT x st"),
+    ("xy s xy s", "xy s Xy s", "xyz sz xy n s", "xyz sz Xy n s"),
+    ("a st b st", "a st b sT", "a n stu B st", "a n stu B sT"),
+    ("st st", "sT st", "nst st", "nsT st"),
     ("abcdx abcdy", "abcdx Abcdy", "abCdy", "AbCdy"),
 ]
 

@@ -41,12 +41,34 @@
     return { ...cell, execution_count: result.execution_count, outputs: result.outputs };
   };
 
-  // Returns all IDs. The side that has moved cells sets the order, and the other side's new cells follow
-  // the cell that they follow there.
+  // Returns the IDs of `first`, with the moves of `second`. Two cells change their order if either side has
+  // changed it. If the moves contradict each other, `first` wins.
+  const mergeMoves = (base, first, second) => {
+    const places = [base, first, second].map((side) => new Map([...side.keys()].map((id, at) => [id, at])));
+    const precedes = (a, b) => {
+      const [inBase, inFirst, inSecond] = places.map((place) => place.get(a) < place.get(b));
+      return inFirst === inBase ? inSecond : inFirst;
+    };
+    // A cell that isn't in all three versions stays behind the cell before it.
+    const groups = [[]];
+    for (const id of first.keys()) {
+      if (base.has(id) && second.has(id)) groups.push([]);
+      groups.at(-1).push(id);
+    }
+    const [leading, ...movable] = groups;
+    const ranks = new Map(movable.map(([id]) => [id, movable.filter(([other]) => precedes(other, id)).length]));
+    movable.sort(([a], [b]) => ranks.get(a) - ranks.get(b));
+    const alwaysPrecedes = (a, b) => places.every((place) => place.get(a) < place.get(b));
+    const contradicts = movable.some(([id], at) => movable.slice(at).some(([later]) => alwaysPrecedes(later, id)));
+    return contradicts ? [...first.keys()] : [leading, ...movable].flat();
+  };
+
+  // Returns all IDs. A new cell follows the cell that it follows on its own side.
   const mergeOrder = (base, ours, theirs) => {
     const shared = (a, b) => [...a.keys()].filter((id) => b.has(id));
-    const [first, second] = same(shared(base, ours), shared(ours, base)) ? [theirs, ours] : [ours, theirs];
-    const order = [...first.keys()];
+    const hasMoved = (side) => !same(shared(base, side), shared(side, base));
+    const [first, second] = hasMoved(ours) ? [ours, theirs] : [theirs, ours];
+    const order = hasMoved(second) ? mergeMoves(base, first, second) : [...first.keys()];
     let next = 0;
     for (const id of second.keys()) {
       if (!first.has(id)) {

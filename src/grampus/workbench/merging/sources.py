@@ -15,7 +15,7 @@ from grampus.workbench.merging.cell_ids import add_cell_ids
 from grampus.workbench.merging.lines import merge_lines
 
 #: Comparisons take quadratic time. Beyond these limits, edits on both sides can become a conflict.
-_MAX_WORDS, _MAX_SIMILAR_PAIRS = 300, 2_500
+_MAX_WORDS, _MAX_SIMILAR_PAIRS, _MAX_ALIGNED_PAIRS = 300, 2_500, 1_000_000
 _WORD = re.compile(r"\w+")
 
 
@@ -57,12 +57,13 @@ def _match_cells(versions: Versions) -> list[str]:
     #: Our ID for each of theirs.
     matches: dict[str, str] = {}
 
-    def match(candidates: list[Cell], is_same: Callable[[Cell, Cell], bool]) -> None:
+    def match(candidates: list[Cell], *tests: Callable[[Cell, Cell], bool]) -> None:
         taken = set(matches.values())
         free = [cell for cell in candidates if cell.id not in taken]
         for cell in theirs:
             if cell.id not in matches:
-                if found := next((each for each in free if is_same(each, cell)), None):
+                passing = (each for each in free if all(test(each, cell) for test in tests))
+                if found := next(passing, None):
                     matches[cell.id] = found.id
                     free.remove(found)
 
@@ -80,13 +81,23 @@ def _match_cells(versions: Versions) -> list[str]:
         match(base + added, lambda old, new: old.id == new.id)
     repeats = Counter(cell.source for cell in base) | Counter(cell.source for cell in theirs)
     match([cell for cell in base if repeats[cell.source] == 1], _has_same_input)
+    aligned = _align(base, theirs, matches)
+
+    def is_aligned(old: Cell, new: Cell) -> bool:
+        return aligned.get(new.id) == old.id
+
+    match(base, is_aligned, _has_same_input)
     match(base, is_unchanged)
     match(base, _has_same_input)
     match(added, is_unchanged)
-    match(base, lambda old, new: has_same_place(old, new) and _is_similar(0.9, old, new))
+    match(base, is_aligned, partial(_is_similar, 0.9))
+    match(base, has_same_place, partial(_is_similar, 0.9))
     if (len(base) - len(matches)) * (len(theirs) - len(matches)) <= _MAX_SIMILAR_PAIRS:
         for threshold in (0.9, 0.75, 0.6):
-            match(base, partial(_is_similar, threshold))
+            is_similar = partial(_is_similar, threshold)
+            match(base, is_aligned, is_similar)
+            match(base, is_similar)
+    match(base, is_aligned, partial(_is_similar, 0.3))
     # A cell that has replaced one that we have edited is most likely their version of it.
     edited = {cell.id for cell in set(versions.ours) - set(base)}
     match([cell for cell in base if cell.id in edited], has_same_place)
@@ -95,6 +106,41 @@ def _match_cells(versions: Versions) -> list[str]:
         matches.get(cell.id) or (str(uuid.uuid4()) if cell.id in used else cell.id)
         for cell in theirs
     ]
+
+
+def _align(base: list[Cell], theirs: list[Cell], matches: dict[str, str]) -> dict[str, str]:
+    """Pairs the cells in order, so that the pairs are as alike as possible. That tells the copies
+    of a repeated cell apart. Returns the base's ID for each of theirs that has a partner."""
+    if len(matches) == len(theirs) or len(base) * len(theirs) > _MAX_ALIGNED_PAIRS:
+        return {}
+    taken = set(matches.values())
+    words = {cell.source: set(_WORD.findall(cell.source)[:_MAX_WORDS]) for cell in base + theirs}
+
+    def likeness(old: Cell, new: Cell) -> float:
+        if old.id in taken or new.id in matches:
+            return matches.get(new.id) == old.id
+        if _has_same_input(old, new):
+            return 1
+        old_words, new_words = words[old.source], words[new.source]
+        return 2 * len(old_words & new_words) / (len(old_words) + len(new_words) + 1)
+
+    # `best[row][column]` is the highest total for `base[:row]` and `theirs[:column]`.
+    best = [[0.0] * (len(theirs) + 1)]
+    for old in base:
+        above, totals = best[-1], [0.0]
+        for at, new in enumerate(theirs):
+            totals.append(max(totals[at], above[at + 1], above[at] + likeness(old, new)))
+        best.append(totals)
+    aligned, row, column = {}, len(base), len(theirs)
+    while row and column:
+        if best[row][column] == best[row - 1][column]:
+            row -= 1
+        elif best[row][column] == best[row][column - 1]:
+            column -= 1
+        else:
+            row, column = row - 1, column - 1
+            aligned[theirs[column].id] = base[row].id
+    return aligned
 
 
 def _is_numbered(cells: list[Cell]) -> bool:
