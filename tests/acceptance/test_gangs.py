@@ -57,8 +57,8 @@ tasks:
     shell: mkdir out; cd out; echo $RANK >part-$RANK; echo same >config; echo log$RANK >log
     nodes: 2
     files: [out]
-  late: {shell: '[ $RANK = 0 ] || echo late >late', nodes: 2, files: [late]}
-  read: {shell: 'cat {{ tasks.write.files }}/out/* {{ tasks.late.files }}/*'}
+  late: {shell: '[ $RANK = 0 ] || echo late >late', nodes: 2, files: [late, typo]}
+  read: {shell: 'cat {{ tasks.write.files }}/out/* $(find {{ tasks.late.files }} -type f)'}
 """
 
 
@@ -136,7 +136,9 @@ def check_files_of_all_members(ground, client, folder):
         assert "different versions of out/log." in str(run.warnings)
         assert [each.name for each in client.files(run, "late").items] == ["late"]
         assert len(client.files(run, "write.0").items) == 3
-        assert client.files(run, "late").left_out == []
+        unmatched = "typo: no file in the task's folder matches"
+        assert client.files(run, "late").left_out == [unmatched]
+        assert [each.text for each in run.warnings][:-1] == [f"did not keep {unmatched}"]
         headers = {"Authorization": f"Bearer {(ground.data / 'token').read_text().strip()}"}
         listing = httpx.get(f"{ground.url}/api/v1/runs/{run.id}/tasks/write/files", headers=headers)
         assert httpx.get(ground.url + listing.json()["items"][-1]["url"]).text == "1\n"
@@ -148,7 +150,8 @@ def check_files_of_all_members(ground, client, folder):
     second = check(client.rerun(first, "read"))
     client.delete(first)
     third = client.wait(client.rerun(second, "read"), timeout=90)
-    assert "no longer has them" in client.task(third, "read").reason
+    assert third.state == "SUCCEEDED"
+    assert "only the files of member 0 of write are left" in str(third.warnings)
 
 
 @pytest.mark.peers

@@ -5,6 +5,7 @@ import math
 import pytest
 
 from grampus.domain.run import AttemptState, Value
+from grampus.domain.training.gang_files import UNMATCHED
 from grampus.domain.training.outcome import KeptFiles, MetricSummary, Summary, Usage
 from grampus.domain.workflow import PoolClaim, Resources, Retry, Shell, Task, Workflow
 from grampus.ledger.bookings.commands import Placed, Preempt, ReportAttempt2, StartBooked
@@ -25,7 +26,9 @@ from grampus.ledger.runs.events import AttemptStarted, AttemptStopping, TaskRead
 from grampus.ledger.runs.flow_commands import CancelTask, SetTask
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.work.tracking import files_of_attempt
+from grampus.protocol import Report
 from grampus.scheduler.state_loader import StateLoader
+from grampus.scheduler.workers.gang_warnings import GangWarnings
 from tests.unit.runs_book import Book, refused
 
 SUCCEEDED, FAILED, TIMED_OUT, CANCELLED, LOST = (
@@ -245,6 +248,42 @@ def test_a_gang_succeeds_with_its_last_member_and_the_result_of_the_first():
     assert jobs.queries.task("r", "train.1").attempts[0].worker == "b"
     assert jobs.queries.task("r", "train.2") is None
     assert jobs.ledger.database.value("SELECT used FROM pool") == 0
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second", "shared"),
+    [("a, b", "b, c", ["b"]), ("a", "b", []), ("a and 2 more", "c", ["c"])],
+)
+def test_a_gang_warns_of_patterns_that_no_member_matched(first, second, shared, has_new_leader):
+    jobs = Jobs(nodes=2)
+    jobs.book()
+    early, late = (
+        Report(each.session, each.n, SUCCEEDED, 0, files=KeptFiles(None, 0, 0, f"{x}: {UNMATCHED}"))
+        for each, x in zip(jobs.live, (first, second), strict=True)
+    )
+    leader = GangWarnings(jobs.queries)
+    assert leader.settle_unmatched(early).warnings == ()
+    if has_new_leader:
+        jobs.finish(0, SUCCEEDED, files=early.files)
+        leader = GangWarnings(jobs.queries)
+    expected = tuple(f"did not keep {each}: {UNMATCHED}" for each in shared)
+    assert leader.settle_unmatched(late).warnings == expected
+
+
+@pytest.mark.parametrize("saver", [0, 1])
+def test_an_old_worker_is_named_if_it_misses_the_files_of_a_member(saver):
+    reader = Task("next", Shell("ls {{ tasks.train.files }}"), after=("train",))
+    jobs = Jobs(reader, nodes=2, files=("out",))
+    jobs.book()
+    jobs.finish(saver, SUCCEEDED, files=KeptFiles("a" * 64, 1, 1))
+    jobs.finish(1 - saver, SUCCEEDED)
+    jobs.start("r", 1)
+    (started,) = jobs.of(AttemptStarted)
+    report = Report(started.session, started.n, SUCCEEDED, 0, exit=0, cache="its key")
+    report = GangWarnings(jobs.queries).warn_of_old_worker("a", report)
+    assert ["worker a is too old" in each for each in report.warnings] == [True] * saver
+    assert report.cache == (None if saver else "its key")
 
 
 def test_a_failure_stops_the_others_and_all_start_again():

@@ -74,6 +74,7 @@ from grampus.scheduler.workers.connections import WorkerConnections
 from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.ephemeral_workers import EphemeralWorkerDriver
+from grampus.scheduler.workers.gang_warnings import GangWarnings
 from grampus.scheduler.workers.package_pins import PackagePins
 from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
@@ -210,6 +211,7 @@ class LeaderServices:
             Departures(self.proposer, queries, self.clock),
             PackagePins(self.proposer, queries, self.clock),
             power_cuts=PowerCutWarnings(self.proposer, connections.run_readers, self.clock),
+            gangs=GangWarnings(queries),
         )  # fmt: skip
         #: Returns sentences about unreachable workers that keep attempts.
         self.advice_on_kept = partial(advice_on_kept, connections.loop_reader, queries.graphs)

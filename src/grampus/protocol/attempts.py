@@ -127,6 +127,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     home: GivenHome | None = None
     #: For the gangs in `files`, the archives of the members after the first, such as `train.1`.
     member_files: dict[str, str] = {}
+    #: Warnings about those files, for the attempt's report.
+    file_warnings: tuple[str, ...] = ()
 
     def members_of(self, task: str) -> dict[str, str]:
         """Returns the part of `member_files` that belongs to an upstream task."""

@@ -95,6 +95,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     power_cuts: Annotated[tuple[UnsyncedTime, ...], Meta(max_length=MAX_POWER_CUTS)] = ()
     #: True if it answers `GetDiagnostics`.
     gives_diagnostics: bool = False
+    #: True if it unpacks `Invocation.member_files`.
+    takes_member_files: bool = False
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

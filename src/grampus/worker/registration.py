@@ -161,6 +161,7 @@ class Registration:
             site=self._site,
             draining=self.is_draining,
             runs_images=self._offered_images,
+            takes_member_files=True,
             takes_visits=self._visits is not None,
             power_cuts=self._power_cuts(),
             gives_diagnostics=self.describe is not None,

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
+UNMATCHED = "no file in the task's folder matches"
 _NAMES_SHOWN = 5
+_SHORTENED = re.compile(r" and [\d,]+ more$")
 
 
 class Entry(Protocol):
@@ -50,6 +53,18 @@ def join_files(indexes: Mapping[str, Mapping[str, Entry]]) -> JoinedFiles:
                 owners[path] = member
         folders.update(each for path in index if path in owners for each in _parents(path))
     return JoinedFiles(owners, hidden)
+
+
+def unmatched_by_all(left_out: Sequence[str]) -> list[str]:
+    """Takes each member's `KeptFiles.left_out`. Returns a line for the patterns that no member has
+    matched, if there are any. A shortened list may hide any pattern."""
+    ending, lists = f": {UNMATCHED}", []
+    for text in left_out:
+        line = next((line for line in text.splitlines() if line.endswith(ending)), "")
+        lists.append(line.removesuffix(ending))
+    complete = [each.split(", ") for each in lists if not _SHORTENED.search(each)] or [lists[:1]]
+    shared = ", ".join(name for name in complete[0] if all(name in each for each in complete))
+    return [shared + ending] if shared else []
 
 
 def _parents(path: str) -> Iterator[str]:

@@ -228,11 +228,14 @@ class AssignmentBuilder:
             refusal = refusal or explain_rejection(self._queries, task.action.model, run.workflow)
         files: dict[str, str] = {}
         member_files: dict[str, str] = {}
+        file_warnings: list[str] = []
         for name in named.folders:
             files |= file_archives(self._queries, run.graph, order.run, name, MAX_ARCHIVES + 1)
             members = read_member_files(self._queries, order.run, name)
             member_files |= members.archives
             refusal = refusal or members.loss
+            if members.doubt:
+                file_warnings.append(members.doubt)
         if sum(map(bool, files.values())) + len(member_files) > MAX_ARCHIVES:
             files, member_files = {}, {}
             refusal = f"it would get the files of more than {MAX_ARCHIVES:,} elements"
@@ -272,6 +275,7 @@ class AssignmentBuilder:
                 outlined=self._is_outlined(run, task),
                 files=files,
                 member_files=member_files,
+                file_warnings=tuple(file_warnings),
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
                 splits_files=splits_files(task) and self._queries.has_version(SPLIT_VERSION),

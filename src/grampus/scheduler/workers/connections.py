@@ -20,7 +20,6 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from functools import partial
 from typing import Protocol
 
 from grampus.clock import Clock
@@ -86,6 +85,7 @@ from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.stall_detector import StallDetector
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.departures import Departures
+from grampus.scheduler.workers.gang_warnings import GangWarnings
 from grampus.scheduler.workers.keep_alives import KeepAliveBatches
 from grampus.scheduler.workers.offers import GpuWatch, offer_of
 from grampus.scheduler.workers.package_pins import PackagePins
@@ -164,6 +164,7 @@ class WorkerConnections:
         departures: Departures | None = None,
         pins: PackagePins | None = None,
         power_cuts: PowerCutWarnings | None = None,
+        gangs: GangWarnings | None = None,
     ) -> None:
         """`admits` returns True if a Hello contains the credential of a worker. `logs` is None if
         only the workers store the output of attempts. `find_deleted` returns those of the given
@@ -223,6 +224,8 @@ class WorkerConnections:
         self._takes_visits: set[int] = set()
         self._gives_diagnostics: set[int] = set()
         self._ignores_pins: set[int] = set()
+        self._ignores_member_files: set[int] = set()
+        self._gangs = gangs
         #: The last `Ping.skew`, by session.
         self._skews: dict[int, int] = {}
         #: Name and boot ID of each connected worker, by session.
@@ -287,10 +290,19 @@ class WorkerConnections:
             # A worker may report only the attempts of its own session.
             if any(report.session != session for report, _ in reports):
                 raise ProtocolError("a worker can report only attempts of its own session")
-            if session in self._ignores_pins and self._pins is not None:
-                warn = partial(self._pins.warn_if_pinned, self._names[session])
-                reports = [(warn(r) if isinstance(r, Report) else r, ago) for r, ago in reports]
+            reports = [(self._warn(r) if isinstance(r, Report) else r, ago) for r, ago in reports]
             self._report_writer.add(connection, reports)
+
+    def _warn(self, report: Report) -> Report:
+        """Adds the warnings that the worker can't give by itself."""
+        session = report.session
+        if session in self._ignores_pins and self._pins is not None:
+            report = self._pins.warn_if_pinned(self._names[session], report)
+        if self._gangs is None:
+            return report
+        if session in self._ignores_member_files:
+            report = self._gangs.warn_of_old_worker(self._names[session], report)
+        return self._gangs.settle_unmatched(report)
 
     def on_acknowledged(self, session: int, numbers: list[int]) -> None:
         """Handles final reports that are committed. The owner gives it to the report writer."""
@@ -381,6 +393,7 @@ class WorkerConnections:
             self._takes_visits.discard(session)
             self._gives_diagnostics.discard(session)
             self._ignores_pins.discard(session)
+            self._ignores_member_files.discard(session)
             self._boots.pop(session, None)
             self._skews.pop(session, None)
             self._results.pop(session, None)
@@ -439,6 +452,10 @@ class WorkerConnections:
             self._ignores_pins.discard(answer)
         else:
             self._ignores_pins.add(answer)
+        if message.takes_member_files:
+            self._ignores_member_files.discard(answer)
+        else:
+            self._ignores_member_files.add(answer)
         self._results[answer] = set(message.results)
         # The next load is passed on even if it is the same as the last one: a request to make an
         # environment may be lost with the old connection.
@@ -570,6 +587,7 @@ class WorkerConnections:
         self._takes_visits.clear()
         self._gives_diagnostics.clear()
         self._ignores_pins.clear()
+        self._ignores_member_files.clear()
         self._boots.clear()
         self._skews.clear()
         self._results.clear()

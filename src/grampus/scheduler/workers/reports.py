@@ -15,6 +15,7 @@ from grampus.clock import Clock
 from grampus.domain.cache.entries import CachedResult
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.run_warnings import within_limits
+from grampus.domain.training.gang_files import UNMATCHED
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.datasets.commands import OfferChange
@@ -119,7 +120,8 @@ class ReportWriter:
         is_success = report.state == AttemptState.SUCCEEDED
         if is_success and not warnings and report.files is not None:
             # Workers of earlier releases send no warnings, and succeed without these files.
-            lines = report.files.left_out.splitlines()
+            # `GangWarnings` has dealt with unmatched patterns.
+            lines = [x for x in report.files.left_out.splitlines() if not x.endswith(UNMATCHED)]
             warnings = within_limits(f"did not keep {line}" for line in lines)
         has_details = warnings or report.image or report.cache or report.startup
         if not has_details or not self._takes_warnings():

@@ -17,6 +17,7 @@ from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 
 from grampus.domain.run import BLOB_LIMIT, MAX_KEPT_FILES
 from grampus.domain.scalars.size import describe_size
+from grampus.domain.training.gang_files import UNMATCHED
 from grampus.domain.training.outcome import MAX_LEFT_OUT
 from grampus.system.portable import BINARY, NO_BLOCK, NO_FOLLOW
 
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
 
 MAX_FILES, MAX_BYTES = MAX_KEPT_FILES, BLOB_LIMIT
-UNMATCHED = "no file in the task's folder matches"
 _MAX_NAME_LENGTH = 512
 #: Maximum number of entries of folders that are looked at.
 _MAX_ENTRIES = 500_000

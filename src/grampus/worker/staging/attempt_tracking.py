@@ -77,7 +77,7 @@ class AttemptTracking:
         inputs, and warnings. `path_of` returns the path of a blob. Raises what `fetch` raises,
         BadBundle and OSError."""
         root, inputs = self.folder_of(stem), dict(invocation.inputs)
-        warnings: list[str] = []
+        warnings = list(invocation.file_warnings)
         for name, hash in invocation.files.items():
             # The files of the element `train.3` go to `train/3`.
             task, target = name.partition(".")[0], root / name.replace(".", "/")

@@ -154,9 +154,6 @@ class FileKeeper:
         if staged.invocation is not None and staged.invocation.rank:
             # Usually only the first member of a gang saves anything.
             left_out = [each for each in left_out if each.kind != "unmatched"]
-        elif staged.invocation is not None and len(staged.invocation.members) > 1:
-            reason = "member 0 has no such file, although other members may have kept one"
-            left_out = [x._replace(reason=reason) if x.kind == "unmatched" else x for x in left_out]
         loss, warnings = judge(folder, left_out, dangling, has_succeeded, self._mask)
         if has_succeeded:
             scratch = self._tracking.scratch_folder(staged.stem)

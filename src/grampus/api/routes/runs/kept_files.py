@@ -8,11 +8,10 @@ from typing import NamedTuple
 
 from grampus.api.backend import BlobStore
 from grampus.api.routes.runs.archive_index import index_of
-from grampus.domain.training.gang_files import join_files
+from grampus.domain.training.gang_files import UNMATCHED, join_files, unmatched_by_all
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.tracking import files_of_attempt
-from grampus.tasks.tracking.file_archive import UNMATCHED
 
 _MAX_REMEMBERED = 2
 
@@ -23,7 +22,7 @@ class Archives(NamedTuple):
     #: The blobs by task or member, in the order of the ranks.
     hashes: dict[str, str]
     left_out: list[str]
-    #: See `MemberFiles.loss`.
+    #: See `MemberFiles.loss` and `doubt`.
     loss: str
 
 
@@ -48,14 +47,10 @@ def find_archives(queries: RunQueries, run: str, task: str, attempt: int | None)
     number, own = found
     members = read_member_files(queries, run, task, number)
     hashes = {task: own.blob} if own and own.blob else {}
-    left_out = own.left_out.splitlines() if own else []
-    if any(each.blob and UNMATCHED not in each.left_out for each in members.kept.values()):
-        left_out = [line for line in left_out if not line.endswith(UNMATCHED)]
-    for files in members.kept.values():
-        # Usually only the first member saves anything.
-        left_out += [line for line in files.left_out.splitlines() if not line.endswith(UNMATCHED)]
-    left_out = list(dict.fromkeys(left_out))
-    return Archives(run, number, hashes | members.archives, left_out, members.loss)
+    texts = [each.left_out for each in (own, *members.kept.values()) if each]
+    lines = (line for text in texts for line in text.splitlines() if not line.endswith(UNMATCHED))
+    left_out = [*unmatched_by_all(texts), *dict.fromkeys(lines)]
+    return Archives(run, number, hashes | members.archives, left_out, members.loss or members.doubt)
 
 
 async def list_archives(blobs: BlobStore, archives: Archives) -> Listing:

@@ -126,6 +126,8 @@ def _save_inputs(client: Client, invocation: Invocation, folder: Path) -> dict[s
         path = folder / f"{number}.{value.encoding}"
         client.download_input(invocation.run, invocation.task, "input", name, path)
         inputs[name] = Input(value.encoding, path=str(path))
+    for warning in invocation.file_warnings:
+        note(f"warning: {escape(warning)}")
     for name, hash in invocation.files.items():
         # As on a worker, the files of the element `train.3` go to `train/3`.
         task, target = name.partition(".")[0], folder.joinpath(*name.split("."))

@@ -24,6 +24,8 @@ class MemberFiles(NamedTuple):
     kept: dict[str, KeptFiles]
     #: Why they are no longer available, or "".
     loss: str = ""
+    #: Why it is no longer known whether they kept any, or "".
+    doubt: str = ""
 
     @property
     def archives(self) -> dict[str, str]:
@@ -65,8 +67,9 @@ def read_member_files(
         })  # fmt: skip
     if source == run:
         return MemberFiles({})
-    loss = (
-        f"the files of the other members of {task} were in run {source}, which no longer has them."
-        f" To make them again, run: grampus run retry {run} --from {task}"
+    doubt = (
+        f"only the files of member 0 of {task} are left. If other members kept any, they were in"
+        f" run {source}, which no longer has them. To make them again, run: grampus run retry {run}"
+        f" --from {task}"
     )
-    return MemberFiles({}, loss)
+    return MemberFiles({}, doubt=doubt)
