@@ -327,3 +327,21 @@ def test_only_attempts_of_one_run_share_an_earlier_check() -> None:
     assert add("a", "map.1", 1, now=150) == (109, 100)
     assert add("a", "third", 1, now=150) == (149, 100)
     assert add("a", "map.2", 1, now=200) == (140, 140)
+
+
+def test_what_a_bundle_brings_in_pycache_is_dropped(archive, unpack) -> None:
+    with zipfile.ZipFile(archive, "a") as file:
+        file.writestr("__pycache__/flow.nbi", "stale")
+    tree = asyncio.run(unpack(EVER))
+    assert os.listdir(f"{tree.path}/__pycache__") == []
+
+
+def test_a_file_with_a_second_name_is_not_trusted(source, bundle, tmp_path) -> None:
+    os.link(bundle / "flow.py", tmp_path / "link")
+    assert not source.check(now())
+
+
+def test_a_check_leaves_no_file_open(source) -> None:
+    assert source.check(now())
+    opened = (os.path.realpath(each) for each in Path("/proc/self/fd").iterdir())
+    assert not any(each.startswith(source.path) for each in opened)
