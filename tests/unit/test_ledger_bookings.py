@@ -271,6 +271,18 @@ def test_a_gang_warns_of_patterns_that_no_member_matched(first, second, shared, 
     assert leader.settle_unmatched(late).warnings == expected
 
 
+@pytest.mark.parametrize(
+    ("nodes", "sent", "expected"),
+    [(1, (), f"did not keep a: {UNMATCHED}"), (2, (f"a: {UNMATCHED}", "other"), "other")],
+)
+def test_other_warnings_about_files_remain(nodes, sent, expected):
+    jobs = Jobs(nodes=nodes, checkpoints=True)
+    jobs.book()
+    first, files = jobs.live[0], KeptFiles(None, 0, 0, f"a: {UNMATCHED}")
+    report = Report(first.session, first.n, SUCCEEDED, 0, files=files, warnings=sent)
+    assert GangWarnings(jobs.queries).settle_unmatched(report).warnings == (expected,)
+
+
 @pytest.mark.parametrize("saver", [0, 1])
 def test_an_old_worker_is_named_if_it_misses_the_files_of_a_member(saver):
     reader = Task("next", Shell("ls {{ tasks.train.files }}"), after=("train",))
