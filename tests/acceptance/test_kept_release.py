@@ -5,6 +5,7 @@ import shutil
 import site
 import venv
 
+import httpx
 import pytest
 
 import grampus
@@ -122,12 +123,14 @@ def installed(tmp_path):
 
 @pytest.mark.workbench
 def test_tasks_survive_the_deletion_of_the_package(installed):
-    with installed.ground.up(slots=5), installed.ground.client(60) as client:
+    with installed.ground.up(slots=5) as node, installed.ground.client(60) as client:
         names = ("forked", "cold", "requires", "kernel", "shell")
         runs = {name: installed.start_waiting(client, name) for name in names}
         shutil.rmtree(installed.package)
         installed.finish(client, runs)
         assert installed.release_of_new_task(client) == "first"
+        # The server's own children use the copy too.
+        assert httpx.get(f"{node.url}/api/v1/openapi.json", timeout=60, trust_env=False).is_success
 
 
 def test_an_old_copy_lasts_as_long_as_its_warden(installed):

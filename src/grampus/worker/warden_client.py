@@ -25,7 +25,7 @@ import msgspec
 
 from grampus.errors import GrampusError, ProtocolError
 from grampus.rpc.wire.frames import FrameReader, frame
-from grampus.system import kept_release
+from grampus.system.child_environment import child_environment
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.system.syscalls import pidfd_open, pidfd_send_signal
 from grampus.worker.process.channel import FRAME_LIMIT
@@ -413,10 +413,7 @@ def _spawn(command: list[str], path: str) -> subprocess.Popen[bytes]:
         if os.fstat(fd).st_size > MAX_LOG_BYTES:
             os.ftruncate(fd, 0)
         # The token must not reach tasks, so their parent processes do not get it either.
-        env = {key: value for key, value in os.environ.items() if key != "GRAMPUS_TOKEN"}
-        if own := kept_release.variables(may_set_path=True):
-            paths = filter(None, (own["PYTHONPATH"], env.get("PYTHONPATH")))
-            env |= own | {"PYTHONPATH": os.pathsep.join(paths)}
+        env = child_environment(os.environ)
         # The warden gets a POSIX session of its own, so that Ctrl-C in a terminal reaches only the
         # worker, which then sends Shutdown.
         with CORE_DUMPS.allowed():

@@ -14,6 +14,7 @@ from msgspec import msgpack
 
 from grampus.errors import ServerUnreachable
 from grampus.experiments.messages import LENGTH, Message, Reply
+from grampus.system.child_environment import child_environment
 from grampus.system.process_log import CHILD_VARIABLES
 
 ANSWER_TIMEOUT_S = 300.0
@@ -23,6 +24,7 @@ async def start_program(module: str, folder: Path, stderr: int | None = None) ->
     """Starts a module of `grampus.experiments`, without the server's secrets."""
     passed = ("PATH", "HOME", "TMPDIR", "PYTHON", "LD_")
     env = {name: text for name, text in os.environ.items() if name.startswith(passed)}
+    env = child_environment(env)
     env |= CHILD_VARIABLES | {
         "MLFLOW_DISABLE_TELEMETRY": "true",
         "MLFLOW_LOGGING_LEVEL": "ERROR",

@@ -14,6 +14,7 @@ import msgspec
 
 from grampus.errors import GrampusError
 from grampus.scheduler.expressions.process import CPU_LIMIT_S, OVERTIME, Failure, Question
+from grampus.system.child_environment import child_environment
 
 log = logging.getLogger("grampus.master")
 
@@ -84,7 +85,7 @@ class Evaluator:
         """Returns the process, and starts it if there is none. Raises EvaluationFailed."""
         if self._process is None:
             # The process evaluates expressions of users, so it gets no secrets.
-            env = {key: value for key, value in os.environ.items() if key != "GRAMPUS_TOKEN"}
+            env = child_environment(os.environ)
             try:
                 self._process = await asyncio.create_subprocess_exec(
                     sys.executable, "-X", "utf8", "-m", "grampus.scheduler.expressions.process",

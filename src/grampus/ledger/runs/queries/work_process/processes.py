@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import pickle
 import socket
 import subprocess
@@ -20,6 +21,7 @@ from weakref import WeakValueDictionary
 
 from grampus.errors import Overloaded
 from grampus.ledger.runs.queries.work_process.frames import HEADER, Kind
+from grampus.system.child_environment import child_environment
 
 log = logging.getLogger("grampus.server")
 
@@ -38,6 +40,7 @@ class _Child:
             try:
                 self.process = subprocess.Popen(
                     [sys.executable, "-P", "-m", _PROGRAM, str(ledger)],
+                    env=child_environment(os.environ),
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
                     start_new_session=True,
