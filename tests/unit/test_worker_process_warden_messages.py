@@ -90,6 +90,7 @@ LAUNCH = Launch(
                 "",
                 "",
                 False,
+                "",
             ],
         ),
         (KeptSecrets(1, {"secrets.s": "v"}), ["secrets", 1, {"secrets.s": "v"}]),

@@ -75,14 +75,14 @@ def test_indirect_references_of_every_input_are_fetched(tmp_path):
     fetched = []
 
     async def fetch(blob):
-        fetched.append((blob.hash, blob.size, blob.among, blob.what))
+        fetched.append((blob.hash, blob.size, blob.what))
         (tmp_path / blob.hash).write_bytes(stored[blob.hash])
 
     asyncio.run(fetch_references(invocation(inputs), fetch, tmp_path.joinpath))
     assert fetched == [
-        ("a", 10, 10, "the output of join"),
-        ("b", 20, 10, "the output of join"),
-        ("c", 30, 30, "its element"),
+        ("a", 10, "the output of join"),
+        ("b", 20, "the output of join"),
+        ("c", 30, "its element"),
     ]
     inputs = {"plain": Value("pickle", None, "b", 1), "text": inputs["text"]}
     assert not has_references(invocation(inputs), tmp_path.joinpath)
