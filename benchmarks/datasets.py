@@ -103,6 +103,7 @@ def one_insert(top: Path, mib: int, rounds: int) -> None:
     shop = Warehouse(top, mib)
     print(f"1,000 rows into a DuckDB file of {shop.file.stat().st_size / MIB:,.0f} MiB")
     for _ in range(rounds):
+        checking = cost(shop.undo)  # A writer's base is always hashed.
         shop.insert()
         committing, hashing = cost(shop.commit), cost(shop.hash)
         shop.expire()
@@ -112,6 +113,7 @@ def one_insert(top: Path, mib: int, rounds: int) -> None:
         assert shop.hash() == committed
         print(
             f"  sent {shop.sent / MIB:.2f} MiB; hashing once {hashing:.2f} s,"
+            f" check {checking:.2f} s ({checking / hashing:.2f} x),"
             f" commit {committing:.2f} s ({committing / hashing:.2f} x),"
             f" undo {undoing:.2f} s ({undoing / hashing:.2f} x)"
         )

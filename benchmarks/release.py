@@ -64,7 +64,22 @@ def play(python: str, file: Path) -> dict[str, float]:
             del cost["switches"]
             found[f"{name}, elapsed"] = cost.pop("wall")
             found[f"{name}, CPU"] = sum(cost.values())
+        cpu(*GRAMPUS, "workflow", "apply", str(file.with_name("project") / "flow.yaml"))
+        one_run = partial(run_to_end, node, "project")
+        one_run()
+        runs = measure(node, lambda: [one_run() for _ in range(10)], 10)
+        found["a run with 1,000 files"] = runs["wall"]
     return found
+
+
+def write_project(folder: Path) -> None:
+    """Writes one task beside 16 MiB of files, which a worker checks for each run."""
+    (folder / "data").mkdir(parents=True)
+    for number in range(1000):
+        (folder / f"data/{number}.txt").write_text(f"{number:>16}" * 1024)
+    (folder / "flow.yaml").write_text(
+        "workflow: project\ninclude: [data]\ntasks: {t: {shell: 'true'}}\n"
+    )
 
 
 def main() -> None:
@@ -75,6 +90,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "chains.py")
         file.write_text(SOURCE)
+        write_project(file.with_name("project"))
         rounds = [
             (play(sys.executable, file), play(given.python, file)) for _ in range(given.rounds)
         ]
