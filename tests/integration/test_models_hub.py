@@ -440,6 +440,15 @@ def test_no_token_is_sent_if_the_user_has_opted_out(hub, monkeypatch):
         fetch()
 
 
+def test_reading_the_token_sends_no_request(hub, tmp_path, monkeypatch):
+    monkeypatch.setenv("HF_TOKEN", "right")
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_DISABLE_TELEMETRY", False)
+    cache = "huggingface_hub.constants.AGENT_HARNESSES_PATH"
+    monkeypatch.setattr(cache, str(tmp_path / "missing"), raising=False)
+    hub.limited = 1  # Any request uses this up.
+    assert (library.get_token(), hub.limited) == ("right", 1)
+
+
 def test_one_variant_of_a_model_for_llama_cpp_is_chosen_with_all_its_shards(hub):
     shards = ["q8/m-00001-of-00002.gguf", "q8/m-00002-of-00002.gguf"]
     hub.files = dict.fromkeys(["README.md", "m-q4.gguf", *shards], b"x")

@@ -18,10 +18,10 @@ MAX_HTTP_BYTES = 50 * 10**9
 def get_token() -> str:
     """Returns the token that the library would send, or "". It renews one that has expired. Raises
     Refused."""
-    from huggingface_hub.utils import build_hf_headers
+    from huggingface_hub.utils import get_token_to_send
 
     try:
-        return str(build_hf_headers().get("authorization", "")).removeprefix("Bearer ")
+        return str(get_token_to_send(None) or "")
     except Exception as error:
         raise Refused(f"your token for the hub can't be read: {error}") from error
 
