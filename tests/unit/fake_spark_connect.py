@@ -82,6 +82,8 @@ def modules(server):
             if query.startswith("SELECT * FROM ") and not query.endswith(" db.t"):
                 is_file_format = "geoparquet`" in query.lower()
                 raise ValueError("PATH_NOT_FOUND" if is_file_format else "TABLE_OR_VIEW_NOT_FOUND")
+            if query.startswith("DESCRIBE DATABASE ") and not query.endswith("`my_geoparquet`"):
+                raise ValueError("SCHEMA_NOT_FOUND")
             if query == "SET fs.defaultFS":
                 yield "", server.conf["fs.defaultFS"]
             for handler in self._progress_handlers if query == "slow" else ():

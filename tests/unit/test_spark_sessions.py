@@ -209,7 +209,21 @@ def test_a_local_spark_finds_unclear_paths_itself(server, tmp_path, capsys):
     assert "lance" not in capsys.readouterr().err
 
 
-SOURCES = Mock(is_file_format="Geo".__eq__, is_path=lambda source, text: source == "org.Geo")
+@pytest.mark.parametrize(
+    "table", ["`geoparquet`.`@a`", "`my_geoparquet`.`t`", "`geoparquet`.`db`.`t`", "delta.`db`.t"]
+)
+def test_a_database_or_catalog_may_be_named_like_a_format(server, tmp_path, table):
+    places = storage.Storage(server.kernel()(), Mock(is_here=True), tmp_path)
+    plan = Message("SQL", query=f"from {table}".replace("@", ""))
+    examine(plan, places.resolve, places)
+    assert plan.query == f"from {table}".replace("@", f"{tmp_path}/")
+
+
+SOURCES = Mock(
+    is_file_format="Geo".__eq__,
+    is_database="shop".__eq__,
+    is_path=lambda source, text: source == "org.Geo",
+)
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,8 @@ class Sources(Protocol):
 
     def is_file_format(self, source: str) -> bool: ...
 
+    def is_database(self, name: str) -> bool: ...
+
     def is_path(self, source: str, text: str) -> bool:
         """Returns False if `text` is for the source to interpret, such as the name of a table."""
 
@@ -149,10 +151,11 @@ def _path_positions(tokens: list[str], sources: Sources) -> Iterator[tuple[int, 
         in_options = (last, word) == ("options", "(") or (in_options and word != ")")
         if word[0] == "`":
             is_table = third in _BEFORE_TABLE or (third == "," and in_from[-1])
-            if is_table and last == "." and not _ABSOLUTE.match(word[1:]):
-                name = tokens[index - 2].strip("`")  # It may as well be a database.
+            has_two_parts = last == "." and tokens[index + 1 : index + 2] != ["."]
+            if is_table and has_two_parts and not _ABSOLUTE.match(word[1:]):
+                name = tokens[index - 2].strip("`")
                 is_known = second in _FILE_FORMATS or word.startswith(("`./", "`../"))
-                if is_known or sources.is_file_format(name):
+                if is_known or (sources.is_file_format(name) and not sources.is_database(name)):
                     yield index, ""
         elif word[0] in "'\"":
             key = (second if last == "=" else last).strip("'\"`")

@@ -52,6 +52,9 @@ class Storage:
             self._is_file_format[source] = "PATH_NOT_FOUND" in answer
         return self._is_file_format[source]
 
+    def is_database(self, name: str) -> bool:
+        return not self._refusal(f"DESCRIBE DATABASE `{name}`")
+
     def is_path(self, source: str, text: str) -> bool:
         """Sources other than file formats take a path, a table or a query in the same place, and
         don't say which. What remains unclear is passed on, with a warning if that matters."""
