@@ -59,7 +59,17 @@ def test_only_files_that_the_task_lacks_travel(folders, tmp_path):
     assert (made.read_text(), received.read_text()) == ("new", "received/input")
 
 
-@pytest.mark.parametrize("name", OwnFolders._fields)
+def test_a_file_that_was_replaced_with_its_time_travels(folders, tmp_path):
+    (file := tmp_path / "work/code/flow.py").write_text("WORK/CODE/FLOW.PY")
+    mark_unmodified(folders.work)
+    assert b"WORK/CODE/FLOW.PY" in encode_arguments([file], {}, folders).data
+
+
+def test_an_argument_may_name_the_bundle_as_the_traceback_of_a_warm_task_does(folders):
+    assert encode_arguments([f"{folders.source}/flow.py"], {}, folders).encoding == "json"
+
+
+@pytest.mark.parametrize("name", ["work", "received"])
 def test_a_string_cannot_name_a_folder_of_the_driver(folders, name):
     with pytest.raises(ValueError, match="Pass a Path, not a str"):
         encode_arguments([], {"at": [f"{getattr(folders, name)}/x"]}, folders)

@@ -124,7 +124,7 @@ def encode_arguments(
         raise ValueError(f"{text}. Pass plain data, or create it inside the task") from error
     finally:
         _referenced.reset(token)
-    if any(folder and os.fsencode(folder) in data for folder in folders):
+    if any(folder and os.fsencode(folder) in data for folder in (folders.work, folders.received)):
         raise ValueError(
             "names a folder that only the workflow function has. Pass a Path, not a str"
         )
