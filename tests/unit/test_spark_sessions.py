@@ -186,7 +186,8 @@ def test_a_table_lasts_or_is_refused(server, monkeypatch):
     [
         ("geoparquet", "out", "resolved"),
         ("lance", "./out", "resolved"),
-        ("lance", "data/new.lance", "resolved"),
+        ("lance", "data/new.lance", "reported"),
+        ("es", "*", "reported"),
         ("iceberg", "db.t", "unchanged"),
         ("es", "index/docs", "reported"),
     ],

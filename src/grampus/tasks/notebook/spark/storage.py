@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import logging
 import re
 import uuid
@@ -17,7 +16,8 @@ from grampus.tasks.run_warnings import warn
 from grampus.tasks.spark_server.launch import SCRATCH_SETTING
 
 _BUILT_IN = "spark_catalog"
-_TABLE_NAME = re.compile(r"\w+(\.\w+)*")
+#: With its database, because a view may well have the name of a folder.
+_TABLE_NAME = re.compile(r"\w+(\.\w+)+")
 
 
 class Storage:
@@ -66,8 +66,6 @@ class Storage:
             return False
         if _TABLE_NAME.fullmatch(text) and not self._refusal(f"SELECT * FROM {text}"):
             return False
-        if glob.glob(top, root_dir=self._folder):
-            return True
         if source not in self._reported:
             self._reported.add(source)
             warn(
