@@ -175,7 +175,7 @@ def test_nothing_beside_an_input_vanishes_in_silence(client):
 
 def test_a_copy_with_its_old_timestamp_is_not_taken_for_a_project_file(client):
     run = client.start("copying", wait=True)
-    assert "copy.txt in its own folder" in client.task(run, "copy").reason
+    assert "def copying():" in client.result(run, "read")
 
 
 def test_run_result_shows_a_preview(ground, run):

@@ -337,6 +337,7 @@ def test_publishing_names_unknown_datasets_and_hidden_files(grampus):
 def test_a_download_has_the_server_repair_a_damaged_part(node, datasets, monkeypatch):
     # A failing disk changes a file's bytes, but not its times.
     monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    monkeypatch.setattr(blob_checks, "SHARED_BYTES_PER_S", 1)  # Its last check still counts.
     datasets.put("shop", "data")
     path = node.blobs.path(max(dict(node.blobs.hashes()), key=node.blobs.size))
     good, asked = path.read_bytes(), []

@@ -331,7 +331,7 @@ def test_a_server_without_obstore_names_the_extra(tmp_path, monkeypatch):
 async def test_only_waiting_for_the_bucket_extends_the_time_to_fetch_an_input(kind, is_extended):
     errors = [from_details(to_details(kind("down"), 10_000))]
 
-    async def fetch(hash):
+    async def fetch(hash, since):
         if errors:
             raise errors.pop()
 
