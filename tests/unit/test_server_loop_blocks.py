@@ -17,19 +17,20 @@ async def test_a_block_is_logged_with_its_route_but_not_its_address(monkeypatch,
     seen, describe = threading.Event(), loop_blocks.describe_work
 
     def sample(frame):
-        if cause := describe(frame):
+        if "GET" in (cause := describe(frame)):
             threading.Timer(loop_blocks.LONG_S, seen.set).start()
-        return cause
+            return cause
+        return ""
 
     def handle(scope):
-        blocks = loop_blocks.LoopBlocks()
         assert seen.wait(PATIENCE)
-        return blocks
 
     monkeypatch.setattr(loop_blocks, "describe_work", sample)
     caplog.set_level(logging.INFO)
     route = SimpleNamespace(path="/pages/{signature}")
-    blocks = handle({"method": "GET", "path": "/pages/secret", "route": route})
+    blocks = loop_blocks.LoopBlocks()
+    await waiting_async.until(blocks._answered.is_set)
+    handle({"method": "GET", "path": "/pages/secret", "route": route})
     await waiting_async.until(lambda: "of processor time, in GET /pages/{signature}" in caplog.text)
     blocks.stop()
     assert "secret" not in caplog.text
@@ -40,6 +41,19 @@ def test_a_command_is_named_by_its_type():
     apply = eval("lambda command: sys._getframe()", module)
     found = loop_blocks.describe_work(apply(SimpleNamespace(value="secret")))
     assert found == "the command SimpleNamespace (grampus.ledger.ledger.<lambda>)"
+
+
+def test_a_route_is_named_with_the_innermost_function_within_the_loop():
+    def through(module, call, scope=None):
+        return lambda: eval("lambda call, scope: call()", {"__name__": module})(call, scope)
+
+    def describe():
+        return loop_blocks.describe_work(sys._getframe())
+
+    scope = {"method": "GET", "route": SimpleNamespace(path="/x")}
+    route = through("grampus.outer", through("grampus.inner", describe), scope)
+    assert route() == "GET /x (grampus.inner.<lambda>)"
+    assert through("grampus.main", through("asyncio.runners", describe))() == ""
 
 
 def test_only_a_call_that_computes_advances():
