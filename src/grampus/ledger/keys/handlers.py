@@ -144,4 +144,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     9: _VERSION_9,
     10: _VERSION_9,
     11: _VERSION_11,
+    12: _VERSION_11,
 }

@@ -149,4 +149,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     9: _VERSION_8,
     10: _VERSION_8,
     11: _VERSION_8,
+    12: _VERSION_8,
 }
