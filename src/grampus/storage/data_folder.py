@@ -47,6 +47,8 @@ _PRIVATE_DEPTH = 3
 #: the file system (lost+found), the settings of the future node, or an account without a home
 #: folder (state).
 _HARMLESS = {_LOCK, _IDENTITY + ".new", _LOG + ".new", "lost+found", "grampus.toml", "state"}
+#: These outlast the replacement of a node.
+_HARMLESS |= {"backups", "damage.json"}
 
 
 class Identity(Struct, frozen=True):

@@ -1,0 +1,82 @@
+"""Keeps a node's list of the damage that it has found, in DIR/damage.json.
+
+It is a plain file, so it can be written without a ledger, and outlasts the repair of one.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+from pathlib import Path
+
+import msgspec
+
+from grampus.clock import SystemClock
+from grampus.domain.health.damage import Damage
+from grampus.errors import FolderError
+from grampus.storage import secret_file
+
+log = logging.getLogger("grampus.storage")
+
+FILE = "damage.json"
+MAX_NOTES = 50
+_writing = threading.Lock()
+
+
+def record_damage(path: Path | str, *, is_repaired: bool, data: Path | None = None) -> None:
+    """Notes a damaged file durably, in place of an earlier note about it. It never raises.
+
+    `data` is the node's data folder, by default the one that contains `path`."""
+    path = Path(path)
+    data = data or next((x for x in path.parents if os.path.exists(x / "node.toml")), None)
+    if data is None:
+        return
+    note = Damage(SystemClock().now(), str(path), describe_disk(path), is_repaired)
+    with _writing:
+        _write(data, [*(each for each in read_damage(data) if each.path != note.path), note])
+
+
+def record_repair(data: Path, path: Path | str) -> None:
+    """Marks the damage at or below `path` as repaired, if there is any. It never raises."""
+    with _writing:
+        before = read_damage(data)
+        after = [
+            msgspec.structs.replace(x, is_repaired=True) if Path(x.path).is_relative_to(path) else x
+            for x in before
+        ]
+        if after != before:
+            _write(data, after)
+
+
+def read_damage(data: Path) -> list[Damage]:
+    """Returns the notes, oldest first. If their own file is damaged, that is the only note."""
+    file = data / FILE
+    try:
+        content, status = file.read_bytes(), file.stat()
+    except OSError:
+        return []
+    try:
+        return msgspec.json.decode(content, type=list[Damage])
+    except (msgspec.MsgspecError, UnicodeDecodeError):
+        return [Damage(int(status.st_mtime * 1000), str(file), describe_disk(file), True)]
+
+
+def describe_disk(path: Path) -> str:
+    """Returns the device and the mount point of a path, as in `/dev/sdb1 at /srv`."""
+    import psutil
+
+    real = Path(os.path.realpath(path))
+    try:
+        mounts = {Path(x.mountpoint): x.device for x in psutil.disk_partitions(all=True)}
+    except OSError:
+        mounts = {}
+    point = next((each for each in (real, *real.parents) if each in mounts), real.parent)
+    return f"{mounts.get(point, '')} at {point}".strip()
+
+
+def _write(data: Path, notes: list[Damage]) -> None:
+    try:
+        secret_file.write(data / FILE, msgspec.json.encode(notes[-MAX_NOTES:]))
+    except (FolderError, UnicodeEncodeError) as error:
+        log.error("the damage can't be noted: %s", error)
