@@ -8,8 +8,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from grampus.api.offloading import offload
 from grampus.errors import Overloaded, Refused
-from grampus.ledger.runs.queries import reader_pool
 from grampus.ledger.runs.queries.work_process import processes
 from grampus.ledger.runs.queries.work_process.main import MAX_MEMORY_BYTES
 from tests.integration import work_functions
@@ -26,7 +26,7 @@ def test_size_decides_where_a_response_is_built_but_not_what_it_is(tmp_path, mon
         light = [(await node.client.get(path)).json() for path in paths]
         assert [each["name"] for each in light[0]["items"]] == ["a", "b"]
         assert not reads.work._idle
-        monkeypatch.setattr(reader_pool, "MAX_LIGHT_BYTES", 10)
+        monkeypatch.setattr(offload, "ALLOWANCE", 0)
         assert [(await node.client.get(path)).json() for path in paths] == light
         (child,) = reads.work._idle
         await node.client.post("/api/v1/workflows/a/pause")

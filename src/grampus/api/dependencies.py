@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Annotated, cast
 
 from fastapi import Depends, Query, Request
@@ -58,6 +59,10 @@ class AppState:
     receiving: dict[int, int] = field(default_factory=dict)
     #: The encoded answer of `GET /overview` for each set of patterns, the last used one last.
     overviews: dict[Visible, SharedAnswer[bytes]] = field(default_factory=dict)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """A work process gets only these parts."""
+        return SimpleNamespace, (), {"backend": self.backend, "access": self.access}
 
     @property
     def endpoint_key(self) -> bytes:

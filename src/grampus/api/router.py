@@ -10,16 +10,20 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
-from typing import Annotated, Any, NamedTuple, get_args
+from typing import Annotated, Any, NamedTuple, TypeVar, get_args
 
-from fastapi import APIRouter, Depends, Response
+from fastapi import APIRouter, Depends, Request, Response
 from pydantic import BaseModel
 
+from grampus.api.headers import header_of
+from grampus.api.http.compression import compress_response
 from grampus.api.lazy_route import LazyRoute
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import responses
 from grampus.api.responses import respond
 from grampus.api.schemas.base import Answer
 
+Endpoint = TypeVar("Endpoint", bound=Callable[..., Any])
 _BODY_PROBLEMS = responses("malformed", "request-timeout", "too-large", "unsupported-media-type")
 
 
@@ -29,6 +33,13 @@ class Body(NamedTuple):
     #: Return the dependency that reads a model, and its description for OpenAPI.
     reader_of: Callable[[Any], Callable[..., object]]
     document_of: Callable[[Any], dict[str, Any]]
+
+
+def may_be_heavy(endpoint: Endpoint) -> Endpoint:
+    """Marks a route whose work grows with what it reads. If that is much, a work process runs it
+    and encodes its response: see `offloading.offload`. It can't stream, or read its body itself."""
+    vars(endpoint)["may_be_heavy"] = True
+    return endpoint
 
 
 class Router(APIRouter):
@@ -46,7 +57,15 @@ class Router(APIRouter):
             options.update(status_code=204, response_class=Response)
         elif issubclass(returned, Answer):
             options["response_model"] = returned
-        handler = _responding(endpoint, options.get("status_code") or 200)
+        status = options.get("status_code") or 200
+        if hasattr(endpoint, "may_be_heavy"):
+            takes_request = "request" in signature.parameters
+            handler = _offloading(endpoint, status, takes_request)
+            if not takes_request:
+                kind = inspect.Parameter.KEYWORD_ONLY
+                parameters.append(inspect.Parameter("request", kind, annotation=Request))
+        else:
+            handler = _responding(endpoint, status)
         vars(handler)["__signature__"] = inspect.Signature(parameters, return_annotation=Response)
         vars(handler)["body_model"] = options.pop("body_model", None)
         super().add_api_route(path, handler, **options)
@@ -70,9 +89,31 @@ def _responding(endpoint: Callable[..., Any], status: int) -> Callable[..., Awai
 
     @functools.wraps(endpoint)
     async def handler(**given: Any) -> Response:
-        answer = await endpoint(**given)
-        if isinstance(answer, Response):
-            return answer
-        return Response(status_code=status) if answer is None else respond(answer, status)
+        return _encode(await endpoint(**given), status)
 
     return handler
+
+
+def _offloading(
+    endpoint: Callable[..., Any], status: int, takes_request: bool
+) -> Callable[..., Awaitable[Response]]:
+    @functools.wraps(endpoint)
+    async def handler(**given: Any) -> Response:
+        request = given["request"] if takes_request else given.pop("request")
+        backend = request.app.state.shared.backend
+        accepted = header_of(request.scope, b"accept-encoding")
+        return await offload(backend, _build_response, endpoint, given, status, accepted)
+
+    return handler
+
+
+async def _build_response(
+    endpoint: Callable[..., Any], given: dict[str, Any], status: int, accepted: str
+) -> Response:
+    return await compress_response(_encode(await endpoint(**given), status), accepted)
+
+
+def _encode(answer: Response | Answer | None, status: int) -> Response:
+    if isinstance(answer, Response):
+        return answer
+    return Response(status_code=status) if answer is None else respond(answer, status)

@@ -243,7 +243,11 @@ class LeaderServices:
             LOG_TIMEOUT_S if log_peers is None else LOG_TIMEOUT_WITH_COPIES_S,
         )  # fmt: skip
         self.explainer = LocalExplainer(
-            reads, lambda: self.leadership.scheduler, self.logs.read, self.clock, self._work_delays
+            connections.api_readers,
+            lambda: self.leadership.scheduler,
+            self.logs.read,
+            self.clock,
+            self._work_delays,
         )
         replica.subscribe(_contained("notifying clients", self.run_notifier.on_commit))
         replica.subscribe(_contained("counting runs", self._run_counts.on_commit))
@@ -379,7 +383,7 @@ class LeaderServices:
         self._gateway.opened_ports.visit = visit
         backend = Backend(
             propose=self.proposer.propose,
-            reads=self._connections.run_readers,
+            reads=self._connections.api_readers,
             blobs=blobs,
             storage=storage,
             expiries=expiries,
@@ -405,7 +409,7 @@ class LeaderServices:
             ask_service=self._gateway.ask,
             traffic=lambda: self._gateway.traffic,
             service_traffic=self.traffic,
-            read_invocation=lambda run, task: self._connections.run_readers.query(
+            read_invocation=lambda run, task: self._connections.api_readers.query(
                 read_invocation, run, task
             ),
             run_counts=self._run_counts,

@@ -18,7 +18,9 @@ from grampus.storage.sqlite import Database
 class LedgerConnections(NamedTuple):
     """Read-only connections of one node to its ledger."""
 
-    #: For the API, which reads runs on threads of this pool.
+    #: For requests. With threads of their own, they can't hold up the leader's queries.
+    api_readers: RunReaders
+    #: For the server's own work.
     run_readers: RunReaders
     #: For short queries on the event loop.
     loop_reader: Database
@@ -29,6 +31,8 @@ class LedgerConnections(NamedTuple):
     @classmethod
     def open(cls, path: Path, stack: contextlib.AsyncExitStack) -> LedgerConnections:
         """Opens connections to the existing ledger file `path`. `stack` closes them."""
+        api_readers = RunReaders(path)
+        stack.callback(api_readers.close)
         run_readers = RunReaders(path)
         stack.callback(run_readers.close)
         loop_reader = Database.open(path, readonly=True)
@@ -37,4 +41,4 @@ class LedgerConnections(NamedTuple):
         stack.callback(leader_reader.close)
         key_readers = KeyReaders(path)
         stack.callback(key_readers.close)
-        return cls(run_readers, loop_reader, leader_reader, key_readers)
+        return cls(api_readers, run_readers, loop_reader, leader_reader, key_readers)

@@ -12,6 +12,7 @@ import asyncio
 import gzip
 
 from starlette.datastructures import MutableHeaders
+from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from grampus.api.headers import header_of
@@ -59,6 +60,15 @@ class Compression:
             await send(message)
 
         await self._app(scope, receive, compressed)
+
+
+async def compress_response(response: Response, accepted: str) -> Response:
+    """Does the middleware's work in advance. `accepted` is the header `Accept-Encoding`."""
+    is_text = _is_text({"headers": response.raw_headers})
+    if is_text and len(response.body) >= MIN_BYTES and accepts_gzip(accepted):
+        response.headers.add_vary_header("Accept-Encoding")
+        response.body = await _compress(bytes(response.body), response.headers)
+    return response
 
 
 def accepts_gzip(header: str) -> bool:

@@ -9,6 +9,7 @@ from contextvars import ContextVar
 from typing import Protocol
 
 from grampus.domain.access.caller import Caller
+from grampus.system.allowance import lift_allowance
 
 Propose = Callable[[Sequence[bytes]], Awaitable[list[object]]]
 
@@ -34,5 +35,6 @@ def propose_for_caller(
     `commands` are the same as structs, or None for writes of keys and their sessions.
 
     Raises what `propose` raises, and Unauthorized or Forbidden if the caller has lost a right."""
+    lift_allowance()
     acting = ACTING.get()
     return propose(encoded) if acting is None else acting.propose(propose, encoded, commands)

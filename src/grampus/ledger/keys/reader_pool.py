@@ -14,6 +14,7 @@ from typing import TypeVar
 from grampus.ledger.keys.queries import HistoryPage, KeyQueries, Page
 from grampus.ledger.keys.values import KeyValue, SessionInfo
 from grampus.storage.sqlite import Database
+from grampus.system.allowance import current_allowance
 
 T = TypeVar("T")
 
@@ -45,10 +46,15 @@ class KeyReaders:
 
     async def query(self, query: Callable[[KeyQueries], T]) -> T:
         """Runs a function on a thread. All its reads see one state of the ledger."""
+        allowance = current_allowance()
 
         def read(queries: KeyQueries) -> T:
-            with queries.database.transaction():
-                return query(queries)
+            queries.database.meter = None if allowance is None else allowance.spend
+            try:
+                with queries.database.transaction():
+                    return query(queries)
+            finally:
+                queries.database.meter = None
 
         return await self._run(read)
 

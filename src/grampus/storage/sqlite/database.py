@@ -12,9 +12,10 @@ from __future__ import annotations
 import logging
 import os
 import time
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from itertools import islice
+from operator import length_hint
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +42,8 @@ _KEPT_FREE = 64 * 1024 * 1024
 _MEMORY = ":memory:"
 #: Steps of SQLite's virtual machine between checks of the time limit.
 _STEPS = 100_000
+#: For `Database.meter`: the microseconds that a query costs, with the usual work on its rows.
+_STATEMENT_COST, _STEP_COST, _ROW_COST, _COLUMN_COST, _BYTE_COST = 20, 0.05, 15, 2, 0.1
 _ADVICE: tuple[tuple[type[apsw.Error], str], ...] = (
     (apsw.FullError, "the disk is full; free some space, then start again"),
     (apsw.CorruptError, "the file is damaged"),
@@ -66,6 +69,8 @@ class Database:
         self._path = path
         #: Monotonic time in seconds at which a query is aborted; None: no limit.
         self._until: float | None = None
+        #: Is told the costs of each query as they arise, and can stop it with an exception.
+        self.meter: Callable[[float], None] | None = None
 
     @classmethod
     def open(
@@ -126,6 +131,8 @@ class Database:
         self._until = time.monotonic() + seconds
 
     def _is_late(self) -> bool:
+        if self.meter is not None:
+            self.meter(_STEPS * _STEP_COST)
         return self._until is not None and time.monotonic() > self._until
 
     def wal_size(self) -> int:
@@ -157,9 +164,24 @@ class Database:
     def query(self, sql: str, parameters: Sequence[Value] = ()) -> list[Any]:
         """Returns all rows. Raises Overloaded: see `limit_time`."""
         try:
+            if self.meter is not None:
+                return self._query_metered(self.meter, sql, parameters)
             return self._execute(sql, parameters).fetchall()
         except _EXPECTED as error:
             raise _failed(self._path, error) from error
+
+    def _query_metered(
+        self, meter: Callable[[float], None], sql: str, parameters: Sequence[Value]
+    ) -> list[Any]:
+        meter(_STATEMENT_COST)
+        rows = []
+        # An unfinished cursor would keep this connection at an old state of the file.
+        with closing(self._execute(sql, parameters)) as cursor:
+            for row in cursor:
+                size = sum(map(length_hint, row))
+                meter(_ROW_COST + _COLUMN_COST * len(row) + _BYTE_COST * size)
+                rows.append(row)
+        return rows
 
     def batches(self, sql: str, size: int) -> Iterator[list[Any]]:
         """Yields all rows, at most `size` at a time. Outside a transaction, they may belong to
@@ -201,7 +223,7 @@ class Database:
         except BaseException:
             # After some disk errors SQLite has rolled back already.
             if self._connection.in_transaction:
-                self._until = None  # the time limit must not interrupt the rollback, too
+                self._until = self.meter = None  # a limit must not interrupt the rollback, too
                 self.execute("ROLLBACK")
             raise
 

@@ -22,10 +22,12 @@ from grampus.api.requests import paging
 from grampus.api.requests.bodies import BUNDLE_LIMIT, WORKFLOW_LIMIT, json_body, read_body
 from grampus.api.requests.label_filter import Owners, Tags, read_label_filter
 from grampus.api.requests.version_support import propose_newer
+from grampus.api.reruns.outdated_views import count_by_workflow
+from grampus.api.responses import workflow_answer
 from grampus.api.rights.rights import TheRights, rights_of
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
-from grampus.api.routes.workflows.encoded import encode_workflow, encode_workflows
 from grampus.api.schemas.base import PAGE
 from grampus.api.schemas.workflows.workflows import (
     WORKFLOW_PAGE_LIMIT,
@@ -37,15 +39,22 @@ from grampus.api.schemas.workflows.workflows import (
     WorkflowRequest,
 )
 from grampus.domain.access.roles import Role
+from grampus.domain.flow.downgrade import without_new_marks
 from grampus.domain.required_version import describe_new_features, required_apply_version
+from grampus.domain.strict_rules import without_marks
 from grampus.errors import NotFound, Refused
+from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.commands import (
     DeleteWorkflow,
     PauseWorkflow,
     apply_workflow_command,
 )
+from grampus.ledger.runs.queries.queries import RunQueries
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
+
+#: By User-Agent. They read the definition for `run start -p`, and refuse fields they don't know.
+_FOR_EARLIER_CLIENTS = {None: without_marks, "grampus": without_new_marks}
 
 Name = Annotated[str, Path(description="Name of the workflow.", max_length=64, examples=["hello"])]
 Version = Annotated[
@@ -94,8 +103,8 @@ async def apply_workflow(
     "/workflows",
     operation_id="listWorkflows",
     summary="List workflows by name",
-    response_model=WorkflowPage,
 )
+@may_be_heavy
 async def list_workflows(
     backend: TheBackend,
     rights: TheRights,
@@ -105,37 +114,42 @@ async def list_workflows(
     cursor: paging.Cursor = None,
     tag: Tags = None,
     owner: Owners = None,
-) -> Response:
+) -> WorkflowPage:
     after, labels = paging.read_name(cursor), read_label_filter(tag, owner)
-    body = await backend.reads.encode(
-        rights.caller.user, encode_workflows, limit, after, rights.visible, labels
-    )
-    return Response(body, media_type="application/json")
+    query = backend.reads.query
+    views = await query(RunQueries.workflows, limit + 1, after, rights.visible, labels)
+    more = paging.of_name(views[limit - 1].name) if len(views) > limit else None
+    outdated = await query(count_by_workflow)
+    items = [
+        workflow_answer(each).model_copy(update={"outdated": outdated[each.name]})
+        for each in views[:limit]
+    ]
+    return WorkflowPage(items=items, next=more)
 
 
 @router.get(
     "/workflows/{name}",
     operation_id="getWorkflow",
     summary="Show a workflow",
-    response_model=WorkflowAnswer,
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_workflow(
     backend: TheBackend,
     request: Request,
     name: Name,
     version: Version = None,
     passwords: Passwords = False,
-) -> Response:
-    rights, user_agent = rights_of(request), request.headers.get("user-agent")
+) -> WorkflowAnswer:
     if passwords:
-        rights.require(name, Role.AUTHOR)
-    body = await backend.reads.encode(
-        rights.caller.user, encode_workflow, name, version, passwords, user_agent
-    )
-    if not body:
+        rights_of(request).require(name, Role.AUTHOR)
+    view = await backend.reads.query(RunQueries.workflow, name, version)
+    if view is None:
         raise no_workflow(name, version)
-    return Response(body, media_type="application/json")
+    if make_readable := _FOR_EARLIER_CLIENTS.get(request.headers.get("user-agent")):
+        view = msgspec.structs.replace(view, definition=make_readable(view.definition))
+    origin = await backend.reads.query(read_origin, name, view.version)
+    return workflow_answer(view, passwords, origin)
 
 
 @router.post(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 
 import msgspec
@@ -88,8 +87,6 @@ class RunQueries:
     ) -> None:
         """`outcomes` can be shared with other instances over the same ledger."""
         self._db = db
-        #: `workflow` and `workflows` raise TooHeavy for larger definitions.
-        self.max_bytes = math.inf
         self._graphs = graphs
         self._run_views = RunViews(
             db, graphs, OutcomeCache() if outcomes is None else outcomes, self.has_version
@@ -137,7 +134,7 @@ class RunQueries:
     def workflow(self, name: str, version: int | None = None) -> WorkflowView | None:
         """Returns the given version of a workflow, or the newest one. Returns None for a deleted
         workflow, unless `version` is given."""
-        return read_workflow(self._db, self._graphs, self._trial(), name, version, self.max_bytes)
+        return read_workflow(self._db, self._graphs, self._trial(), name, version)
 
     def workflows(
         self, limit: int, after: str = "", visible: Visible = ALL_NAMES, labels: Labels = NO_LABELS
@@ -148,15 +145,7 @@ class RunQueries:
             return []
         services = self.has_version(SERVICE_VERSION)
         return read_workflows(
-            self._db,
-            self._graphs,
-            self._trial(),
-            services,
-            limit,
-            after,
-            visible,
-            labels,
-            self.max_bytes,
+            self._db, self._graphs, self._trial(), services, limit, after, visible, labels
         )
 
     def versions(self, name: str, limit: int, before: int | None = None) -> list[VersionView]:

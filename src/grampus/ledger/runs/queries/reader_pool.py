@@ -6,7 +6,6 @@ A query sees a committed state that includes every answer that was given before 
 from __future__ import annotations
 
 import asyncio
-import math
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -18,15 +17,13 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work_process.processes import WorkProcesses
-from grampus.ledger.runs.queries.workflows import TooHeavy
 from grampus.storage.sqlite import Database
+from grampus.system.allowance import current_allowance
 
 #: A query that takes longer is interrupted and raises Overloaded. In seconds.
 QUERY_TIMEOUT = 10.0
 #: Maximum number of times that `query_with_retries` starts a query.
 MAX_TRIES = 3
-#: A response with more bytes of definitions is built in a work process.
-MAX_LIGHT_BYTES = 256 * 1024
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -60,27 +57,15 @@ class RunReaders:
     ) -> T:
         """Runs `query`, a method of `RunQueries`, and returns its result.
 
-        Raises Overloaded when it takes longer than QUERY_TIMEOUT."""
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(
-            self._pool, lambda: query(self._queries(), *args, **kwargs)
-        )
+        Raises Overloaded when it takes longer than QUERY_TIMEOUT, and TooHeavy."""
+        allowance = current_allowance()
 
-    async def encode(self, user: str, query: Callable[..., bytes], *args: object) -> bytes:
-        """Runs a module's function that builds a response: like `query` if it turns out to be
-        small, and otherwise like `WorkProcesses.run`."""
+        def run() -> T:
+            queries = self._queries()
+            queries.database.meter = None if allowance is None else allowance.spend
+            return query(queries, *args, **kwargs)
 
-        def if_light(queries: RunQueries) -> bytes | None:
-            queries.max_bytes = MAX_LIGHT_BYTES
-            try:
-                return query(queries, *args)
-            except TooHeavy:
-                return None
-            finally:
-                queries.max_bytes = math.inf
-
-        light = await self.query(if_light)
-        return await self.work.run(user, query, *args) if light is None else light
+        return await asyncio.get_running_loop().run_in_executor(self._pool, run)
 
     async def query_on_loop(
         self, query: Callable[Concatenate[RunQueries, P], T], *args: P.args, **kwargs: P.kwargs

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from typing import Any
 
 from grampus.domain.access.visible import Visible
@@ -12,6 +11,8 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.views import VersionView, WorkflowView
 from grampus.storage.sqlite import Database
 
+#: In microseconds.
+_BYTE_COST = 0.25
 #: `{trial}` is "v.trial", or "0" in a ledger without the schema of trials.
 _WORKFLOW = """
 SELECT w.name, v.version, w.paused, v.applied_at,
@@ -22,17 +23,8 @@ FROM workflow w JOIN workflow_version v ON v.name = w.name
 """
 
 
-class TooHeavy(Exception):
-    """The definitions that a query would return have more than its `max_bytes`."""
-
-
 def read_workflow(
-    db: Database,
-    graphs: GraphCache,
-    trial: str,
-    name: str,
-    version: int | None,
-    max_bytes: float = math.inf,
+    db: Database, graphs: GraphCache, trial: str, name: str, version: int | None
 ) -> WorkflowView | None:
     """Returns the given version of a workflow, or the newest one. Returns None for a deleted
     workflow, unless `version` is given."""
@@ -41,7 +33,7 @@ def read_workflow(
     else:
         where, args = "WHERE w.name = ? AND v.version = ?", (name, version)  # type: ignore[assignment]
     row = db.one(_WORKFLOW.format(trial=trial) + where, args)
-    return None if row is None else _views(db, graphs, [row], max_bytes)[0]
+    return None if row is None else _views(db, graphs, [row])[0]
 
 
 def read_workflows(
@@ -53,7 +45,6 @@ def read_workflows(
     after: str,
     visible: Visible,
     labels: Labels,
-    max_bytes: float,
 ) -> list[WorkflowView]:
     """Returns the newest versions of workflows by name, beginning after the name `after`. Excludes
     services if `services` is true, which requires their schema."""
@@ -65,7 +56,7 @@ def read_workflows(
         " ORDER BY w.name LIMIT ?",
         (after, limit),
     )
-    return _views(db, graphs, rows, max_bytes)
+    return _views(db, graphs, rows)
 
 
 def read_versions(
@@ -81,11 +72,9 @@ def read_versions(
     return [VersionView(version, at, bool(trial)) for version, at, trial in rows]
 
 
-def _views(
-    db: Database, graphs: GraphCache, rows: list[tuple[Any, ...]], max_bytes: float
-) -> list[WorkflowView]:
-    if sum(size for *_, size in rows) > max_bytes:
-        raise TooHeavy
+def _views(db: Database, graphs: GraphCache, rows: list[tuple[Any, ...]]) -> list[WorkflowView]:
+    if db.meter is not None:  # Whoever asks for a definition will walk it, even if it is cached.
+        db.meter(_BYTE_COST * sum(size for *_, size in rows))
     return [_view(db, graphs, row) for row in rows]
 
 

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import pickle
 import resource
-import socket
 import sys
 from collections.abc import Callable
 from contextlib import closing, suppress
+from itertools import count
 from pathlib import Path
 
 from grampus.errors import GrampusError, Refused
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work_process.frames import HEADER, Kind
+from grampus.ledger.runs.queries.work_process.frames import Kind, dumps, receive, send
 from grampus.storage.sqlite import Database
+from grampus.system.garbage_collector import STARTING_THRESHOLD
 
 MAX_MEMORY_BYTES = 4 << 30
-_NICENESS = 5
+_NICENESS = 10
+#: With more objects than this, the process forgets the definitions that it has decoded.
+_MAX_KEPT_OBJECTS = 3_000_000
 
 
 def main() -> None:
@@ -27,38 +31,40 @@ def main() -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
     with suppress(OSError):  # If memory runs out, the kernel ends this process, not the server.
         Path("/proc/self/oom_score_adj").write_text("1000")
-    niceness = _NICENESS
-    with (
-        suppress(ConnectionError),
-        socket.socket(fileno=0) as server,
-        server.makefile("rb") as file,
-    ):
-        while header := file.read(HEADER.size):
-            _, size = HEADER.unpack(header)
-            kind, answer = _answer(Path(sys.argv[1]), *pickle.loads(file.read(size)))
-            server.sendall(HEADER.pack(kind, len(answer)))
-            server.sendall(answer)
-            del answer
-            # Only now, because the first request has to wait for the imports already.
-            os.nice(niceness)
-            niceness = 0
+    gc.set_threshold(STARTING_THRESHOLD)
+    graphs = GraphCache()
+    with suppress(ConnectionError):
+        for number in count():
+            send(*_answer(Path(sys.argv[1]), graphs, *pickle.loads(receive())))
+            if number == 0:  # Only now, because this request has had to wait for the imports.
+                _lower_priority()
+            if sys.getallocatedblocks() > _MAX_KEPT_OBJECTS:
+                graphs.clear()
+                gc.collect()
+
+
+def _lower_priority() -> None:
+    os.nice(_NICENESS)
+    # Where Linux shares the processors between sessions, `nice` only counts within our own.
+    with suppress(OSError):
+        Path("/proc/self/autogroup").write_text(str(_NICENESS))
 
 
 def _answer(
-    ledger: Path, function: Callable[..., bytes], arguments: tuple[object, ...]
+    ledger: Path, graphs: GraphCache, function: Callable[..., bytes], arguments: tuple[object, ...]
 ) -> tuple[Kind, bytes]:
-    """Keeps nothing for the next request, so that each has all of the memory."""
     try:
         with closing(Database.open(ledger, readonly=True)) as database:
-            queries = RunQueries(database, GraphCache(), OutcomeCache())
+            queries = RunQueries(database, graphs, OutcomeCache())
             return Kind.RESULT, function(queries, *arguments)
     except GrampusError as error:
-        return Kind.ERROR, pickle.dumps(error)
+        return Kind.ERROR, dumps(error)
     except MemoryError:
+        graphs.clear()
         text = (
             f"the response needs over {MAX_MEMORY_BYTES >> 30} GiB of memory: ask for fewer items"
         )
-    return Kind.ERROR, pickle.dumps(Refused(text))
+    return Kind.ERROR, dumps(Refused(text))
 
 
 if __name__ == "__main__":

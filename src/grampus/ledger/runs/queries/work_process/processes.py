@@ -14,7 +14,7 @@ import socket
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 from weakref import WeakValueDictionary
@@ -31,6 +31,8 @@ MAX_PER_USER = 32
 #: Seconds for a request, including its wait, and after which an unused process ends.
 TIMEOUT_S, IDLE_S = 120.0, 300.0
 _PROGRAM = "grampus.ledger.runs.queries.work_process.main"
+#: Responds to `frames.ask_server`.
+Serve = Callable[[bytes], Awaitable[bytes]]
 
 
 class _Child:
@@ -50,10 +52,17 @@ class _Child:
                 raise
         self._socket.setblocking(False)
 
-    async def ask(self, request: bytes) -> tuple[Kind, bytes]:
+    async def ask(self, request: bytes, serve: Serve | None) -> tuple[Kind, bytes]:
         """Raises OSError if the process has ended."""
-        frame = HEADER.pack(Kind.REQUEST, len(request)) + request
-        await asyncio.get_running_loop().sock_sendall(self._socket, frame)
+        kind, data = await self._exchange(Kind.REQUEST, request)
+        while kind is Kind.QUESTION:
+            assert serve is not None
+            kind, data = await self._exchange(Kind.RESULT, await serve(data))
+        return kind, data
+
+    async def _exchange(self, kind: Kind, data: bytes) -> tuple[Kind, bytes]:
+        for part in (HEADER.pack(kind, len(data)), data):
+            await asyncio.get_running_loop().sock_sendall(self._socket, part)
         kind, size = HEADER.unpack(await self._receive(HEADER.size))
         return Kind(kind), await self._receive(size)
 
@@ -88,7 +97,13 @@ class WorkProcesses:
         self._idle: dict[_Child, asyncio.TimerHandle] = {}
         self._is_closed = False
 
-    async def run(self, user: str, function: Callable[..., bytes], *arguments: object) -> bytes:
+    async def run(
+        self,
+        user: str,
+        function: Callable[..., bytes],
+        *arguments: object,
+        serve: Serve | None = None,
+    ) -> bytes:
         """Calls a module's function with `RunQueries` and the arguments. A user gets one process at
         a time. Raises the function's GrampusError, or Overloaded."""
         if self._requests[user] >= MAX_PER_USER:
@@ -97,7 +112,7 @@ class WorkProcesses:
         turn = self._turns.setdefault(user, asyncio.Lock())
         try:
             async with asyncio.timeout(TIMEOUT_S), turn, self._free:
-                kind, answer = await self._ask(pickle.dumps((function, arguments)))
+                kind, answer = await self._ask(pickle.dumps((function, arguments)), serve)
         except TimeoutError:
             text = f"this request took over {TIMEOUT_S:g} s: ask for less, or try again later"
             raise Overloaded(text) from None
@@ -111,10 +126,10 @@ class WorkProcesses:
             raise pickle.loads(answer)
         return answer
 
-    async def _ask(self, request: bytes) -> tuple[Kind, bytes]:
+    async def _ask(self, request: bytes, serve: Serve | None) -> tuple[Kind, bytes]:
         child = self._take()
         try:
-            answer = await child.ask(request)
+            answer = await child.ask(request, serve)
         except BaseException:
             self._end(child)
             raise
