@@ -6,8 +6,6 @@ barriers, proposals and the vault stay there.
 
 from __future__ import annotations
 
-from grampus.storage.blob_checks.py
-grampus.sdk.operations.note_sync import checked_pieces
 import asyncio
 import io
 import pickle
@@ -33,6 +31,7 @@ from grampus.ledger.access.queries import read_table
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work_process.frames import ask_server, dumps
+from grampus.storage.blob_checks import checked_pieces
 from grampus.storage.blob_uploads import PIECE
 
 #: What a work process knows of a request.
