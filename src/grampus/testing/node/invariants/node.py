@@ -106,7 +106,7 @@ class NodeInvariants:
                 self.schedules.on_tick_done(ledger, event)
                 self.counts[f"tick {event.outcome}"] += 1
             elif isinstance(event, events.SchedulePlanned):
-                self.schedules.on_planned(event)
+                self.schedules.on_planned(ledger, event)
 
     def _check_event(self, event: events.Event) -> None:
         run = event.run

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from grampus.domain.schedules.schedule import ticks_between
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
+from grampus.domain.workflow import Schedule
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs import events
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -22,6 +23,14 @@ class Plan(NamedTuple):
 
     version: int
     next_tick: int | None
+
+
+def _read_schedule(ledger: Ledger, name: str, version: int) -> Schedule:
+    graph = GraphCache().get(ledger.database, workflow_of(name), version)
+    assert graph is not None
+    schedule = find_schedule(graph.workflow, name)
+    assert schedule is not None
+    return schedule
 
 
 class ScheduleInvariants:
@@ -43,11 +52,7 @@ class ScheduleInvariants:
         assert plan.next_tick == first, f"tick {what} is not the planned one, {plan.next_tick}"
         assert not self._is_done(workflow, first, last), f"tick {what} was handled twice"
         self._done_ticks.setdefault(workflow, []).append((first, last))
-        graph = GraphCache().get(ledger.database, workflow_of(workflow), plan.version)
-        assert graph is not None
-        schedule = find_schedule(graph.workflow, workflow)
-        assert schedule is not None
-        count, _ = ticks_between(schedule, first, last, 1)
+        count, _ = ticks_between(_read_schedule(ledger, workflow, plan.version), first, last, 1)
         assert count == event.count, (
             f"{what} are {count} ticks, but the event contains {event.count}"
         )
@@ -60,7 +65,7 @@ class ScheduleInvariants:
         else:
             assert event.reason, f"tick {what} is {event.outcome} without a reason"
 
-    def on_planned(self, event: events.SchedulePlanned) -> None:
+    def on_planned(self, ledger: Ledger, event: events.SchedulePlanned) -> None:
         """Checks that no tick is omitted when the next one is planned."""
         workflow, known = event.workflow, self._plans.get(event.workflow)
         self._plans[workflow] = Plan(event.version, event.next_tick)
@@ -69,9 +74,13 @@ class ScheduleInvariants:
         if event.next_tick is None and known.next_tick > event.at:
             self._replan_skipped(workflow, event.at)
         if event.next_tick != known.next_tick and known.next_tick <= event.at:
-            assert self._is_done(workflow, known.next_tick, known.next_tick), (
-                f"tick {workflow} {known.next_tick} was neither started nor skipped"
-            )
+            schedule = _read_schedule(ledger, workflow, known.version)
+            until = known.next_tick if event.next_tick is None else event.next_tick - 1
+            _, newest = ticks_between(schedule, known.next_tick, until, 1)
+            for tick in (known.next_tick, *newest):
+                assert self._is_done(workflow, tick, tick), (
+                    f"tick {workflow} {tick} was neither started nor skipped"
+                )
 
     def _replan_skipped(self, workflow: str, at: int) -> None:
         """Removes skipped ticks after `at` from the record, because they are planned again."""
