@@ -29,6 +29,7 @@ from grampus.storage.wal.record import HardState
 from grampus.testing.cluster.machine import SimLedger
 from grampus.testing.cluster.simulation import run_seed
 from grampus.testing.world.disk import SimDisk
+from tests.simulation import cluster_scenarios as scenarios
 from tests.simulation.teeth import Patch, Teeth
 
 pytestmark = [pytest.mark.teeth, pytest.mark.raft, pytest.mark.timeout(300)]
@@ -60,7 +61,7 @@ def forgets_the_vote(patch: Patch) -> None:
     patch.setattr(DurableLog, "append", forgetful)
 
 
-@bug(2)
+@bug(scenarios.PowerCutDuringAWrite)
 def sends_before_the_write(patch: Patch) -> None:
     turn = ReadyLoop._handle_ready
 
@@ -133,7 +134,7 @@ def answers_at_append(patch: Patch) -> None:
     patch.setattr(Proposals, "on_proposed", early)
 
 
-@bug(121)
+@bug(scenarios.WritesToAnIsolatedLeader)
 def knows_entries_by_index_alone(patch: Patch) -> None:
     def easy(self: Proposals, index: int, term: int, results: list[object]) -> None:
         for _, pieces in self._entries.pop(index, ()):
@@ -155,7 +156,7 @@ def takes_the_unknown_for_nothing(patch: Patch) -> None:
     patch.setattr(Peers, "propose", hopeful)
 
 
-@bug(3)
+@bug(scenarios.ReadFromALateFollower)
 def reads_without_a_barrier(patch: Patch) -> None:
     async def nothing(self: RaftReplica) -> None:
         return
@@ -163,7 +164,7 @@ def reads_without_a_barrier(patch: Patch) -> None:
     patch.setattr(RaftReplica, "read_barrier", nothing)
 
 
-@bug(1)
+@bug(scenarios.ReadFromALateFollower)
 def reads_before_it_has_applied(patch: Patch) -> None:
     async def at_once(self: Any, index: int) -> None:
         return
@@ -174,7 +175,7 @@ def reads_before_it_has_applied(patch: Patch) -> None:
 # -- what must be the same everywhere -----------------------------------------------------------
 
 
-@bug(30)
+@bug(scenarios.RestartsBetweenChangesOfMembers)
 def stores_ids_as_raft_lists_them(patch: Patch) -> None:
     after = Members.apply_change
 
@@ -187,6 +188,4 @@ def stores_ids_as_raft_lists_them(patch: Patch) -> None:
 
 @pytest.mark.parametrize("name", TEETH.names())
 def test_some_seed_catches(name: str, monkeypatch: Patch) -> None:
-    # The checks are the same for all apply versions, and the first one is the cheapest.
-    monkeypatch.setattr("grampus.testing.cluster.simulation.initial_version", lambda seed: 1)
     TEETH.bite(name, monkeypatch)

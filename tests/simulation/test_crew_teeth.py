@@ -13,6 +13,7 @@ from grampus.scheduler.leadership import Leadership
 from grampus.testing.node.worker_fleet import run_seed
 from grampus.worker.registration import Registration
 from grampus.worker.warden.lease_fence import ForcedEnd, LeaseFence
+from tests.simulation import node_scenarios as scenarios
 from tests.simulation.teeth import Patch, Teeth
 
 pytestmark = pytest.mark.teeth
@@ -24,12 +25,12 @@ bug = TEETH.bug
 # -- the holder ---------------------------------------------------------------------------------
 
 
-@bug(8)
+@bug(scenarios.CutOffWorkers)
 def fences_nobody(patch: Patch) -> None:
     patch.setattr(LeaseFence, "check_leases", lambda self, now: [])
 
 
-@bug(12)
+@bug(scenarios.CutOffWorkers)
 def lets_the_grace_decide_when_it_kills(patch: Patch) -> None:
     look = LeaseFence.check_leases
     patch.setattr(
@@ -70,7 +71,7 @@ def counts_from_before_its_office(patch: Patch) -> None:
     patch.setattr(Leases, "add_session", early)
 
 
-@bug(4)
+@bug(scenarios.CutOffWorkersThatKeep)
 def loses_what_is_kept(patch: Patch) -> None:
     begin = Leases.add_attempt
 
@@ -81,7 +82,7 @@ def loses_what_is_kept(patch: Patch) -> None:
     patch.setattr(Leases, "add_attempt", short)
 
 
-@bug(8)
+@bug(scenarios.CutOffWorkersWithLongerLeases)
 def counts_the_half(patch: Patch) -> None:
     begin = Leases.add_attempt
     patch.setattr(Leases, "add_attempt", lambda self, s, n, lease: begin(self, s, n, lease // 2))

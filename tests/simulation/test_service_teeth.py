@@ -15,6 +15,7 @@ from grampus.scheduler.core.ready_queue import ReadyQueue
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.testing.node.service_fleet import run_seed
 from grampus.worker.core.reconcile import Reconciler
+from tests.simulation import node_scenarios as scenarios
 from tests.simulation.teeth import Patch, Teeth
 
 pytestmark = pytest.mark.teeth
@@ -34,7 +35,7 @@ def forgets_an_endpoint_that_starts_again_later(patch: Patch) -> None:
     patch.setattr(ReadyQueue, "put", forget)
 
 
-@bug(10)
+@bug(scenarios.ReplicasWithLostMessages)
 def assigns_only_once(patch: Patch) -> None:
     patch.setattr(Scheduler, "_on_worker_synced", lambda self, event: None)
 

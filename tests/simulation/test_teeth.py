@@ -29,6 +29,7 @@ from grampus.worker.core.reconcile import Reconciler
 from grampus.worker.core.reports.outbox import Outbox
 from grampus.worker.core.warden_state import WardenState
 from grampus.worker.journal import Journal
+from tests.simulation import node_scenarios as scenarios
 from tests.simulation.teeth import Patch, Teeth
 
 pytestmark = pytest.mark.teeth
@@ -53,7 +54,7 @@ def acknowledges_before_the_commit(patch: Patch) -> None:
     patch.setattr(ReportWriter, "add", early)
 
 
-@bug(12)
+@bug(scenarios.OverloadedLog)
 def takes_no_answer_for_a_yes(patch: Patch) -> None:
     async def ask(proposer: Any, commands: Any, pause: float) -> list[Any]:
         try:
@@ -64,12 +65,12 @@ def takes_no_answer_for_a_yes(patch: Patch) -> None:
     patch.setattr(driver, "propose_or_refuse", ask)
 
 
-@bug(36)
+@bug(scenarios.SecondLeadership)
 def keeps_the_workers_of_an_office_that_is_over(patch: Patch) -> None:
     patch.setattr(WorkerConnections, "disconnect_all", lambda self, reason: None)
 
 
-@bug(3)
+@bug(scenarios.LostMessages)
 def never_syncs(patch: Patch) -> None:
     patch.setattr(Scheduler, "_send_sync", lambda self, session: None)
 
@@ -79,7 +80,7 @@ def does_not_assign_again_what_is_missing(patch: Patch) -> None:
     patch.setattr(Scheduler, "_on_worker_synced", lambda self, event: None)
 
 
-@bug(137)
+@bug(scenarios.OverloadedLog)
 def forgets_a_run_whose_start_was_refused(patch: Patch) -> None:
     def declined(self: Scheduler, event: Any) -> None:
         for index, attempt in event.command.tasks:
@@ -111,7 +112,7 @@ def loads_nothing_that_is_ready_at_taking_office(patch: Patch) -> None:
 # -- time ---------------------------------------------------------------------------------------
 
 
-@bug(60)
+@bug(scenarios.RebootIntoNextWeek)
 def fires_by_a_clock_in_doubt(patch: Patch) -> None:
     believes = TrustedClock.is_trusted
     patch.setattr(
@@ -129,12 +130,12 @@ def deletes_by_a_clock_in_doubt(patch: Patch) -> None:
     )  # fmt: skip
 
 
-@bug(72)
+@bug(scenarios.RebootIntoNextWeek)
 def believes_any_clock_at_the_start(patch: Patch) -> None:
     patch.setattr(ClockCheck, "compare_with_ledger", lambda self, newest: None)
 
 
-@bug(72)
+@bug(scenarios.RestartIntoNextHour)
 def forgets_the_time_with_its_process(patch: Patch) -> None:
     patch.setattr(TrustedClock, "_save", lambda self: None)
 
@@ -147,7 +148,7 @@ def fires_whatever_is_asked_for(patch: Patch) -> None:
     _twice(patch)
 
 
-@bug(303)
+@bug(scenarios.NewVersionAfterClockWentBack)
 def plans_behind_what_is_told(patch: Patch) -> None:
     renew = schedules.renew_schedules
 
@@ -168,16 +169,14 @@ def leaves_missed_ticks_without_a_word(patch: Patch) -> None:
 # -- ledger -------------------------------------------------------------------------------------
 
 
-@bug(20)
+@bug(scenarios.PausedRun)
 def pauses_in_name_only(patch: Patch) -> None:
-    def pause(change: Any, command: Any) -> Any:
-        answer = control.pause_run(change, command)
-        change.db.execute(
-            "UPDATE run SET state = 'RUNNING' WHERE id = ? AND state = 'PAUSED'", (command.run,)
-        )
-        return answer
+    set_state = control.set_run_state
 
-    _handler(patch, "pause_run", pause)
+    def keep_running(change: Any, row: Any, state: RunState, **fields: Any) -> Any:
+        return row if state == RunState.PAUSED else set_state(change, row, state, **fields)
+
+    patch.setattr(control, "set_run_state", keep_running)
 
 
 @bug(1)
@@ -223,9 +222,11 @@ def cancels_only_what_runs(patch: Patch) -> None:
     _handler(patch, "cancel_run", lambda change, command: RunState.CANCELLING)
 
 
-@bug(2)
+@bug(scenarios.RetryAfterCancel)
 def runs_a_cancelled_run_again(patch: Patch) -> None:
     patch.setattr(control, "_may_run_again", lambda *args: None)
+    # Newer apply versions check again when they plan the round.
+    patch.setattr(control, "RERUN_VERSION", 1_000)
 
 
 @bug(1)
@@ -258,7 +259,7 @@ def does_not_mark_a_number_killed_before_it_came(patch: Patch) -> None:
     patch.setattr(Reconciler, "_kill", careless)
 
 
-@bug(36)
+@bug(scenarios.EndlessAttemptDeclaredLost)
 def ignores_next_n_of_a_sync(patch: Patch) -> None:
     patch.setattr(Reconciler, "_close", lambda self, next_n, live: None)
 

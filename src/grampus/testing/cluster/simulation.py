@@ -132,11 +132,7 @@ class SimCluster:
         with simulated(world, self.settings):
             try:
                 self.form_cluster()
-                self.clients.start()
-                self._faults.schedule()
-                if self.settings.upgrade:
-                    self.upgrade.schedule_release()
-                world.run(world.time + FAULT_PERIOD_S, self.check_invariants)
+                self._cause_faults()
                 world.record("no more faults")
                 self._faults.end()
                 self._keep_repairing()
@@ -149,6 +145,13 @@ class SimCluster:
                 self._check_end()
             finally:
                 self.close()
+
+    def _cause_faults(self) -> None:
+        self.clients.start()
+        self._faults.schedule()
+        if self.settings.upgrade:
+            self.upgrade.schedule_release()
+        self.world.run(self.world.time + FAULT_PERIOD_S, self.check_invariants)
 
     def close(self) -> None:
         """Ends all processes and closes all files."""
