@@ -963,8 +963,13 @@ CREATE TABLE workflow_label (
 ) WITHOUT ROWID;
 CREATE INDEX workflow_label_by_workflow ON workflow_label (workflow, kind, label);
 
-CREATE TABLE workflow_version (
-    name TEXT NOT NULL, version INTEGER NOT NULL, content BLOB NOT NULL, bundle TEXT,
-    applied_at INTEGER NOT NULL, trial INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (name, version)
-) WITHOUT ROWID;
+CREATE TABLE "workflow_version" (
+    name TEXT NOT NULL,
+    version INTEGER NOT NULL,
+    bundle TEXT,
+    applied_at INTEGER NOT NULL,
+    trial INTEGER NOT NULL DEFAULT 0,
+    content BLOB NOT NULL,
+    PRIMARY KEY (name, version)
+);
 CREATE INDEX workflow_version_bundle ON workflow_version (bundle) WHERE bundle IS NOT NULL;
