@@ -758,6 +758,8 @@ def _encode_params(owner: _HasParams) -> _HasParams:
 def _encode_task_values(task: Task) -> Task:
     action = task.action
     match action:
+        case Shell() if task.map is None:
+            return task
         case Python():
             action = replace(action, args=_encode_value(action.args))
         case Http():

@@ -13,7 +13,10 @@ def differs_beyond_files(old: Workflow, new: Workflow) -> bool:
 
 
 def _without_files(workflow: Workflow) -> bytes:
-    tasks = [replace(task, requires=tuple(map(_plain, task.requires))) for task in workflow.tasks]
+    tasks = [
+        replace(task, requires=tuple(map(_plain, task.requires))) if task.requires else task
+        for task in workflow.tasks
+    ]
     return replace(workflow, bundle=None, tasks=tuple(tasks)).content()
 
 

@@ -38,7 +38,7 @@ def record_uses(tx: RunTransaction, name: str) -> None:
     """Call it when a workflow is published or deleted."""
     db, uses, prefix = tx.db, {}, ""
     if (version := db.value(_VERSION, (name,))) is not None:
-        workflow = tx.graph(name, version).workflow
+        workflow = tx.definition(name, version)
         uses = _uses_of(workflow)
         prefix = prefix_of(workflow) if uses else ""
     sql = "DELETE FROM asset_use WHERE workflow = ? RETURNING role, key, prefix, loss"

@@ -144,7 +144,7 @@ def _on_deleted(tx: RunTransaction, event: RunDeleted) -> None:
 def _on_applied(tx: RunTransaction, event: WorkflowApplied) -> None:
     """Marks the moments of a new version as not planned. One that has passed and is not decided yet
     is not lost: the new version is planned from there."""
-    workflow = tx.graph(event.workflow, event.version).workflow
+    workflow = tx.definition(event.workflow, event.version)
     names = deadlines_of(workflow)
     for known, _ in _deadlines(tx, event.workflow):
         if known not in names:

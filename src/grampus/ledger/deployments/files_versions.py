@@ -23,10 +23,10 @@ ORDER BY version
 
 
 def on_new_version(tx: RunTransaction, name: str, before: int, version: int) -> None:
-    workflow = tx.graph(name, version).workflow
+    workflow = tx.definition(name, version)
     if workflow.service is not None:
         return  # See `services.old_versions`.
-    if not differs_beyond_files(tx.graph(name, before).workflow, workflow):
+    if not differs_beyond_files(tx.definition(name, before), workflow):
         tx.db.execute(
             "INSERT INTO files_version (workflow, version, run_seq)"
             " SELECT ?, ?, value FROM meta WHERE key = 'run_seq'",

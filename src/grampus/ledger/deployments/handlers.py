@@ -96,9 +96,7 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         refusals += guards.check_rules(deployment, gone)
         if not deployment.confirmed:
             names = (member.name for member in deployment.members)
-            staying = [
-                tx.graph(n, p.version).workflow for n, p in zip(names, published, strict=True)
-            ]
+            staying = [tx.definition(n, p.version) for n, p in zip(names, published, strict=True)]
             refusals += guards.check_unused(staying, gone)
     others += _prune(handlers, tx, at, deployment, gone)
     others += settings.prune_pools(handlers, tx, at, deployment)

@@ -96,7 +96,7 @@ def follow_workflows(tx: RunTransaction, at: int, workflow: str) -> None:
     version = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
     known = {}
     if version is not None:
-        definition = tx.graph(workflow, version).workflow
+        definition = tx.definition(workflow, version)
         known = schedules_of(definition)
         ask_for_tasks(tx, at, definition)
     following = {name: schedule.after for name, schedule in known.items() if schedule.after}

@@ -23,7 +23,7 @@ from grampus.ledger.publishing.commands import (
 from grampus.ledger.runs.apply.rows.callee_rows import bind_versions
 from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH, check_starts
+from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH, check_starts, started_by
 from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
 from grampus.ledger.subject import Handlers, Subject
 
@@ -74,21 +74,26 @@ def apply_members(handlers: Handlers, tx: RunTransaction, members: Sequence[Memb
     are refused."""
     answers: list[Any] = [None] * len(members)
     todo = list(range(len(members)))
+    starting = set[str]()  # The members that start other workflows.
     # A member can form a circle with a version that a later member replaces, so it is tried again.
     # Each round settles at least one more level of workflows that start workflows.
     for _ in range(MAX_DEPTH + 1):
         for index in todo:
-            answers[index] = handlers[type(members[index])](tx, members[index])
+            member = members[index]
+            answers[index] = handlers[type(member)](tx, member)
+            if not isinstance(answer := answers[index], Refusal):
+                if started_by(tx.definition(member.name, answer[0])):
+                    starting.add(member.name)
         refused = [index for index in todo if isinstance(answers[index], Refusal)]
         if len(refused) in (0, len(todo)):
             break
         todo = refused
     # A later member can make the chain of starts below an earlier one too long.
     for index, member in enumerate(members):
-        if not isinstance(answer := answers[index], Refusal):
-            answers[index] = check_starts(tx, tx.graph(member.name, answer[0]).workflow) or answer
+        if member.name in starting and not isinstance(answer := answers[index], Refusal):
+            answers[index] = check_starts(tx, tx.definition(member.name, answer[0])) or answer
     if tx.version >= BOUND_CALL_VERSION and not any(isinstance(x, Refusal) for x in answers):
-        bind_versions(tx, {m.name: a[0] for m, a in zip(members, answers, strict=True)})
+        bind_versions(tx, {m.name: a[0] for m, a in zip(members, answers, strict=True)}, starting)
     return answers
 
 

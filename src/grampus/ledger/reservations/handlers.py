@@ -172,7 +172,7 @@ def check_versions(handler: Handler, tx: RunTransaction, command: Any) -> object
             if isinstance(event, WorkflowApplied | RunSubmitted | RunRetried)
         }
         for name, version in versions:
-            if why := _describe_version(tx, reserved, tx.graph(name, version).workflow):
+            if why := _describe_version(tx, reserved, tx.definition(name, version)):
                 undo()
                 answer = Refusal("conflict", why)
                 break

@@ -14,6 +14,7 @@ from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
 _GRAPHS = 256
+_CONTENT = "SELECT content FROM workflow_version WHERE name = ? AND version = ?"
 #: The graphs that any cache of this process holds, by the hash of their content and their version.
 #: So the ledger, the scheduler and the API decode a version and analyze its tasks only once.
 _shared: WeakValueDictionary[tuple[str, int], Graph] = WeakValueDictionary()
@@ -25,21 +26,30 @@ class GraphCache:
 
     def __init__(self) -> None:
         self._known: OrderedDict[tuple[str, int], Graph] = OrderedDict()
+        #: The one definition that was last needed without its graph.
+        self._definition: dict[tuple[str, int], Workflow] = {}
 
     def get(self, db: Database, name: str, version: int) -> Graph | None:
         """Returns the graph of a version, or None when the ledger does not contain it."""
         key = (name, version)
         graph = self._known.get(key)
         if graph is None:
-            content = db.value(
-                "SELECT content FROM workflow_version WHERE name = ? AND version = ?", key
-            )
+            content = db.value(_CONTENT, key)
             if content is None:
                 return None
             graph = self._known[key] = _decode(content, version)
             if len(self._known) > _GRAPHS:
                 self._known.popitem(last=False)
         return graph
+
+    def definition(self, db: Database, name: str, version: int) -> Workflow | None:
+        """Returns a version without analyzing its tasks, which takes ten times as long."""
+        key = (name, version)
+        if (graph := self._known.get(key)) is not None:
+            return graph.workflow
+        if key not in self._definition and (content := db.value(_CONTENT, key)) is not None:
+            self._definition = {key: read_workflow(content)}
+        return self._definition.get(key)
 
     def peek(self, name: str, version: int) -> Graph | None:
         """Returns the graph if it is cached, else None. Can be called on any thread."""
@@ -49,9 +59,11 @@ class GraphCache:
         """Removes a version that was deleted or never committed, because its number can be used
         again."""
         self._known.pop((name, version), None)
+        self._definition.clear()
 
     def clear(self) -> None:
         self._known.clear()
+        self._definition.clear()
 
 
 def _decode(content: bytes, version: int) -> Graph:

@@ -45,7 +45,9 @@ def apply_workflow(
 
 def mark_workflow(tx: RunTransaction, name: str, version: int) -> None:
     """Records whether the newest version of a workflow has endpoints."""
-    has_endpoint = int(bool(tx.graph(name, version).endpoints))
+    has_endpoint = int(
+        any(task.endpoint is not None for task in tx.definition(name, version).tasks)
+    )
     tx.db.execute(
         "UPDATE workflow SET has_endpoint = ? WHERE name = ? AND has_endpoint != ?",
         (has_endpoint, name, has_endpoint),

@@ -89,6 +89,8 @@ def order_only_names(tx: RunTransaction, workflow: str) -> set[str]:
 
 def forget_order_only(tx: RunTransaction, workflow: str) -> None:
     """Call it when a workflow is published."""
-    for used in sorted(order_only_names(tx, workflow)):
+    version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (workflow,))
+    _, order_only = find_dependencies(tx.definition(workflow, version))
+    for used in sorted(order_only):
         sql = f"DELETE FROM tick_link WHERE {OF_WORKFLOW} AND used = ? AND instr(via, '/') = 0"
         tx.db.execute(sql, (*name_range(workflow), used))

@@ -156,7 +156,7 @@ def follow_topics(tx: RunTransaction, at: int, workflow: str) -> None:
     common row with the reason."""
     db = tx.db
     version = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
-    known = {} if version is None else schedules_of(tx.graph(workflow, version).workflow)
+    known = {} if version is None else schedules_of(tx.definition(workflow, version))
     topics = {name: schedule.event for name, schedule in known.items() if schedule.event}
     before = dict(
         db.query(

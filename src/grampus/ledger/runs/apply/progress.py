@@ -362,12 +362,15 @@ _SCHEDULE_IS_FREE = (
     " (SELECT p.schedule FROM run r JOIN origin p ON p.run = r.id WHERE r.workflow = ?"
     " AND p.owner = '' AND r.state IN ('RUNNING', 'PAUSED', 'CANCELLING')))"
 )
+_ANY_QUEUED = "SELECT 1 FROM run WHERE workflow = ? AND state = 'QUEUED' LIMIT 1"
 
 
 def start_queued_runs(tx: RunTransaction, at: int, workflow: str, why: str) -> None:
     """Starts queued runs of the workflow as far as its limit allows, by priority and then by age.
 
     `why` is the change that allows them to start."""
+    if tx.db.one(_ANY_QUEUED, (workflow,)) is None:
+        return
     while _start_some_queued_runs(tx, at, workflow, why):
         pass
     start_awaited_runs(tx, at, workflow)
@@ -385,8 +388,7 @@ def start_awaited_runs(tx: RunTransaction, at: int, workflow: str) -> None:
 def _find_awaited_run(tx: RunTransaction, workflow: str) -> tuple[str, str] | None:
     """Returns a queued run that can start in the place of another run, and that run; or None."""
     db = tx.db
-    queued = "SELECT 1 FROM run WHERE workflow = ? AND state = 'QUEUED' LIMIT 1"
-    if db.one(queued, (workflow,)) is None:
+    if db.one(_ANY_QUEUED, (workflow,)) is None:
         return None
     lenders = find_lenders(db, tx.find_graph, workflow)
     if not lenders:

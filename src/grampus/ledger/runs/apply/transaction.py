@@ -10,6 +10,7 @@ from typing import TypeVar
 
 import msgspec
 
+from grampus.domain.workflow import Workflow
 from grampus.ledger.actor import As
 from grampus.ledger.batch import Batch
 from grampus.ledger.keys.keyspace import Keyspace
@@ -60,6 +61,13 @@ class RunTransaction:
         if graph is None:
             raise RuntimeError(f"workflow {name} version {version} is not in the ledger")
         return graph
+
+    def definition(self, name: str, version: int) -> Workflow:
+        """Like `graph(…).workflow`, for publishing, which reads thousands of versions once."""
+        workflow = self._graphs.definition(self.db, name, version)
+        if workflow is None:
+            raise RuntimeError(f"workflow {name} version {version} is not in the ledger")
+        return workflow
 
     def find_graph(self, name: str, version: int) -> Graph | None:
         """Returns the graph of a version, or None when it does not exist."""

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from grampus.domain.flow.workflow_calls import approvals_of
+from grampus.domain.workflow import called_by
 from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 
-def bind_versions(tx: RunTransaction, published: Mapping[str, int]) -> None:
-    """Binds the calls among versions that one command has published."""
+def bind_versions(tx: RunTransaction, published: Mapping[str, int], callers: Iterable[str]) -> None:
+    """Binds the calls among versions that one command has published. Only `callers` have any."""
+    calls = {name: called_by(tx.definition(name, published[name])) for name in sorted(callers)}
     for name, version in published.items():
         reached = [name]
         for caller in reached:
-            called = tx.graph(caller, published[caller]).callees
+            called = calls.get(caller, ())
             reached += [each for each in called if each in published and each not in reached]
         for callee in reached[1:]:
             tx.db.execute(
