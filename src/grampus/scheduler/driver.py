@@ -66,6 +66,8 @@ log = logging.getLogger("grampus.master")
 
 #: How many commands are proposed together at most.
 MAX_COMMANDS_PER_PROPOSAL = 500
+#: How many inputs are handled before other tasks of the event loop get a turn.
+MAX_INPUTS_PER_TURN = 1_000
 #: How long to wait before the next proposal when the log accepts nothing, in seconds.
 BUSY_RETRY_S = 0.05
 
@@ -141,6 +143,7 @@ class SchedulerDriver:
         """Runs until it is cancelled. Raises LeadershipLost when another leadership has begun."""
         assert self.scheduler is not None
         while True:
+            earlier = await self._take_backlog(self.scheduler)
             inputs, self._inbox = self._inbox, []
             self._wake.clear()
             clock_trusted, uptime = self._clock.is_trusted(), self._clock.ticks()
@@ -152,7 +155,7 @@ class SchedulerDriver:
                 self._workers.stall_detector.update(uptime),
             )
             await self._send_messages(decisions.messages)
-            self._on_events(inputs)
+            self._on_events(earlier + inputs)
             if decisions.leadership_lost:
                 raise LeadershipLost("another leadership has begun")
             if decisions.commands or decisions.runs_to_reload:
@@ -162,6 +165,19 @@ class SchedulerDriver:
             if not self._inbox:
                 self._set_timer(decisions.wake_at)
                 await self._wake.wait()
+
+    async def _take_backlog(self, scheduler: Scheduler) -> list[SchedulerInput]:
+        """Hands over inputs in slices, until one step can take the rest, and returns them. Nothing
+        is decided meanwhile, because a later input may be a keep-alive or a more urgent task."""
+        taken: list[SchedulerInput] = []
+        while len(self._inbox) > MAX_INPUTS_PER_TURN:
+            inputs = self._inbox[:MAX_INPUTS_PER_TURN]
+            del self._inbox[:MAX_INPUTS_PER_TURN]
+            complete = self._state_loader.complete(inputs)
+            scheduler.take(self._clock.now(), complete, self._clock.ticks())
+            taken += inputs
+            await asyncio.sleep(0)
+        return taken
 
     async def _place_homes(self, scheduler: Scheduler, uptime: int) -> None:
         homes = self._state_loader.homes

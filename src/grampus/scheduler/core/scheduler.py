@@ -154,6 +154,13 @@ class Scheduler:
         #: True if there are secrets that this server cannot decrypt. Then tasks with secrets wait.
         self.secrets_locked = False
 
+    def take(self, now: int, inputs: Iterable[SchedulerInput], uptime: int) -> None:
+        """Handles inputs, and leaves all decisions to the next `step`."""
+        self._uptime = uptime
+        self._wall_offset = now - uptime
+        for event in inputs:
+            self._handle_input(now, event)
+
     def step(
         self,
         now: int,
@@ -167,10 +174,7 @@ class Scheduler:
         `now` is the wall time and `uptime` the time since boot, in ms; `uptime` defaults to `now`.
         While `clock_doubted`, no run is ended by its timeout. `awake_since` is the uptime since
         which this server has run without a stall."""
-        self._uptime = now if uptime is None else uptime
-        self._wall_offset = now - self._uptime
-        for event in inputs:
-            self._handle_input(now, event)
+        self.take(now, inputs, now if uptime is None else uptime)
         self.queue.move_due_tasks(now)
         grants: list[tuple[int, int, int]] = []
         for session in self._next_sync.pop_due(self._uptime, MAX_SYNCS_PER_STEP):

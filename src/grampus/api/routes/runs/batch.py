@@ -1,4 +1,4 @@
-"""Route that starts many runs with one request and one proposal.
+"""Route that starts many runs with one request.
 
 Rule: each run has its own result, in the order of the request. The whole batch is refused only if
 it is malformed or too large, or if the server is overloaded (429). Then no run was started. If the
@@ -27,7 +27,15 @@ from grampus.api.schemas.runs.runs import BATCH, BatchAccepted, BatchItem, Batch
 from grampus.domain.params import resolve_params
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.schedules.window import TickSource, read_window_of, window_at
-from grampus.errors import GrampusError, InvalidInput, NotFound, Problem, Refused
+from grampus.errors import (
+    GrampusError,
+    InvalidInput,
+    NotFound,
+    OutcomeUnknown,
+    Overloaded,
+    Problem,
+    Refused,
+)
 from grampus.ids import run_id
 from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.runs.commands import Refusal, SubmitRun
@@ -36,8 +44,12 @@ from grampus.ledger.runs.views import WorkflowView
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
-#: Maximum number of tasks of all runs of a batch, because they are written in one transaction.
+#: Maximum number of tasks of all runs of a batch.
 TASKS_LIMIT = 20_000
+#: Runs with up to this many tasks share a log entry. Other writes get their turn between entries.
+TASKS_PER_SLICE = 500
+#: How often a later slice is proposed while the log is full, and the seconds in between.
+_TRIES, _PAUSE_S = 200, 0.05
 Prepared = SubmitRun | StartDagRun | GrampusError
 Views = dict[tuple[str, int | None], WorkflowView | None]
 
@@ -112,12 +124,49 @@ async def submit_all(
         await reuse_existing(backend, each, asked, id)
         for each, asked, id in zip(prepared, asked_for, ids, strict=True)
     ]
-    commands = [each for each in prepared if not isinstance(each, GrampusError)]
-    answers = iter(await backend.propose(*commands) if commands else [])
+    slices: list[list[SubmitRun | StartDagRun]] = []
+    room = 0
+    for each, asked in zip(prepared, asked_for, strict=True):
+        if not isinstance(each, GrampusError):
+            view = views[asked.workflow, asked.version]
+            tasks = 1 if view is None else len(view.definition.tasks)
+            if tasks > room:
+                slices.append([])
+                room = TASKS_PER_SLICE
+            slices[-1].append(each)
+            room -= tasks
+    answers = iter(await _propose_slices(backend, slices))
     return [
         item(id, each if isinstance(each, GrampusError) else next(answers))
         for id, each in zip(ids, prepared, strict=True)
     ]
+
+
+async def _propose_slices(
+    backend: Backend, slices: list[list[SubmitRun | StartDagRun]]
+) -> list[object]:
+    """Only the first slice may fail with an error that says that nothing has happened."""
+    answers = list(await backend.propose(*slices[0])) if slices else []
+    for commands in slices[1:]:
+        try:
+            answers += await _propose_patiently(backend, commands)
+        except GrampusError as error:
+            raise OutcomeUnknown(
+                f"the batch was interrupted after {len(answers)} runs ({error}). If its runs have"
+                " IDs, send it again; otherwise, check first which of them have started"
+            ) from error
+    return answers
+
+
+async def _propose_patiently(
+    backend: Backend, commands: list[SubmitRun | StartDagRun]
+) -> list[object]:
+    for _ in range(_TRIES - 1):
+        try:
+            return await backend.propose(*commands)
+        except Overloaded:
+            await asyncio.sleep(_PAUSE_S)
+    return await backend.propose(*commands)
 
 
 async def find_workflows(backend: Backend, items: list[RunRequest]) -> Views:
