@@ -14,6 +14,7 @@ import sysconfig
 import tarfile
 import venv
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,7 @@ from grampus.storage.data_folder import ENTROPY, WORKER_PARTS, DataFolder
 from grampus.worker.joining import ensure_joined
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import COMMAND, Ground, until
-from tests.acceptance.test_upgrade import Upgraded
+from tests.acceptance.test_upgrade import Upgraded, Writers
 from tests.promises.make_folders import PYTHON, YAML
 
 pytestmark = pytest.mark.raft
@@ -296,7 +297,7 @@ def too_old_for_diagnostics(upgraded: Upgraded) -> list[str]:
     ],
 )
 def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
-    release: str, upgraded: Upgraded, programs: Path
+    release: str, upgraded: Upgraded, programs: Path, request: pytest.FixtureRequest
 ) -> None:
     """The first upgraded server goes back once. The worker keeps the program of the release."""
     released = [*python_of(programs, release), *COMMAND[1:]]
@@ -311,6 +312,9 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     run = ask(upgraded, "run start letters --wait").strip()
     assert "counting hello" in ask(upgraded, f"run logs {run} count")
     ask(upgraded, "kv put /x 7")
+    writers, load = Writers(upgraded, 3), ExitStack()
+    request.addfinalizer(load.close)
+    load.enter_context(writers.at_work())
     for name, command in (
         ("a", COMMAND), ("a", released), ("a", COMMAND), ("b", COMMAND), ("c", COMMAND),
     ):  # fmt: skip
@@ -328,4 +332,7 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     with upgraded.client() as client:
         until(lambda: client.cluster().apply_version == newest())
         assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"
+        load.close()
+        for key, number in writers.done.items():
+            assert int(client.kv.get(key).value) >= number > 0
     until(lambda: upgraded.equal("abc"))
