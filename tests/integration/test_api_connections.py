@@ -59,9 +59,11 @@ def test_connections_beyond_the_bound_are_closed_at_once_and_make_room_later(
     play_live(tmp_path, scenario)
 
 
-def test_one_network_leaves_places_for_others() -> None:
+@pytest.mark.parametrize(("scale", "handshakes"), [(1, 1024), (10, 6)])
+def test_one_network_leaves_places_for_others(monkeypatch, scale, handshakes) -> None:
+    monkeypatch.setattr(connection_limits, "MAX_HANDSHAKES", handshakes)
     with connection_limits.LimitedSocket() as listener, ExitStack() as stack:
-        listener.max_connections, listener.max_per_network = 6, 4
+        listener.max_connections, listener.max_per_network = 6 * scale, 4 * scale
         listener.setblocking(False)
         listener.bind(("127.0.0.1", 0))
         listener.listen(64)
@@ -84,6 +86,8 @@ def test_one_network_leaves_places_for_others() -> None:
         first[0].close()
         assert come("127.0.0.1")[1] is not None
         assert come("127.0.0.2")[1] is None
+        listener.established = first[1:4]
+        assert (come("127.0.0.1")[1] is not None) == (scale > 1)
 
 
 @pytest.mark.parametrize("said", [b"", b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n"])

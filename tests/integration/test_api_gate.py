@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -12,9 +14,11 @@ from api_node import TOKEN, TOKEN_FILE, Node, play, play_live, problem_of, shell
 from grampus.api.backend import WorkerLoad
 from grampus.api.http import request_guard
 from grampus.api.http.request_guard import allowed_hosts
+from grampus.api.routes.keys import watch_limit
 from grampus.api.run_notifier import MAX_STREAMS
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded
+from tests.waiting_async import until
 
 GUARDED = ["/api/v1/runs", "/api/v1/workers", "/metrics", "/nothing", "/api/v1/nothing-here"]
 
@@ -251,5 +255,26 @@ def test_as_many_streams_as_are_allowed_leave_room_for_other_requests(tmp_path: 
         assert (await client.get("/api/v1/runs")).status_code == 200
         for writer in writers:
             writer.close()
+
+    play_live(tmp_path, scenario)
+
+
+def test_watches_have_a_limit_of_their_own_and_the_refusal_says_how_to_raise_it(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(request_guard, "MAX_REQUESTS", 1)
+    monkeypatch.setattr(watch_limit, "_FEWEST", 1)
+    monkeypatch.setattr(watch_limit, "MAX_WATCHES", 2)
+    path = "/api/v1/kv?watch=true"
+
+    async def scenario(node, client):
+        async with AsyncExitStack() as stack:
+            for files in 16_383, 16_384:
+                monkeypatch.setattr(watch_limit, "file_limit", partial(int, files))
+                assert (await stack.enter_async_context(client.stream("GET", path))).is_success
+                detail = problem_of(await client.get(path), 429, "overloaded")["detail"]
+                assert "watches are open" in detail
+                assert ("LimitNOFILE" in detail) == (files == 16_383)
+        await until(lambda: not node.app.state.shared.watches)
 
     play_live(tmp_path, scenario)

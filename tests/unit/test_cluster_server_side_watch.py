@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import random
 from typing import cast
 
 import pytest
 
 from grampus.cluster.server_side import watch as watch_module
+from grampus.cluster.server_side.range_index import RangeIndex
 from grampus.cluster.server_side.watch import PendingWatch, WatchHub
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, Overloaded
@@ -146,3 +148,41 @@ async def test_reports_the_end_and_refuses_too_many_watches(
     assert [type(told) for told in ground.told] == [Overloaded]
     ground.hub.close()
     assert [type(told) for told in ground.told] == [Overloaded, Stopped]
+
+
+def test_the_index_finds_what_a_scan_of_all_ranges_finds():
+    chance, index, model = random.Random(1), RangeIndex(), {}
+
+    def key():
+        return bytes(chance.choices(b"ab\xff", k=chance.randrange(4)))
+
+    for item in range(1000):
+        index.add(model.setdefault(item, tuple(sorted([key(), key()]))), item)
+        gone = chance.randrange(item + 1)
+        index.discard(model.pop(gone, (b"", b"a")), gone)
+        keys = [key(), key()]
+        found = sorted(each for items in index.containing(keys).values() for each in items)
+        assert found == [n for n, (a, z) in model.items() if any(a <= k < z for k in keys)]
+        assert len(index) == len(model)
+    for item in list(index):
+        index.discard(model[item], item)
+    assert not index._ranges
+
+
+@looped
+async def test_many_watches_are_woken_in_turns_and_skip_what_is_not_theirs(monkeypatch):
+    monkeypatch.setattr(watch_module, "WAKES_PER_TURN", 2)
+    monkeypatch.setattr(watch_module, "MAX_RECENT_CHANGES", 4)
+    ground, done = Ground(), set()
+    waiting = [asyncio.create_task(anext(ground.hub.watch(b"/a", b"/b", 10))) for _ in range(5)]
+    idle = asyncio.create_task(anext(ground.hub.watch(b"/c", b"/d", 10, 0.001)))
+    await asyncio.sleep(0)
+    for revision in range(11, 30):
+        ground.change(revision, "/b")
+    fact = ground.change(30, "/a")
+    for _ in range(9):
+        done.add(sum(each.done() for each in waiting))
+        await asyncio.sleep(0)
+    assert done == {0, 2, 4, 5}
+    assert [each.result() for each in waiting] == [HistoryPage(30, (fact,))] * 5
+    assert await idle == HistoryPage(30, ())

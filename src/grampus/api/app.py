@@ -278,6 +278,7 @@ def create_app(
         cluster=cluster_id,
         open_paths=OPEN_PATHS | console_paths,
         refusals=app.state.shared.refusals,
+        watches=lambda: len(app.state.shared.watches),
     )
     if prefix := removable_prefix(url, (getattr(route, "path", "") for route in app.routes)):
         app.add_middleware(PublicPath, prefix=prefix)

@@ -15,6 +15,8 @@ from collections.abc import Collection
 _PART = 4
 #: Highest limit of open files that is requested; a server never needs more.
 ENOUGH_FILES = 65_536
+#: From this limit on, the API may use half of the descriptors, which its watches need.
+MANY_FILES = 16_384
 
 
 def file_limit() -> int:

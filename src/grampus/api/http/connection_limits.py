@@ -10,6 +10,8 @@ from __future__ import annotations
 import asyncio
 import socket
 import weakref
+from collections import Counter
+from collections.abc import Callable, Sized
 from typing import Any
 
 import h11
@@ -23,6 +25,10 @@ from grampus.system.dead_peers import CLIENT_SILENCE_S, PeerWatch
 #: Timeout for the head of a request, from its first byte or from the start of the connection. The
 #: TLS handshake before has the same timeout.
 HEAD_TIMEOUT_S = 10.0
+#: How many TLS handshakes may be under way. Each has a buffer of `_TLS_BUFFER_BYTES`.
+MAX_HANDSHAKES = 1024
+_TLS_BUFFER_BYTES = 256 * 1024
+_buffers = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, bytearray]()
 
 
 class HttpServer(uvicorn.Server):
@@ -40,6 +46,14 @@ class HttpServer(uvicorn.Server):
             self.servers.append(server)
 
 
+class _CountedSocket(socket.socket):
+    on_close: Callable[[], object]
+
+    def close(self) -> None:
+        super().close()
+        self.on_close()
+
+
 class LimitedSocket(socket.socket):
     """Listening socket with at most `max_connections` open connections, and `max_per_network` from
     one network. Set both before calling `listen`."""
@@ -47,27 +61,47 @@ class LimitedSocket(socket.socket):
     def __init__(self, *rest: Any) -> None:
         super().__init__(*rest)
         self.max_connections = self.max_per_network = 0
-        #: The open connections, each with the network of its client.
-        self._accepted: weakref.WeakKeyDictionary[socket.socket, str] = weakref.WeakKeyDictionary()
+        #: The connections that have completed their handshake.
+        self.established: Sized = ()
+        self._open = 0
+        self._by_network = Counter[str]()
 
     def accept(self) -> tuple[socket.socket, Any]:
         taken, peer = super().accept()
         network = network_of(peer[0])
         if not self._has_room(network):
-            for each in [each for each in self._accepted if each.fileno() < 0]:
-                del self._accepted[each]
-            if not self._has_room(network):
-                taken.close()
-                # asyncio treats this as a client that has disconnected, and accepts the next one.
-                raise ConnectionAbortedError
-        self._accepted[taken] = network
-        return taken, peer
+            taken.close()
+            # asyncio treats this as a client that has disconnected, and accepts the next one.
+            raise ConnectionAbortedError
+        counted = _CountedSocket(taken.family, taken.type, taken.proto, taken.detach())
+        counted.on_close = weakref.finalize(counted, self._count, network, -1)
+        self._count(network, 1)
+        return counted, peer
+
+    def _count(self, network: str, change: int) -> None:
+        self._open += change
+        self._by_network[network] += change
+        if not self._by_network[network]:
+            del self._by_network[network]
 
     def _has_room(self, network: str) -> bool:
-        if len(self._accepted) < min(self.max_connections, self.max_per_network):
-            return True
-        mine = sum(each == network for each in self._accepted.values())
-        return len(self._accepted) < self.max_connections and mine < self.max_per_network
+        mine, handshakes = self._by_network[network], self._open - len(self.established)
+        if self._open >= self.max_connections or mine >= self.max_per_network:
+            return False
+        # A network has the same share of the handshakes as of the connections.
+        share = MAX_HANDSHAKES * self.max_per_network // self.max_connections
+        return handshakes < MAX_HANDSHAKES and min(mine, handshakes) < share
+
+
+def _share_tls_buffer(transport: asyncio.Transport) -> None:
+    """asyncio gives each connection a buffer that it only uses within one callback. For thousands
+    of watches, those would take a gigabyte."""
+    protocol = getattr(transport, "_ssl_protocol", None)
+    if protocol is not None and hasattr(protocol, "_ssl_buffer_view"):
+        if (loop := asyncio.get_running_loop()) not in _buffers:
+            _buffers[loop] = bytearray(_TLS_BUFFER_BYTES)
+        protocol._ssl_buffer = _buffers[loop]
+        protocol._ssl_buffer_view = memoryview(_buffers[loop])
 
 
 class HttpConnection(PlainConnection):
@@ -77,6 +111,7 @@ class HttpConnection(PlainConnection):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
+        _share_tls_buffer(transport)
         self._peer_watch = PeerWatch(transport, CLIENT_SILENCE_S)
         self._start_timer()
 

@@ -29,13 +29,13 @@ from grampus.domain.access.caller import Caller
 from grampus.domain.access.table import AccessTable
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import Refused, UsageError
-from grampus.rpc.file_limits import limit_connections
+from grampus.rpc.file_limits import MANY_FILES, file_limit, limit_connections
 from grampus.system.dead_peers import CLIENT_SILENCE_S, probe_when_idle
 from grampus.system.side_work import keep_running
 
 #: Maximum number of connections; lower if the process may open only few files. `RequestGuard` has
 #: a lower limit for requests.
-MAX_CONNECTIONS = 1024
+MAX_CONNECTIONS = 8_192
 BACKLOG = 512
 #: How long an idle connection stays open.
 KEEP_ALIVE_S = 30
@@ -131,7 +131,9 @@ class ApiServer:
             ) from error
         family, kind, proto, _, address = found[0]
         listener = LimitedSocket(family, kind, proto)
-        listener.max_connections = listener.max_per_network = limit_connections(MAX_CONNECTIONS)
+        listener.established = self._server.server_state.connections
+        most = MAX_CONNECTIONS if file_limit() >= MANY_FILES else limit_connections(MAX_CONNECTIONS)
+        listener.max_connections = listener.max_per_network = most
         if not is_local_host(self.host):
             # On loopback, all clients have the same network.
             listener.max_per_network = listener.max_connections * 3 // 4

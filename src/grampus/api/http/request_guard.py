@@ -51,8 +51,8 @@ HOOKS = "/api/v1/hooks/"
 #: Prefix of signed addresses (`signed_pages`). Their routes check the signature.
 PAGES = "/pages/"
 #: Maximum number of active requests, including those that are held: 256 streams of events and logs,
-#: 256 watches of keys and 128 requests that wait for a lock. The others need room beside them: a
-#: client whose keep-alives are refused loses its locks.
+#: and 128 requests that wait for a lock. The others need room beside them: a client whose
+#: keep-alives are refused loses its locks. Watches of keys have a limit of their own.
 MAX_REQUESTS = 768
 #: Maximum number of active requests to HOOKS. Their senders may be unknown, so they must not use up
 #: MAX_REQUESTS.
@@ -98,10 +98,12 @@ class RequestGuard:
         cluster: str = "",
         open_paths: frozenset[str] = OPEN_PATHS,
         refusals: RefusedDeliveries | None = None,
+        watches: Callable[[], int] = int,
     ) -> None:
         """`authenticate` returns the sender of a request, or raises GrampusError. `now` returns the
         wall time in ms. `cluster` is the ID of the cluster of this server. `refusals` counts the
-        rejected requests to hooks."""
+        rejected requests to hooks. `watches` returns the number of open watches."""
+        self._watches = watches
         self._refusals = refusals
         self._cluster = cluster
         self._answer_headers = [*_HEADERS, (_CLUSTER, cluster.encode())]
@@ -204,7 +206,7 @@ class RequestGuard:
                 f" address. If the cluster was created again, send no {CLUSTER} header"
             )
             return "wrong-cluster", detail, {}
-        if self._active >= MAX_REQUESTS:
+        if self._active - self._watches() >= MAX_REQUESTS:
             return (
                 "overloaded",
                 f"{MAX_REQUESTS} requests are active, which is the limit",

@@ -13,9 +13,11 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
+from collections import OrderedDict
 from collections.abc import AsyncGenerator, Callable, Sequence
 from functools import partial
 
+from grampus.cluster.server_side.range_index import Range, RangeIndex
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, Lagging, Overloaded
 from grampus.ledger.keys.queries import MAX_HISTORY_REVISIONS, PAGE_BYTES, HistoryPage
@@ -25,13 +27,14 @@ from grampus.ledger.keys.values import KeyChange, KeysChanged
 #: Limits of the changes in memory: revisions and bytes. Beyond them the older half is dropped.
 MAX_RECENT_CHANGES = 8_192
 MAX_RECENT_BYTES = 16 * 1024 * 1024
-MAX_WATCHERS = 4_096
+#: Over HTTP and at the node port together.
+MAX_WATCHERS = 8_192
+#: How many watches are woken before other tasks of the event loop get a turn.
+WAKES_PER_TURN = 32
 #: Seconds without a change after which a watch reports the revision that it has reached.
 IDLE_INTERVAL_S = 15.0
 
 
-#: The first key of the range, and the end, which is not part of it.
-Range = tuple[bytes, bytes]
 #: A function that is called once, with the changes or an error.
 OnResult = Callable[[HistoryPage | GrampusError], None]
 
@@ -58,6 +61,11 @@ class _Watcher:
         self.may_have_changes = True
         self.wake = asyncio.Event()
 
+    def skip_to(self, revision: int) -> None:
+        """Passes over the commits that haven't touched its range."""
+        if not self.may_have_changes:
+            self.revision = max(self.revision, revision)
+
 
 class WatchHub:
     """All watches of a server. Subscribe `on_commit` to the replica, then call `start`."""
@@ -71,9 +79,9 @@ class WatchHub:
         self._events: list[KeysChanged] = []
         self._revisions: list[int] = []
         self._bytes = 0
-        self._watchers: dict[_Watcher, None] = {}
-        self._pending: dict[Range, dict[PendingWatch, None]] = {}
-        self._pending_count = 0
+        self._watchers = RangeIndex[_Watcher]()
+        self._to_wake = OrderedDict[_Watcher, None]()
+        self._pending = RangeIndex[PendingWatch]()
         self._waiting: list[tuple[int, asyncio.Future[None]]] = []
         self._closed = False
 
@@ -83,21 +91,19 @@ class WatchHub:
         """
         self._answer_all(HistoryPage(self.revision, ()))
         self._events, self._revisions, self._bytes = [], [], 0
+        self._notify(list(self._watchers), self.revision)
         self._floor = self.revision = self._reads.revision()
-        for watcher in self._watchers:
-            watcher.may_have_changes = True
-            watcher.wake.set()
         self._wake()
 
     @property
     def watchers(self) -> int:
         """The number of watches."""
-        return len(self._watchers) + self._pending_count
+        return len(self._watchers) + len(self._pending)
 
     @property
     def has_waiters(self) -> bool:
         """True if a client waits for the next change."""
-        return bool(self._watchers or self._pending_count or self._waiting)
+        return bool(self._watchers or self._pending or self._waiting)
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
         """Handles the events of a committed entry; a listener of the replica."""
@@ -113,34 +119,43 @@ class WatchHub:
             self._bytes += _size(event)
         if len(self._events) > MAX_RECENT_CHANGES or self._bytes > MAX_RECENT_BYTES:
             self._drop()
-        for watcher in self._watchers:
-            if watcher.may_have_changes:
-                continue
-            if changed and _touches(watcher.keys, changed):
-                watcher.may_have_changes = True
-                watcher.wake.set()
-            else:
-                watcher.revision = max(watcher.revision, self.revision)
-        if changed and self._pending:
-            self._answer_watches(before, changed)
+        if changed and (self._watchers or self._pending):
+            keys = [change.key for event in changed for change in event.changes]
+            for watchers in self._watchers.containing(keys).values():
+                self._notify(watchers, before)
+            self._answer_watches(before, keys)
         self._wake()
 
-    def _answer_watches(self, before: int, changed: list[KeysChanged]) -> None:
+    def _notify(self, watchers: list[_Watcher], before: int) -> None:
+        """Tells watches that there may be changes for them after the revision `before`."""
+        is_waking = bool(self._to_wake)
+        for watcher in watchers:
+            if not watcher.may_have_changes:
+                watcher.skip_to(before)
+                watcher.may_have_changes = True
+                self._to_wake[watcher] = None
+        if not is_waking:
+            self._wake_some()
+
+    def _wake_some(self) -> None:
+        for _ in range(min(WAKES_PER_TURN, len(self._to_wake))):
+            self._to_wake.popitem(last=False)[0].wake.set()
+        if self._to_wake:
+            asyncio.get_running_loop().call_soon(self._wake_some)
+
+    def _answer_watches(self, before: int, changed: list[bytes]) -> None:
         """Answers the pending watches whose range has changed. If the changes are not in memory any
         more, the answer has none, and the client's next request reads them from the history.
         """
-        for keys in [each for each in self._pending if _touches(each, changed)]:
+        for keys, watches in self._pending.containing(changed).items():
             page = HistoryPage(before, ()) if before < self._floor else self._recent(keys, before)
-            self._resolve(self._pending[keys], page)
+            self._resolve(watches, page)
 
     def _answer_all(self, answer: HistoryPage | GrampusError) -> None:
-        for watches in list(self._pending.values()):
-            self._resolve(watches, answer)
+        self._resolve(list(self._pending), answer)
 
-    def _resolve(
-        self, watches: dict[PendingWatch, None], answer: HistoryPage | GrampusError
-    ) -> None:
-        for watch in list(watches):
+    def _resolve(self, watches: list[PendingWatch], answer: HistoryPage | GrampusError) -> None:
+        for watch in watches:
             self.cancel(watch)
             watch.on_result(answer)
 
@@ -191,10 +206,11 @@ class WatchHub:
         if self.watchers >= MAX_WATCHERS:
             raise Overloaded(f"{MAX_WATCHERS} watch already", retry_after=5)
         watcher = _Watcher((start, end), after)
-        self._watchers[watcher] = None
+        self._watchers.add(watcher.keys, watcher)
         try:
             while not self._closed:
                 watcher.wake.clear()
+                watcher.skip_to(self.revision)
                 if watcher.revision < self._floor:
                     page = await self._reads.history(watcher.revision, start, end)
                 else:
@@ -207,9 +223,10 @@ class WatchHub:
                 elif not watcher.may_have_changes and not await _wait_for_wake(
                     watcher, idle_interval
                 ):
+                    watcher.skip_to(self.revision)
                     yield HistoryPage(watcher.revision, ())
         finally:
-            del self._watchers[watcher]
+            self._watchers.discard(watcher.keys, watcher)
 
     def watch_next(
         self, start: bytes, end: bytes, after: int, seconds: float, on_result: OnResult
@@ -227,8 +244,7 @@ class WatchHub:
         elif (page := self._recent(watch.keys, after)).facts:
             on_result(page)
         else:
-            self._pending.setdefault(watch.keys, {})[watch] = None
-            self._pending_count += 1
+            self._pending.add(watch.keys, watch)
             loop = asyncio.get_running_loop()
             watch.timer = loop.call_later(seconds, partial(self._on_idle, watch))
         return watch
@@ -240,14 +256,9 @@ class WatchHub:
 
     def cancel(self, watch: PendingWatch) -> None:
         """Removes a pending watch without an answer. Does nothing if it was answered."""
-        watches = self._pending.get(watch.keys, {})
-        if watch in watches:
-            del watches[watch]
-            self._pending_count -= 1
-            if not watches:
-                del self._pending[watch.keys]
-            if watch.timer is not None:
-                watch.timer.cancel()
+        self._pending.discard(watch.keys, watch)
+        if watch.timer is not None:
+            watch.timer.cancel()
 
     def _recent(self, keys: Range, after: int) -> HistoryPage:
         """Returns the changes in memory after a revision, as many as fit into one answer."""
@@ -269,12 +280,6 @@ class WatchHub:
         for watcher in self._watchers:
             watcher.wake.set()
         self._answer_all(Stopped("the server stops: ask another one"))
-
-
-def _touches(keys: Range, events: list[KeysChanged]) -> bool:
-    """Returns True if any of the changes is in the range."""
-    start, end = keys
-    return any(start <= change.key < end for event in events for change in event.changes)
 
 
 def _pick(keys: Range, event: KeysChanged) -> KeysChanged | None:

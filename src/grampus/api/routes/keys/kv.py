@@ -14,7 +14,6 @@ from urllib.parse import unquote_to_bytes
 
 from fastapi import Depends, Header, Path, Query, Request, Response
 from msgspec.structs import replace
-from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import TheBackend, TheState, new_router
 from grampus.api.headers import header_of
@@ -25,8 +24,8 @@ from grampus.api.requests.conditional_requests import MAX_HEADER_LENGTH, is_unch
 from grampus.api.responses import respond
 from grampus.api.rights.keys import check_break, check_list, check_read, check_write, may_read
 from grampus.api.rights.rights import Rights, TheRights, rights_of
-from grampus.api.routes.runs.streams import SSE, check_stream_limit, sse
-from grampus.api.run_notifier import MAX_STREAMS
+from grampus.api.routes.keys.watch_limit import WatchResponse
+from grampus.api.routes.runs.streams import SSE, sse
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.keys.keys import (
     NUMBER,
@@ -43,7 +42,7 @@ from grampus.api.stale_header import mark_stale
 from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.interfaces import Stopped
-from grampus.errors import Compacted, InvalidInput, NoQuorum, NotFound, Overloaded, Problem
+from grampus.errors import Compacted, InvalidInput, NoQuorum, NotFound, Problem
 from grampus.http_client.transport import HEARTBEAT_HEADER
 from grampus.ledger.keys.commands import DeleteOp, Origin, PutOp
 from grampus.ledger.keys.limits import VALUE_LIMIT
@@ -198,14 +197,13 @@ async def list_keys(
             message = "must be the id of an event of this stream"
             raise InvalidInput([Problem(message, field="header.last-event-id")])
         first = min(int(last_event_id), NUMBER) + 1
-    check_stream_limit(shared)
-    if keys.watch_hub.watchers >= MAX_STREAMS:
-        raise Overloaded(f"{MAX_STREAMS} watches are open", retry_after=5)
+    if shared.notifier.is_closed:
+        raise Stopped("the server stops: continue at another one")
     pieces = keys.watch(start, first, view, HEARTBEAT_S)
     # Wait for the first piece, so that `compacted` becomes a 410 and not an event.
     begun = await anext(pieces)
     headers = _headers(keys, begun.until) | {HEARTBEAT_HEADER: str(HEARTBEAT_S)}
-    return StreamingResponse(_events(pieces, begun, rights), headers=headers, media_type=SSE)
+    return WatchResponse(shared.watches, _events(pieces, begun, rights), headers)
 
 
 async def _read_page(
