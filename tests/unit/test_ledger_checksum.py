@@ -117,7 +117,7 @@ def test_a_ledger_that_differs_is_given_up_for_good_and_the_others_go_on(tmp_pat
             for server in servers[1:]:
                 hear(server)
             # Detected as soon as two others agree, in any order of the three reports.
-            with pytest.raises(Diverged, match="grampus cluster replace s1 on another server"):
+            with pytest.raises(Diverged, match="server s1 is not that of the majority"):
                 hear(bad)
             for server in servers:
                 assert server.ledger.checkpoint() is not None  # no reader stays open
@@ -150,6 +150,7 @@ class Told:
     [
         ({}, "waits waits waits waits", None),
         ({1: "x"}, "waits waits waits waits", None),
+        ({1: "x", 2: "y"}, "unclear unclear waits waits", None),
         ({1: "x", 2: "x"}, "same same waits waits", "x"),
         ({1: "x", 2: "y", 3: "y", 4: "y"}, "differs same same same", "y"),
         ({1: "x", 2: "y", 3: "z"}, "unclear unclear unclear waits", None),

@@ -60,6 +60,7 @@ class ChecksumVotes:
     start of the process are missing."""
 
     def __init__(self) -> None:
+        #: By entry, and by `ReportChecksum.server`.
         self._reported: dict[int, dict[int, str]] = {}
 
     def add(self, index: int, server: int, sum: str) -> None:
@@ -70,7 +71,7 @@ class ChecksumVotes:
 
     def majority(self, index: int, voters: Collection[int]) -> str | None:
         """Returns the checksum that more than half of the voters have, or None while it is not
-        known."""
+        known. A copy that was never compared doesn't count, because it only repeats its source."""
         reported = self._reported.get(index, {})
         sums = [reported[voter] for voter in voters if voter in reported]
         for sum in sums:
@@ -78,12 +79,25 @@ class ChecksumVotes:
                 return sum
         return None
 
+    def agreed(self, index: int, voters: Collection[int]) -> str | None:
+        """Like `majority`, but copies count if all voters have reported, and nobody objects."""
+        sums = self.sums(index)
+        if sums.keys() >= set(voters) and len(set(sums.values())) == 1:
+            return next(iter(sums.values()))
+        return self.majority(index, voters)
+
     def sums(self, index: int) -> dict[int, str]:
         """Returns the reported checksums by Raft id of the server."""
-        return dict(self._reported.get(index, {}))
+        return {abs(server): sum for server, sum in dict(self._reported.get(index, {})).items()}
+
+    def groups(self, index: int) -> list[list[int]]:
+        """Returns the Raft ids, grouped by their checksums."""
+        groups: dict[str, list[int]] = {}
+        for server, sum in sorted(self.sums(index).items()):
+            groups.setdefault(sum, []).append(server)
+        return list(groups.values())
 
     def is_split(self, index: int, voters: Collection[int]) -> bool:
         """Returns True if all voters have reported and no checksum has a majority: then it is
         unknown which ledger is correct."""
-        reported = self._reported.get(index, {})
-        return all(voter in reported for voter in voters) and self.majority(index, voters) is None
+        return self.sums(index).keys() >= set(voters) and self.agreed(index, voters) is None

@@ -49,7 +49,8 @@ class ReportChecksum(
     at: int
     #: Index of the entry with the `TakeChecksum`.
     index: int
-    #: Raft id of the reporting server.
+    #: Raft id of the reporting server. It is negative if the ledger is a copy that has not been
+    #: compared yet, so that no release counts it as a voter's.
     server: int
     sum: str
 

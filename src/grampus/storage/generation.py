@@ -37,6 +37,11 @@ class Generation(Struct, frozen=True):
         return self._part("log")
 
     @property
+    def copy_mark(self) -> Path:
+        """This file exists while the ledger is a copy of another server's, and not compared."""
+        return self.ledger / "copied"
+
+    @property
     def next(self) -> Generation:
         return Generation(self.folder, self.number + 1)
 

@@ -40,6 +40,8 @@ log = logging.getLogger("grampus.consensus.snapshots")
 
 #: File name of the ledger in its generation.
 LEDGER_FILE = "ledger.db"
+#: File name of a complete ledger from another server.
+RECEIVED_FILE = "whole.db"
 #: Bytes of one message.
 CHUNK_BYTES = 1024 * 1024
 #: Seconds after which the snapshot of a peer counts as lost if no delivery is under way.
@@ -333,7 +335,7 @@ class SnapshotReceiver:
                 self._receiving = b""
                 if self._size != expected.size or digest(path) != expected.sha256:
                     return False
-                os.replace(path, self.folder / "whole.db")
+                os.replace(path, self.folder / RECEIVED_FILE)
             except OSError as error:
                 self._receiving = b""
                 with suppress(OSError):
@@ -391,7 +393,7 @@ class SnapshotReceiver:
             if manifest != self._received or _decode(manifest).index != index:
                 raise SnapshotInstalled(f"the file of the snapshot of index {index} is missing")
             self._received = b""
-            file = self.folder / "whole.db"
+            file = self.folder / RECEIVED_FILE
             install_ledger(self._generation.next, file, (index, term), hard, self._disk)
             self.clear()
 
@@ -401,6 +403,13 @@ def install_ledger(
 ) -> None:
     """Moves the file of a ledger into the generation, with an empty log that continues after `base`
     (index, term), and makes that generation the current one."""
+    move_ledger(generation, ledger, disk)
+    DurableLog.create(generation.log, base, hard, disk=disk)
+    generation.make_current(disk)
+
+
+def move_ledger(generation: Generation, ledger: Path, disk: Disk) -> None:
+    """Begins a generation with the file of a ledger."""
     generation.prepare()
     fd = disk.open(ledger)
     try:
@@ -408,8 +417,8 @@ def install_ledger(
     finally:
         disk.close(fd)
     disk.rename(ledger, generation.ledger / LEDGER_FILE)
-    DurableLog.create(generation.log, base, hard, disk=disk)
-    generation.make_current(disk)
+    if ledger.name == RECEIVED_FILE:
+        generation.copy_mark.touch(0o600)
 
 
 def _decode(manifest: bytes) -> Manifest:

@@ -21,7 +21,7 @@ class LedgerAuditor(Protocol):
 
 class LedgerChecks:
     """Checks that users have started, and their results. A check is a round like those that the
-    leader starts regularly: a server whose ledger differs from that of the majority stops."""
+    leader starts regularly: a server whose ledger differs from that of the majority replaces it."""
 
     def __init__(self, audit: LedgerAuditor, members: Callable[[], Members]) -> None:
         self._audit = audit
@@ -46,7 +46,7 @@ class LedgerChecks:
         if not sums and index not in self._started:
             raise NotFound(f"nothing is known here of a check at entry {index}: begin another one")
         members = self._members()
-        split = agreed is None and all(voter in sums for voter in members.voters)
+        split = agreed is None and len(set(sums.values())) > 1
         rows = []
         for member in sorted(members.servers, key=lambda m: (m.name, m.id)):
             reported = sums.get(member.id, "")

@@ -22,6 +22,9 @@ from typing import Any
 import apsw
 
 from grampus.errors import Overloaded
+from grampus.storage.sqlite.checked_reads import CHECKSUM_BYTES, mark_zeros
+from grampus.storage.sqlite.checksums import load_extension, read_pages, start_checking
+from grampus.storage.sqlite.damage_reports import report
 from grampus.storage.sqlite.errors import AFTER_DAMAGE, Damaged, StorageFailed
 
 log = logging.getLogger("grampus.database.database")
@@ -67,6 +70,8 @@ class Database:
         self._connection = connection
         self._execute = connection.execute
         self._path = path
+        #: True if every page is checked when it is read.
+        self.has_checksums = False
         #: Monotonic time in seconds at which a query is aborted; None: no limit.
         self._until: float | None = None
         #: Is told the costs of each query as they arise, and can stop it with an exception.
@@ -80,10 +85,12 @@ class Database:
         readonly: bool = False,
         synchronous: str = "NORMAL",
         cache_kib: int | None = None,
+        checksums: bool = False,
     ) -> Database:
         """Opens or makes the file. `":memory:"` is a database of this connection only.
 
-        `synchronous` is NORMAL if a log can restore the newest transactions, otherwise FULL. Raises
+        `synchronous` is NORMAL if a log can restore the newest transactions, otherwise FULL. With
+        `checksums`, a new file gets them, and earlier releases must never write to it. Raises
         StorageFailed."""
         if synchronous not in ("NORMAL", "FULL"):
             raise ValueError(f"synchronous is NORMAL or FULL, not {synchronous}")
@@ -93,6 +100,7 @@ class Database:
         if cache_kib is None:
             cache_kib = _READER_CACHE if readonly else _WRITER_CACHE
         name = str(path)
+        load_extension()
         try:
             if name != _MEMORY and not readonly:
                 Path(name).touch(0o600)
@@ -107,19 +115,43 @@ class Database:
             # Otherwise SQLite plans many statements again whenever a parameter has another value,
             # which takes several times as long as to run them.
             connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
+            if name != _MEMORY:
+                database._prepare_file(checksums)
             database.execute(f"PRAGMA cache_size = -{cache_kib}")
             database.execute("PRAGMA foreign_keys = ON")
             if not readonly:
-                database.execute("PRAGMA journal_mode = WAL")
                 database.execute(f"PRAGMA synchronous = {synchronous}")
                 database.execute("PRAGMA wal_autocheckpoint = 0")
                 database.execute(f"PRAGMA journal_size_limit = {_WAL_LIMIT}")
             else:
                 database.value("SELECT count(*) FROM sqlite_schema")
         except BaseException:
-            connection.close(True)
+            database.abandon()
             raise
         return database
+
+    def _prepare_file(self, checksums: bool) -> None:
+        connection = self._connection
+        try:
+            if not connection.readonly("main"):
+                if checksums and self.value("PRAGMA page_count") == 0:
+                    connection.reserve_bytes("main", CHECKSUM_BYTES)
+                self.execute("PRAGMA journal_mode = WAL")
+            self.has_checksums = start_checking(connection)
+        except apsw.SQLError as error:  # As for an unknown format in the header.
+            raise damaged(self._path, error) from error
+        except _EXPECTED as error:
+            raise _failed(self._path, error) from error
+
+    def value_without_wal(self, sql: str) -> Any:
+        """Like `value`, as of the last checkpoint. None if the file alone can't be read."""
+        uri = f"{Path(self._path).absolute().as_uri()}?immutable=1"
+        try:
+            flags = apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI
+            with closing(apsw.Connection(uri, flags)) as connection:
+                return connection.execute(sql).get
+        except apsw.Error:
+            return None
 
     def limit_time(self, seconds: float) -> None:
         """Sets how many seconds all following statements may take together. The one that exceeds
@@ -257,8 +289,9 @@ class Database:
         finally:
             second.close()
 
-    def copy_to(self, path: Path) -> None:
-        """Writes a compact copy of the present state to a new file, without a sync.
+    def copy_to(self, path: Path, *, checksums: bool = False) -> None:
+        """Writes a compact copy of the present state to a new file, without a sync. It has
+        checksums if this file has them, or with `checksums`.
 
         Raises StorageFailed, and leaves no file, if the copy would fill the disk. The log of this
         node is usually on the same disk, and a full disk ends the node."""
@@ -271,17 +304,39 @@ class Database:
                 f"no copy of {self._path} is made: it needs {needed >> 20} MiB of free"
                 f" space, and {path.parent} has {free >> 20} MiB; free some space"
             )
+        if checksums:
+            self._connection.reserve_bytes("main", CHECKSUM_BYTES)
         try:
             self.execute("VACUUM INTO ?", (str(path),))
+            if checksums or self.has_checksums:
+                mark_zeros(path)
         except BaseException:
             path.unlink(missing_ok=True)
             raise
 
-    def check(self) -> None:
-        """Raises StorageFailed if pages or rows of the file are damaged."""
-        found = self.value("PRAGMA quick_check(1)")
+    def check(self, *, indexes: bool = False) -> None:
+        """Raises Damaged if pages or rows are damaged. With `indexes`, which takes longer, also if
+        an index disagrees with its table."""
+        self._connection.release_memory()
+        found = self.value(f"PRAGMA {'integrity' if indexes else 'quick'}_check(1)")
         if found != "ok":
-            raise StorageFailed(f"database {self._path} is damaged: {found}")
+            raise damaged(self._path, " ".join(found.split()))
+
+    def verify_pages(self, first: int, count: int) -> int | None:
+        """Checks the checksums of some pages, which count from 1. Returns the number of the next
+        one, or None if none is left to check. Raises Damaged."""
+        if not self.has_checksums:
+            return None
+        try:
+            return read_pages(self._connection, first, count)
+        except apsw.IOError:
+            self.check()  # The page may be unused, or have a newer version in the WAL.
+            return None
+
+    def abandon(self) -> None:
+        """Closes the connection, and leaves the file and its WAL as they are."""
+        self._connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+        self._connection.close(True)
 
     def close(self) -> None:
         """Closes the connection. May be repeated."""
@@ -291,10 +346,20 @@ class Database:
             raise _failed(self._path, error) from error
 
 
+def damaged(path: object, reason: object) -> Damaged:
+    """Returns the error for a damaged database, and reports it."""
+    return report(Damaged(f"database {path} is damaged ({reason}); {AFTER_DAMAGE}", path))
+
+
 def _failed(path: str, error: apsw.Error) -> StorageFailed | Overloaded:
     if isinstance(error, apsw.InterruptError):
         return Overloaded("this read takes too long: request less, or try again later")
+    code = getattr(error, "extendedresult", None)
+    if code == apsw.SQLITE_IOERR_DATA:
+        return damaged(path, "a page doesn't match its checksum")
+    if code in (apsw.SQLITE_IOERR_SHORT_READ, apsw.SQLITE_IOERR_CORRUPTFS):
+        return damaged(path, "a page can't be read")
     advice = next(text for kind, text in _ADVICE if isinstance(error, kind))
     if isinstance(error, apsw.CorruptError | apsw.NotADBError):
-        return Damaged(f"database {path}: {advice} ({error}); {AFTER_DAMAGE}")
+        return report(Damaged(f"database {path}: {advice} ({error}); {AFTER_DAMAGE}", path))
     return StorageFailed(f"database {path}: {advice} ({error})")

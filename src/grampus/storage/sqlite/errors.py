@@ -19,10 +19,10 @@ ADVICE = {
     errno.EIO: "the device reports an error: check it before starting again",
     errno.EACCES: "give this user access to it, then start again",
 }
-#: What to do about damaged data. The other servers would reject a restored folder.
+#: What to do about damaged data. A node that knows its situation replaces this with its own advice.
 AFTER_DAMAGE = (
-    "if the cluster has other servers, run `grampus cluster replace NAME` and join again with an"
-    " empty folder, otherwise restore a backup with `grampus cluster restore`"
+    "keep this folder. If the other servers have a leader, run `grampus cluster replace NAME` and"
+    " join again with a new folder, otherwise restore a backup with `grampus cluster restore`"
 )
 
 
@@ -34,6 +34,11 @@ class StorageFailed(GrampusError):
 
 class Damaged(StorageFailed):
     """Durable data of this node is damaged or missing, so starting again won't help."""
+
+    def __init__(self, message: str, path: object = "") -> None:
+        super().__init__(message)
+        #: The damaged file, if it is known.
+        self.path = str(path)
 
 
 def storage_failed(doing: str, path: object, error: OSError) -> StorageFailed:

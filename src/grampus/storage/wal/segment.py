@@ -88,25 +88,7 @@ class Segment:
             data = path.read_bytes()
         except OSError as error:
             raise storage_failed("read", path, error) from error
-        try:
-            header = Header.decode(data)
-            records = list(scan(data, header.number))
-        except (LogCorrupt, ValueError) as error:
-            raise LogCorrupt(f"log segment {path} cannot be used: {error}") from error
-        end = (
-            records[-1].offset + RECORD_HEAD_BYTES + len(records[-1].payload)
-            if records
-            else HEADER_BYTES
-        )
-        if until is None:
-            seen = find_witness(data, header.number, end)
-        else:
-            seen = None if end == until else until
-        if seen is not None:
-            raise LogCorrupt(
-                f"log segment {path} is damaged at byte {end}, in durable data, as byte {seen}"
-                f" proves: nothing was changed; {AFTER_DAMAGE}"
-            )
+        header, records, end = read_records(path, data, until)
         segment = cls(disk, path, disk.open(path), header, end, len(data))
         segment.has_successor = data[_HAS_SUCCESSOR_AT:HEADER_BYTES] == HAS_SUCCESSOR
         if until is None:
@@ -186,3 +168,27 @@ class Segment:
         if self._fd >= 0:
             fd, self._fd = self._fd, -1
             self._disk.close(fd)
+
+
+def read_records(path: Path, data: bytes, until: int | None) -> tuple[Header, list[Record], int]:
+    """Returns the header, the records and their end. See `Segment.load`."""
+    try:
+        header = Header.decode(data)
+        records = list(scan(data, header.number))
+    except (LogCorrupt, ValueError) as error:
+        raise LogCorrupt(f"log segment {path} cannot be used: {error}") from error
+    end = (
+        records[-1].offset + RECORD_HEAD_BYTES + len(records[-1].payload)
+        if records
+        else HEADER_BYTES
+    )
+    if until is None:
+        seen = find_witness(data, header.number, end)
+    else:
+        seen = None if end == until else until
+    if seen is not None:
+        raise LogCorrupt(
+            f"log segment {path} is damaged at byte {end}, in durable data, as byte {seen}"
+            f" proves: nothing was changed; {AFTER_DAMAGE}"
+        )
+    return header, records, end

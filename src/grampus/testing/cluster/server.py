@@ -84,6 +84,8 @@ class NoisyPeers(Peers):
 class SimAudit(Audit):
     """A ledger audit whose database connections are closed when its process is killed."""
 
+    max_open_rounds = 1
+
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         self._readers: list[Database] = []

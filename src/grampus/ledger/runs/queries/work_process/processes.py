@@ -21,6 +21,8 @@ from weakref import WeakValueDictionary
 
 from grampus.errors import Overloaded
 from grampus.ledger.runs.queries.work_process.frames import HEADER, Kind
+from grampus.storage.sqlite.damage_reports import report
+from grampus.storage.sqlite.errors import Damaged
 from grampus.system.child_environment import child_environment
 
 log = logging.getLogger("grampus.server")
@@ -123,7 +125,8 @@ class WorkProcesses:
         finally:
             self._requests -= Counter([user])
         if kind is Kind.ERROR:
-            raise pickle.loads(answer)
+            failure = pickle.loads(answer)
+            raise report(failure) if isinstance(failure, Damaged) else failure
         return answer
 
     async def _ask(self, request: bytes, serve: Serve | None) -> tuple[Kind, bytes]:
