@@ -92,6 +92,8 @@ $(VENV)/browser.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 $(VENV)/workbench.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 	@echo "Installing JupyterLab, for the tests of the Workbench (half a minute, once) ..."
 	@$(INSTALL) -e '.[workbench]'
+	@# Only to compare merges with. In the environment itself, it would extend JupyterLab.
+	@$(INSTALL) --no-deps --target $(VENV)/nbdime nbdime colorama
 	@touch $@
 
 # MLflow, LightGBM and XGBoost are not part of the extra, because a model brings its own. The tests need some version.

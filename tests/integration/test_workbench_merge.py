@@ -1,8 +1,10 @@
 """How a page merges two versions of a notebook."""
 
 import json
+import random
 import subprocess
-from itertools import product
+import sys
+from itertools import permutations, product
 from pathlib import Path
 
 import msgspec
@@ -16,6 +18,20 @@ from grampus.workbench.merging.sources import Versions, merge_sources
 pytestmark = pytest.mark.nodejs
 
 SCRIPT = Path(grampus.__file__).parent / "workbench/merging/merge.js"
+NBDIME = """
+import json, sys
+sys.path.append(f"{sys.prefix}/nbdime")
+import nbdime, nbformat
+
+def merge(sides):
+    empty = nbformat.v4.new_notebook()
+    merged, decisions = nbdime.merge_notebooks(
+        *(nbformat.from_dict({**empty, "cells": cells}) for cells in sides)
+    )
+    return None if any(x.conflict for x in decisions) else [x.source for x in merged.cells]
+
+print(json.dumps([merge(sides) for sides in json.load(sys.stdin)]))
+"""
 #: Ours, theirs and the result, for the base "a b c". A cell's ID is the first letter of its source,
 #: and its output follows a colon.
 CASES = [
@@ -62,11 +78,11 @@ def test_cells_merge_by_id():
         )
 
 
-def test_opposite_moves_leave_the_other_cells_in_order():
+def test_opposite_moves_are_a_conflict():
     given = json.dumps([cells("a x y b"), cells("x y a b"), cells("a b x y")])
-    call = f"grampusMerge.mergeCells(...{given}).cells.map((cell) => cell.id)"
+    call = f"grampusMerge.mergeCells(...{given}).cells.map((x) => x.id + (x.metadata.tags ?? [])) "
     program = f"{SCRIPT.read_text()}\nconsole.log(...{call})"
-    assert subprocess.check_output(["node"], input=program, text=True) == "x y a b\n"
+    assert subprocess.check_output(["node"], input=program, text=True) == "xconflict y a b\n"
 
 
 #: The base, ours, theirs and the result. Each letter is a line, and "!" marks an open conflict.
@@ -88,6 +104,10 @@ EDITS = [
     ("a st b st", "a st b sT", "a n stu B st", "a n stu B sT"),
     ("st st", "sT st", "nst st", "nsT st"),
     ("abcdx abcdy", "abcdx Abcdy", "abCdy", "AbCdy"),
+    ("a s s", "a s S", "a s", "a s! S!"),
+    ("a s s", "a S s", "a s", "a S!"),
+    ("a s", "a S", "a s s", "a S! s"),
+    ("a s s", "A s s", "a s", "A s"),
 ]
 
 
@@ -108,17 +128,65 @@ def test_cells_match_by_content():
         # Our page keeps the IDs, and only ever deletes the first cell here.
         for old, cell in zip(base[-len(ours) :], ours, strict=False):
             cell["id"] = old["id"]
-        sides = {"base": base, "ours": ours, "theirs": theirs}
-        merged = merge_sources(msgspec.convert(sides, Versions))
-        theirs = [cell | {"id": id} for cell, id in zip(theirs, merged.ids, strict=True)]
-        given.append([list(merged.sources.items()), base, ours, theirs])
+        given.append([base, ours, theirs])
         cases.append((expected, texts, after))
-    merge = (
-        "([sources, ...sides]) => grampusMerge.mergeCells(...sides, () => 'x', new Map(sources))"
-    )
-    program = f"{SCRIPT.read_text()}\nconsole.log(JSON.stringify({json.dumps(given)}.map({merge})))"
-    results = json.loads(subprocess.check_output(["node"], input=program, text=True))
-    for (expected, *case), result in zip(cases, results, strict=True):
+    for (expected, *case), result in zip(cases, merge_all(given), strict=True):
         conflicts = dict(find_conflicts(result["cells"]))
         shown = (x["source"] + "!" * (at in conflicts) for at, x in enumerate(result["cells"]))
         assert " ".join(shown).replace("\n", "") == expected, case
+
+
+def merge_all(triples):
+    given = []
+    for sides in triples:
+        named = dict(zip(("base", "ours", "theirs"), sides, strict=True))
+        given.append([msgspec.to_builtins(merge_sources(msgspec.convert(named, Versions))), *sides])
+    merge = "([matching, ...sides]) => grampusMerge.mergeMatched(...sides, () => 'x', matching)"
+    program = f"{SCRIPT.read_text()}\nconsole.log(JSON.stringify({json.dumps(given)}.map({merge})))"
+    return json.loads(subprocess.check_output(["node"], input=program, text=True))
+
+
+def test_every_move_is_kept_or_is_a_conflict():
+    def swaps(order):
+        return {
+            (x, y) for x, y in product(order, order) if x < y and order.index(x) > order.index(y)
+        }
+
+    orders = list(permutations("abcd"))
+    pairs = list(product(orders, orders))
+    results = merge_all([cells(" ".join(side)) for side in ("abcd", *pair)] for pair in pairs)
+    for (ours, theirs), result in zip(pairs, results, strict=True):
+        fitting = [each for each in orders if swaps(each) == swaps(ours) | swaps(theirs)]
+        advice = [text for _, text in find_conflicts(result["cells"]) if "the order" in text]
+        assert len(advice) == result["conflicts"] == (not fitting)
+        assert tuple(cell["id"] for cell in result["cells"]) == (*fitting, ours)[0]
+
+
+@pytest.mark.workbench
+def test_what_nbdime_merges_without_a_conflict_gets_the_same_cells():
+    chance = random.Random(1)
+
+    def cell(id, lines):
+        fields = {"metadata": {}, "outputs": [], "execution_count": None}
+        return {"id": id, "cell_type": "code", "source": "\n".join(lines), **fields}
+
+    def edited(side):
+        found = [cell(id, (f"{id}_{n} = {id}({n})" for n in range(7))) for id in "abcd"]
+        at, line = chance.randrange(4), chance.randrange(7)
+        match side and chance.choice(["edit", "edit", "add", "delete"]):
+            case "edit":
+                found[at]["source"] = found[at]["source"].replace(f"({line})", f"({side})")
+            case "add":
+                found.insert(at, cell(side, [f"print('{side}')"]))
+            case "delete":
+                del found[at]
+        return found
+
+    triples = [[edited(side) for side in ("", "ours", "theirs")] for _ in range(100)]
+    peer = subprocess.check_output(
+        [sys.executable, "-c", NBDIME], input=json.dumps(triples).encode()
+    )
+    compared = [each for each in zip(json.loads(peer), merge_all(triples), strict=True) if each[0]]
+    assert len(compared) > 70
+    for expected, result in compared:
+        assert ([each["source"] for each in result["cells"]], result["conflicts"]) == (expected, 0)

@@ -14,6 +14,8 @@ from typing import Any
 #: The Workbench tags the other version of a cell, and gives both versions the same value of `PAIR`
 #: in their metadata. Deleting either one resolves the conflict. Release 0.4 only set the tag.
 TAG, PAIR = "conflict", "grampus_conflict"
+#: A tagged cell has this if the two saves allow more than one order of the cells around it.
+PLACE = "grampus_unclear_place"
 
 _MARKERS = re.compile(r"^(<{7}|>{7})( .*)?\r?$", re.M)
 _NBDIME_MARKERS = re.compile(
@@ -59,7 +61,9 @@ def find_conflicts(cells: list[dict[str, Any]]) -> Iterator[tuple[int, str]]:
     for index, cell in enumerate(cells):
         metadata = all_metadata[index]
         is_tagged, pair = TAG in (metadata.get("tags") or ()), metadata.get(PAIR)
-        if is_tagged and pair is None:
+        if is_tagged and metadata.get(PLACE):
+            yield index, f"Check the order of the cells around it, and remove the tag `{TAG}`"
+        elif is_tagged and pair is None:
             yield index, f"Delete the version that you don't want, and remove the tag `{TAG}`"
         elif is_tagged and versions[pair] > 1:
             yield index, "The notebook has two versions of that cell: delete one of them"

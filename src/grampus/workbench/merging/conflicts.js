@@ -1,7 +1,7 @@
 // Shows a notebook's open conflicts, and refuses to run several cells while it has any. You can still run a
 // single cell, to try a version. `tasks/notebook/conflicts.py` explains the marks.
 (() => {
-  const { PAIR, TAG } = window.grampusMerge;
+  const { PAIR, PLACE, TAG } = window.grampusMerge;
   const RUNS_MANY = /^notebook:(run-all-|restart-run-all|restart-and-run-)/;
   const RUNS_SELECTION = /^notebook:run-cell/;
   const TIMEOUT_MS = 30000;
@@ -34,6 +34,7 @@
   const unmark = (cell) => {
     if (isTagged(cell)) cell.setMetadata('tags', tagsOf(cell).filter((tag) => tag !== TAG));
     cell.deleteMetadata(PAIR);
+    cell.deleteMetadata(PLACE);
   };
 
   const unmarkResolved = (model) => {
@@ -47,10 +48,16 @@
     if (!others.length) unmark(cell);
   };
 
+  const describe = (cell) => {
+    if (cell.getMetadata(PAIR)) return ['Merge conflict: this cell has more than one version.', 'Keep this version'];
+    if (cell.getMetadata(PLACE)) {
+      return ['Merge conflict: two saves rearranged the cells around here. Check their order, and look for duplicates.', 'Keep this order'];
+    }
+    return ['Merge conflict: another save deleted or replaced this cell. If you keep it, delete any other version.', 'Keep this cell'];
+  };
+
   const makeBanner = (model, cell) => {
-    const [textContent, label] = cell.getMetadata(PAIR)
-      ? ['Merge conflict: this cell has more than one version.', 'Keep this version']
-      : ['Merge conflict: another save deleted or replaced this cell. If you keep it, delete any other version.', 'Keep this cell'];
+    const [textContent, label] = describe(cell);
     const banner = Object.assign(document.createElement('div'), { className: 'grampus-conflict', textContent });
     banner.style.cssText = 'margin-bottom:4px;padding:4px 12px;background:#ffd54f;color:#222;font:13px sans-serif';
     const button = Object.assign(document.createElement('button'), { textContent: label });

@@ -2,7 +2,7 @@
 // `sources.py` has matched the cells and merged their lines.
 (() => {
   // The marks of a conflict, as in `tasks/notebook/conflicts.py`.
-  const [TAG, PAIR] = ['conflict', 'grampus_conflict'];
+  const [TAG, PAIR, PLACE] = ['conflict', 'grampus_conflict', 'grampus_unclear_place'];
 
   const text = (value) => (Array.isArray(value) ? value.join('') : value);
 
@@ -42,7 +42,7 @@
   };
 
   // Returns the IDs of `first`, with the moves of `second`. Two cells change their order if either side has
-  // changed it. If the moves contradict each other, `first` wins.
+  // changed it. If the moves contradict each other, `first` wins, and `disputed` is one of those cells.
   const mergeMoves = (base, first, second) => {
     const places = [base, first, second].map((side) => new Map([...side.keys()].map((id, at) => [id, at])));
     const precedes = (a, b) => {
@@ -57,10 +57,11 @@
     }
     const [leading, ...movable] = groups;
     const ranks = new Map(movable.map(([id]) => [id, movable.filter(([other]) => precedes(other, id)).length]));
-    movable.sort(([a], [b]) => ranks.get(a) - ranks.get(b));
-    const alwaysPrecedes = (a, b) => places.every((place) => place.get(a) < place.get(b));
-    const contradicts = movable.some(([id], at) => movable.slice(at).some(([later]) => alwaysPrecedes(later, id)));
-    return contradicts ? [...first.keys()] : [leading, ...movable].flat();
+    // The pairs fit one order exactly if no two cells have the same rank.
+    const byRank = new Map([...ranks].map(([id, rank]) => [rank, id]));
+    const disputed = [...ranks.keys()].find((id) => byRank.get(ranks.get(id)) !== id);
+    if (disputed === undefined) movable.sort(([a], [b]) => ranks.get(a) - ranks.get(b));
+    return { order: [leading, ...movable].flat(), disputed };
   };
 
   // Returns all IDs. A new cell follows the cell that it follows on its own side.
@@ -68,7 +69,7 @@
     const shared = (a, b) => [...a.keys()].filter((id) => b.has(id));
     const hasMoved = (side) => !same(shared(base, side), shared(side, base));
     const [first, second] = hasMoved(ours) ? [ours, theirs] : [theirs, ours];
-    const order = hasMoved(second) ? mergeMoves(base, first, second) : [...first.keys()];
+    const { order, disputed } = hasMoved(second) ? mergeMoves(base, first, second) : { order: [...first.keys()] };
     let next = 0;
     for (const id of second.keys()) {
       if (!first.has(id)) {
@@ -77,11 +78,18 @@
       }
       next = order.indexOf(id) + 1;
     }
-    return order;
+    return { order, disputed };
   };
 
   const withMetadata = (cell, fields) => ({ ...cell, metadata: { ...cell.metadata, ...fields } });
   const tagged = (cell) => withMetadata(cell, { tags: [...new Set([...(cell.metadata?.tags ?? []), TAG])] });
+
+  // Gives the cell with this ID a conflict about its place, unless it has a conflict already.
+  const withUnclearPlace = ({ cells, conflicts }, id) => {
+    const isMeant = (cell) => cell.id === id && !cell.metadata?.[PAIR] && !cell.metadata?.tags?.includes(TAG);
+    const mark = (cell) => (isMeant(cell) ? withMetadata(tagged(cell), { [PLACE]: true }) : cell);
+    return { cells: cells.map(mark), conflicts: conflicts + cells.filter(isMeant).length };
+  };
 
   // Returns the cells, and how many have a conflict. Their version of such a cell follows ours, with an ID
   // from `newId`. `sources` has the merged text of cells that both have edited.
@@ -89,7 +97,8 @@
     const sides = [baseCells, ourCells, theirCells].map(byId);
     const cells = [];
     let conflicts = 0;
-    for (const id of mergeOrder(...sides)) {
+    const { order, disputed } = mergeOrder(...sides);
+    for (const id of order) {
       let [base, ours, theirs] = sides.map((side) => side.get(id));
       if (sources.has(id) && ours.cell_type === theirs.cell_type) {
         [base, ours, theirs] = [base, ours, theirs].map((cell) => ({ ...cell, source: sources.get(id) }));
@@ -113,8 +122,23 @@
         conflicts += 1;
       }
     }
-    return { cells, conflicts };
+    return withUnclearPlace({ cells, conflicts }, disputed);
   };
 
-  globalThis.grampusMerge = { PAIR, TAG, byId, mergeCells, mergeFields, same, sameInput, sameResult, text };
+  // Like `mergeCells`, for a `Merged` of `sources.py`. If its alternative gives other code, that is a conflict.
+  const mergeMatched = (base, ours, theirs, newId, matching) => {
+    const merge = ({ ids, sources }) => {
+      const renamed = theirs.map((cell, at) => ({ ...cell, id: ids[at] }));
+      return mergeCells(base, ours, renamed, newId, new Map(Object.entries(sources)));
+    };
+    const merged = merge(matching);
+    if (!matching.alternative) return merged;
+    const hasCode = (cell) => cell.cell_type === 'code' && text(cell.source).trim();
+    const [code, other] = [merged, merge(matching.alternative)].map(({ cells }) => cells.filter(hasCode));
+    if (same(code.map(inputOf), other.map(inputOf))) return merged;
+    const differing = code.find((cell, at) => !sameInput(cell, other[at])) ?? merged.cells.at(-1);
+    return withUnclearPlace(merged, differing?.id);
+  };
+
+  globalThis.grampusMerge = { PAIR, PLACE, TAG, byId, mergeCells, mergeFields, mergeMatched, same, sameInput, sameResult, text };
 })();

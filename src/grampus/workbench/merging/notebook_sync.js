@@ -1,7 +1,7 @@
 // Merges other saves into an open notebook, also before each of its own saves. It changes single cells, so
 // the cursor stays where it is, and running cells keep running. It replaces methods of JupyterLab's `Context`.
 (() => {
-  const { byId, mergeCells, mergeFields, same, sameInput, sameResult, text } = window.grampusMerge;
+  const { byId, mergeFields, mergeMatched, same, sameInput, sameResult, text } = window.grampusMerge;
   const { ask, unmarkResolved } = window.grampusConflicts;
   // How often a save starts over because somebody else has saved first, or a merge because the user types.
   const TRIES = 8;
@@ -136,15 +136,16 @@
     // Returns the IDs that their cells have here, and the merged text of the cells that both have edited.
     async #mergeSources(base, theirs) {
       const current = () => inputsOf(this.context.model.toJSON().cells);
-      const result = { ids: theirs.map(({ id }) => id), sources: new Map() };
+      let result = { ids: theirs.map(({ id }) => id), sources: {} };
       if (same(base, theirs)) return result;
       try {
         for (let tries = 0; tries < TRIES; tries += 1) {
           const ours = current();
-          const { ids, sources } = await ask(this.#app, 'sources', { base, ours, theirs });
+          result = await ask(this.#app, 'sources', { base, ours, theirs });
           const [sent, now] = [byId(ours), byId(current())];
-          result.ids = ids;
-          result.sources = new Map(Object.entries(sources).filter(([id]) => same(sent.get(id), now.get(id))));
+          for (const sources of [result.sources, result.alternative?.sources ?? {}]) {
+            for (const id of Object.keys(sources)) if (!same(sent.get(id), now.get(id))) delete sources[id];
+          }
           if (same(ours, current())) break;
         }
       } catch (error) {
@@ -162,12 +163,12 @@
       const theirs = found.content;
       const isOwn = this.#unconfirmed && sameInputs(this.#unconfirmed.cells, theirs.cells);
       const base = isOwn && !sameInputs(this.#base.cells, theirs.cells) ? this.#unconfirmed : this.#base;
-      const { ids, sources } = await this.#mergeSources(inputsOf(base.cells), inputsOf(theirs.cells));
+      const matching = await this.#mergeSources(inputsOf(base.cells), inputsOf(theirs.cells));
       if (context.isDisposed) return false;
-      this.#hasOtherIds = theirs.cells.some((cell, at) => cell.id !== ids[at]);
-      theirs.cells = theirs.cells.map((cell, at) => ({ ...cell, id: ids[at] }));
+      this.#hasOtherIds = theirs.cells.some((cell, at) => cell.id !== matching.ids[at]);
+      theirs.cells = theirs.cells.map((cell, at) => ({ ...cell, id: matching.ids[at] }));
       const [ours, wasDirty] = [model.toJSON(), model.dirty];
-      const { cells, conflicts } = mergeCells(base.cells, ours.cells, theirs.cells, newId, sources);
+      const { cells, conflicts } = mergeMatched(base.cells, ours.cells, theirs.cells, newId, matching);
       const [before, mine, stored] = [base, ours, theirs].map((each) => byId(each.cells));
       for (const { id } of this.#running()) {
         if (!sameResult(before.get(id), stored.get(id))) this.#overtaken.set(id, mine.get(id));

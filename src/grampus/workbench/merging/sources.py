@@ -36,20 +36,36 @@ class Merged(Struct, frozen=True):
     ids: list[str]
     #: The sources of the cells that both sides have edited without a conflict, by ID.
     sources: dict[str, str]
+    #: Another matching that is just as good, if the cells' content doesn't tell them apart.
+    alternative: Merged | None = None
 
 
 def merge_sources(versions: Versions) -> Merged:
+    """Matches the cells from the top and from the bottom, which breaks ties in opposite ways."""
+    trusts_ids = not (_is_numbered(versions.theirs) or _has_derived_ids(versions.theirs))
+    ids = _match_cells(versions, trusts_ids)
+    upside_down = Versions(versions.base[::-1], versions.ours[::-1], versions.theirs[::-1])
+    in_base = {cell.id for cell in versions.base}
+    other_ids = [
+        other if {id, other} & in_base else id
+        for id, other in zip(ids, reversed(_match_cells(upside_down, trusts_ids)), strict=True)
+    ]
+    alternative = None if other_ids == ids else _merge(versions, other_ids, None)
+    return _merge(versions, ids, alternative)
+
+
+def _merge(versions: Versions, ids: list[str], alternative: Merged | None) -> Merged:
     base = {cell.id: cell.source for cell in versions.base}
     ours = {cell.id: cell.source for cell in versions.ours}
-    ids, sources = _match_cells(versions), {}
+    sources = {}
     for id, cell in zip(ids, versions.theirs, strict=True):
         if id in base and id in ours and len({base[id], ours[id], cell.source}) == 3:
             if (source := merge_lines(base[id], ours[id], cell.source)) is not None:
                 sources[id] = source
-    return Merged(ids, sources)
+    return Merged(ids, sources, alternative)
 
 
-def _match_cells(versions: Versions) -> list[str]:
+def _match_cells(versions: Versions, trusts_ids: bool) -> list[str]:
     """Returns `Merged.ids`. Stronger evidence goes first."""
     base, theirs = versions.base, versions.theirs
     known = {cell.id for cell in base}
@@ -77,7 +93,7 @@ def _match_cells(versions: Versions) -> list[str]:
     def is_unchanged(old: Cell, new: Cell) -> bool:
         return _has_same_input(old, new) and has_same_place(old, new)
 
-    if not (_is_numbered(theirs) or _has_derived_ids(theirs)):
+    if trusts_ids:
         match(base + added, lambda old, new: old.id == new.id)
     repeats = Counter(cell.source for cell in base) | Counter(cell.source for cell in theirs)
     match([cell for cell in base if repeats[cell.source] == 1], _has_same_input)
