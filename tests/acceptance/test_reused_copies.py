@@ -126,7 +126,10 @@ def user(tmp_path_factory):
     settings = f'no-index = true\nfind-links = ["{ground.folder}/index"]\n'
     ground.env["UV_CONFIG_FILE"] = str(ground.write("settings.toml", settings))
     ground.env["UV_CACHE_DIR"] = str(ground.folder / "uv")
-    with ground.up("--listen", f"127.0.0.1:{free_port()}"), ground.client(PATIENCE) as client:
+    with (
+        ground.up("--slots=2", "--listen", f"127.0.0.1:{free_port()}"),
+        ground.client(PATIENCE) as client,
+    ):
         user = User(ground, client)
         for name, tasks in TASKS.items():
             user.publish(name, tasks)
@@ -212,3 +215,26 @@ def test_a_damaged_input_fails_the_task_if_there_is_no_other_copy(user):
         again = user.ground.cli("run", "retry", user.last.id, "--from", "t", "--wait")
     assert again.returncode
     assert "the output of m is lost" in again.stdout + again.stderr
+
+
+def test_runs_that_see_each_others_files_inside_a_package_are_warned(user, tmp_path):
+    wait = f"cd {tmp_path}; touch began; timeout 300 sh -c 'until test -e go; do sleep .05; done'"
+    reader = user.client.start("environment", {"command": wait})
+    until((tmp_path / "began").exists)
+    user.run("environment", "touch c.txt")
+    (tmp_path / "go").touch()
+    for run in user.last, user.client.wait(reader, PATIENCE):
+        assert "pair/c.txt" in run.warnings[0].text
+    user.run("environment", "touch c.txt")
+    assert not user.last.warnings
+
+
+def test_a_trial_and_a_sub_workflow_change_nothing_for_later_runs(user):
+    command = CHANGES["cp -p"]
+    user.publish("parent", f't: {{workflow: {{name: folder, params: {{command: "{command}"}}}}}}')
+    assert user.client.wait(user.client.start("parent"), PATIENCE).state == "SUCCEEDED"
+    assert user.run("folder", SHOW) == ORIGINAL
+    file = str(user.ground.folder / "folder/flow.yaml")
+    trial = user.ground.cli("run", "start", file, "--trial", "--wait", "-p", f"command={command}")
+    assert trial.returncode == 0, trial.stderr
+    assert user.run("folder", SHOW) == ORIGINAL

@@ -76,9 +76,9 @@ def test_only_files_inside_packages_get_no_warning():
 
 def test_an_idle_folder_gives_up_its_watches_and_is_still_checked(top, tmp_path, monkeypatch):
     kernel = watch._Inotify()
-    kernel.limit = 4
+    kernel.limit = 8
     monkeypatch.setattr(watch, "_inotify", lambda: kernel)
-    (tmp_path / "new").mkdir()
+    (tmp_path / "new/sub").mkdir(parents=True)
     old, new = (SealedFolder(str(each), "", ()) for each in (top, tmp_path / "new"))
     assert (old.check(), new.check()) == (True, True)
     assert (old.is_untouched(), new.is_untouched()) == (True, False)
@@ -87,5 +87,18 @@ def test_an_idle_folder_gives_up_its_watches_and_is_still_checked(top, tmp_path,
     run(top, "echo b > lib/a.py")
     assert (old.is_untouched(), old.check(), old.difference) == (False, False, ".")
     new.close()
+    old.close()
     assert (kernel.places, kernel.watches) == ({}, set())
+    os.close(kernel.fd)
+
+
+@pytest.mark.parametrize("limit", [4, 1000])
+def test_a_write_through_a_hard_link_shows_however_few_watches_there_are(top, monkeypatch, limit):
+    kernel = watch._Inotify()
+    kernel.limit = limit
+    monkeypatch.setattr(watch, "_inotify", lambda: kernel)
+    seal = SealedFolder(str(top), "", ())
+    assert (seal.check(), seal.check(), seal.is_untouched()) == (True, True, limit > 4)
+    run(top, "ln lib/a.py ../link && echo b > ../link && rm ../link")
+    assert (seal.is_untouched(), seal.check()) == (False, False)
     os.close(kernel.fd)

@@ -257,12 +257,22 @@ class StagedAttempts:
         else:
             staged.task = self._start_task(self._read(staged, ended))
 
+    def _note_exposed_runs(self, ended: StagedAttempt) -> None:
+        seal = ended.dependencies.environment_seal if ended.dependencies else None
+        if seal is not None and ended.doubts_shared:
+            for each in self._staged.values():
+                if each.has_written is not None and not each.doubts_shared:
+                    continue  # It ended before the change.
+                if each.dependencies and each.dependencies.environment_seal is seal:
+                    seal.exposed_runs.add(each.stem.partition("/")[0])
+
     async def _read(self, staged: StagedAttempt, ended: Ended) -> None:
         try:
             if staged.checkpoints:
                 with suppress(TimeoutError):  # A hanging disk must not hold back the result.
                     async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
                         await self._preparation.sync_checkpoints(staged.checkpoints)
+            self._note_exposed_runs(staged)
             changed = await self._preparation.find_shared_changes(staged)
             read = await self._output.read(staged, ended)
             read = replace(read, warnings=(*changed, *read.warnings))

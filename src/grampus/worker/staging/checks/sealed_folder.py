@@ -31,11 +31,15 @@ class SealedFolder:
         self._may_clean = False
         #: How often those were removed.
         self.cleanings = 0
+        #: The runs that have had the folder while it contained what was `added`.
+        self.exposed_runs: set[str] = set()
+        #: If not, a write through a hard link elsewhere only shows in the stamp.
+        self._watches_all_files = False
 
     def is_untouched(self) -> bool:
         """Returns True if `check` would. It doesn't block."""
         # In this order, because a check in a thread takes the changes before it looks at them.
-        is_quiet = self._foreign(self._watch.changes()) == []
+        is_quiet = self._foreign(self._watch.changes()) == [] and self._watches_all_files
         return is_quiet and not (self._checking.locked() or self.difference or self.added)
 
     def clean_later(self) -> None:
@@ -57,16 +61,21 @@ class SealedFolder:
 
     def _compare(self) -> None:
         touched = self._foreign(self._watch.take())
-        if touched == [] and (self.difference or not self.added):
+        if touched == [] and self._watches_all_files and (self.difference or not self.added):
             return
-        found = tree_stamp(self._path, self._own, self._watch.add_folder)
+        self._watches_all_files = True
+        found = tree_stamp(self._path, self._own, self._watch.add_folder, self._watch_file)
         self.stamp = self.stamp or found
         if found and found == self.stamp:
             self.difference, self.added = "", frozenset()
+            self.exposed_runs = set()
             return
         paths = self.added.union(touched or (), self._foreign(self._watch.changes()) or ())
         self.added = paths if self._is_same_without(paths) else frozenset()
         self.difference = min(touched or paths or [""]).lstrip("/") or "."
+
+    def _watch_file(self, path: str) -> None:
+        self._watches_all_files = self._watches_all_files and self._watch.add_file(path)
 
     def _is_same_without(self, paths: frozenset[str]) -> bool:
         if not self.stamp or not paths or "" in paths:

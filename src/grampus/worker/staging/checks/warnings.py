@@ -14,7 +14,7 @@ def describe_changed_bundle(path: str) -> str:
 
 
 def are_inside_packages(added: frozenset[str]) -> bool:
-    """Such files get no warning, because packages generate them, and users can't prevent that."""
+    """Packages generate such files, so they only get a warning if another run can see them."""
     return bool(added) and all("/" in path.partition("/site-packages/")[2] for path in added)
 
 

@@ -67,9 +67,14 @@ class Watch:
             if not self._add(path, _FOLDER_EVENTS, most):
                 self.stop()
 
-    def add_file(self, path: str) -> None:
-        """Notices a new hard link, which the file's folder doesn't, while watches are plentiful."""
-        self._add(path, _ATTRIB, self._kernel.limit // 4)
+    def add_file(self, path: str) -> bool:
+        """Notices a new hard link, which the file's folder doesn't. Returns False if the remaining
+        watches are needed for folders."""
+        most = self._kernel.limit * 3 // 8
+        with _lock:
+            if self._changes is not None and len(self._kernel.places) >= most:
+                self._kernel.free_idle()
+            return self._add(path, _ATTRIB, most)
 
     def _add(self, path: str, events: int, most: int) -> bool:
         kernel = self._kernel

@@ -86,8 +86,9 @@ class Dependencies(Struct, frozen=True):
         """Returns a warning for each of the two that a program has changed. It blocks."""
         warnings = []
         seal = self.environment_seal
-        if seal is not None and not seal.check() and not are_inside_packages(seal.added):
-            warnings.append(describe_changed_environment(seal.difference))
+        if seal is not None and not seal.check():
+            if len(seal.exposed_runs) > 1 or not are_inside_packages(seal.added):
+                warnings.append(describe_changed_environment(seal.difference))
         if self.model_seal is not None and not self.model_seal.check():
             warnings.append(describe_changed_model(self.model_seal.difference))
         return warnings
