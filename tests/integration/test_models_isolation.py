@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import cloudpickle
+import lz4.frame
 import numpy as np
 import psutil
 import pytest
@@ -24,6 +25,7 @@ from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
 from grampus.sdk.models.loaded import LoadedModel
 from grampus.tasks import secret_values
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models import pickle_bytes
 from grampus.tasks.models.isolation.isolated_model import open_isolated
 from grampus.tasks.models.isolation.own_code import has_own_code
 from grampus.tasks.models.learning import learn
@@ -300,3 +302,20 @@ def test_an_update_uses_the_stored_code_and_scores_what_is_stored(project, tmp_p
     found = learn(tmp_path, tmp_path / "new", {}, seed=1)
     assert (found.before.value, found.after.value) == (0, score)
     assert (tmp_path / "new" / name).read_text() == "2.0"
+
+
+def test_a_folder_that_an_installed_package_hides_gets_a_warning(tmp_path, capfd):
+    for name in "lz4/frame.py", "code/x.py", "psutil/notes.txt", "pluggy/__init__.py":
+        write(tmp_path, name, "")
+    assert ask(load(probe(tmp_path, 2)), "RATE") == 2
+    (warning,) = capfd.readouterr().err.splitlines()
+    assert "create lz4/__init__.py" in warning
+
+
+@pytest.mark.parametrize("compress", [bytes, lz4.frame.compress])
+def test_code_is_found_at_the_end_of_a_large_pickle(tmp_path, monkeypatch, compress):
+    monkeypatch.setattr(pickle_bytes, "MAX_OTHER_BYTES", 1)
+    write(tmp_path, "m.pkl", "")
+    data = cloudpickle.dumps([b"cloudpickle" * 200_000, lambda: 1])
+    (tmp_path / "files/m.pkl").write_bytes(compress(data))
+    assert has_own_code(version(tmp_path, ModelFormat.SKLEARN, "m.pkl"))

@@ -10,6 +10,7 @@ import msgspec
 
 from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, Manifest, ModelFormat, read_manifest
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.hidden_folders import warn_of_hidden_folders
 from grampus.tasks.models.model import Model, ModelFolder, missing_library
 
 
@@ -28,6 +29,8 @@ def open_model(folder: Path, threads: int | None = None) -> Model:
     has_modules = manifest.format not in (ModelFormat.ONNX, *NEW_FORMATS)
     if has_modules and str(version.files) not in sys.path:
         sys.path.insert(0, str(version.files))  # Its modules are there, also those of a pickle.
+    if has_modules:
+        warn_of_hidden_folders(version.files, (each.path for each in manifest.files))
     model = _open(version, threads)
     model.strict = manifest.strict
     model.is_large = manifest.format is ModelFormat.HUGGINGFACE

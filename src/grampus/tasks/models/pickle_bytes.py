@@ -7,11 +7,15 @@ import gzip
 import lzma
 import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, cast
 
-#: Maximum number of bytes that are searched.
-MAX_SEARCHED_BYTES = 256 << 20
+#: Maximum number of bytes that are searched in a pickle, and in a file that may only contain one,
+#: such as PyTorch's, where it comes first.
+MAX_PICKLE_BYTES, MAX_OTHER_BYTES = 1 << 40, 256 << 20
+#: The first bytes of a pickle since protocol 2, and of most earlier ones.
+_BEGINNINGS = (b"\x80", b"c", b"(")
 _BLOCK_BYTES = 1 << 20
 
 
@@ -27,16 +31,23 @@ def read_blocks(path: Path) -> Iterator[bytes]:
             source = cast("BinaryIO", bz2.BZ2File(file))
         elif magic.startswith((b"\xfd7zXZ\0", b"\x5d\0")):
             source = cast("BinaryIO", lzma.LZMAFile(file))
+        elif magic.startswith(b"\x04\x22\x4d\x18"):
+            with suppress(ImportError):  # Then this process can't open the pickle either.
+                from lz4.frame import LZ4FrameFile
+
+                source = LZ4FrameFile(file)
         is_zlib = magic[:1] == b"x" and magic[1:2] in (b"\x01", b"\x5e", b"\x9c", b"\xda")
         blocks = _zlib_blocks(file) if is_zlib else iter(lambda: source.read(_BLOCK_BYTES), b"")
-        left = MAX_SEARCHED_BYTES
+        left = None
         try:
             for block in blocks:
                 yield block
+                if left is None:
+                    left = MAX_PICKLE_BYTES if block.startswith(_BEGINNINGS) else MAX_OTHER_BYTES
                 left -= len(block)
                 if left <= 0:
                     return
-        except (OSError, EOFError, zlib.error, lzma.LZMAError):
+        except (OSError, EOFError, RuntimeError, zlib.error, lzma.LZMAError):
             return
 
 

@@ -47,8 +47,8 @@ _XGBOOST_CATEGORY, _XGBOOST_CATEGORIES = b"SL\0\0\0\0\0\0\0\1c", b"\0\0\0\4cats{
 _WRAPPERS = (b"lightgbm.sklearn", b"xgboost.sklearn")
 
 
-#: The first bytes of a pickle since protocol 2, and of one that joblib has compressed with lz4,
-#: which is not searched. Older pickles have only their last byte in common.
+#: The first bytes of a pickle since protocol 2, and of one that joblib has compressed with lz4, if
+#: that is not installed. Older pickles have only their last byte in common.
 _BEGINNINGS, _END = (b"\x80", b"\x04\x22\x4d\x18"), b"."
 
 
