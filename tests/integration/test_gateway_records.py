@@ -57,6 +57,10 @@ async def test_only_the_answers_to_callers_are_recorded(tmp_path, form):
         assert "secret" not in repr(x)
 
 
+#: Too many to be recorded.
+ROWS = b",".join([b'{"id": "inner"}'] * 60_000)
+
+
 @pytest.mark.parametrize(
     ("body", "header", "id"),
     [
@@ -68,8 +72,14 @@ async def test_only_the_answers_to_callers_are_recorded(tmp_path, form):
         (b'{"id": 0}', "", "0"),
         (b'{"inputs": [NaN], "id": "order-1"}\xff', "", "order-1"),
         (gzip.compress(b'{"id": "order-1"}', mtime=0), "", "order-1"),
+        (b'{"parameters": {"id": 1}, "id": "a", "inputs": [%b]}' % ROWS, "", "a"),
+        (b'{"inputs": [%b], "id": "a", "parameters": {"id": 1}}' % ROWS, "", "a"),
+        (b'{"inputs": [%b]}' % ROWS, "", None),
+        (b'{"inputs": [NaN], "id": 7}' + bytes(600_000), "", "7"),
+        (gzip.compress(b'{"inputs": [%b], "id": "a"}' % ROWS, mtime=0), "", "a"),
+        (gzip.compress(b'{"inputs": [%b], "id": "a"}' % ROWS, 0, mtime=0), "", "a"),
     ],
-    ids=range(8),
+    ids=range(14),
 )
 @looped
 async def test_a_v2_request_is_recorded_under_its_own_id(tmp_path, body, header, id):

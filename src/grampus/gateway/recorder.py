@@ -21,6 +21,7 @@ from grampus.clock import Clock
 from grampus.datasets.records.segments import Spooled, recorded_id
 from grampus.domain.datasets.records import MAX_BODY_BYTES, SEGMENT_BYTES
 from grampus.domain.workflow import Recording
+from grampus.gateway.core.inference_id import BodyEnds
 from grampus.gateway.core.request import Request
 from grampus.gateway.unsaved_samples import SAVED, TAKEN, UnsavedSamples
 from grampus.ledger.services.queries.views import EndpointView
@@ -35,7 +36,7 @@ _encode = msgpack.Encoder().encode
 class Sample:
     """The bodies of an open request. One that gets too long becomes None."""
 
-    __slots__ = ("id", "is_complete", "request", "response", "service", "settings")
+    __slots__ = ("ends", "id", "is_complete", "request", "response", "service", "settings")
 
     def __init__(self, service: str, settings: Recording) -> None:
         self.service, self.settings = service, settings
@@ -44,6 +45,15 @@ class Sample:
         self.is_complete = False
         #: The `id` in the body of a V2 request, or b"".
         self.id = b""
+        #: What is left of a request that is too long.
+        self.ends: BodyEnds | None = None
+
+    def add_to_request(self, data: bytes) -> None:
+        before, self.request = self.request, extend(self.request, data)
+        if self.ends is not None:
+            self.ends.add(data)
+        elif self.request is None and before is not None:
+            self.ends = BodyEnds(before + data)
 
 
 def extend(body: bytearray | None, data: bytes) -> bytearray | None:

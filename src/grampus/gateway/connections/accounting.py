@@ -17,10 +17,10 @@ from grampus.gateway.connections.carrier import Carrier
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.connections.kept_body import KeptBody
 from grampus.gateway.core.answer_head import NO_MARKS, REQUEST_ID
-from grampus.gateway.core.inference_id import fits_a_header, read_inference_id
+from grampus.gateway.core.inference_id import BodyEnds, fits_a_header, read_inference_id
 from grampus.gateway.core.request import Request
 from grampus.gateway.core.tally import Tally
-from grampus.gateway.recorder import Sample, extend
+from grampus.gateway.recorder import Sample
 from grampus.ledger.services.queries.views import EndpointView
 
 #: Statuses by which the tally counts requests without an answer: the client has left, or the
@@ -132,29 +132,33 @@ class Accounting:
         if b"/v2/repository/" not in request.target:
             sample = self.sample = Sample(view.workflow, settings)
             if body.size:
-                sample.request = extend(sample.request, body.encode(False, False))
+                sample.add_to_request(body.encode(False, False))
                 self._adopt_id(sample)
 
     def _adopt_id(self, sample: Sample) -> None:
         """A V2 client looks for its record under the `id` that it has put in the body."""
-        sample.id = self._read_id(sample.request)
+        sample.id = self._read_id(sample.ends or sample.request)
         if fits_a_header(sample.id):
             self.id = sample.id
 
-    def _read_id(self, body: bytearray | None) -> bytes:
+    def _read_id(self, body: BodyEnds | bytearray | None) -> bytes:
         request = self.request
         if not body or request.headers.request_id:
             return b""
         if not request.target.partition(b"?")[0].endswith(b"/infer"):
             return b""
-        return read_inference_id(inflate(bytes(body)) or b"")
+        if isinstance(body, BodyEnds):
+            return body.read_id()
+        plain = inflate(bytes(body))
+        return BodyEnds(body).read_id() if plain is None else read_inference_id(plain)
 
     def _record(self, sample: Sample, view: EndpointView | None, is_received: bool) -> None:
         self.sample = None
         if not is_received:
+            sample.id = sample.id or self._read_id(sample.ends or BodyEnds(sample.request or b""))
             sample.request = None
         if not sample.id and view is not None and view.model:
-            # The request may have been too large to keep, but a model repeats its ID.
+            # It may have been in the middle of a long request, but a model repeats it.
             sample.id = self._read_id(sample.response)
         if (recorder := self._carrier.recorder) is not None:
             took = self.now() - self._arrived

@@ -24,7 +24,6 @@ from grampus.gateway.core.answers import (
 )
 from grampus.gateway.core.concurrency import BUSY_FOR_S
 from grampus.gateway.core.silence import MIN_LEFT_S, MIN_OVERDUE_S, is_overdue
-from grampus.gateway.recorder import extend
 
 #: Limit of the bytes of a body that wait for a connection to the endpoint. If it is exceeded,
 #: nothing more is read from the client.
@@ -47,7 +46,7 @@ class Exchange(Dispatch):
         if self._is_over:
             return
         if (sample := self.sample) is not None:
-            sample.request = extend(sample.request, data)
+            sample.add_to_request(data)
         body = self._body
         if body is not None:
             body.add(data)
