@@ -151,6 +151,12 @@ class Config(Struct, frozen=True, kw_only=True):
     bucket_credentials: Path | None
     #: Size up to which a server keeps copies of blobs that are in the bucket, in bytes.
     bucket_cache: int
+    #: Whether the server takes automatic backups, how often, and how many it keeps.
+    backups: bool
+    backup_interval: int
+    backup_keep: int
+    #: Their folder; None means the bucket, or else `backups` in the data folder.
+    backup_dir: Path | None
     #: Maximum time between TERM and KILL when a node stops. A shorter `grace` of a task counts.
     kill_grace: int
     #: `[cluster] servers`: where the servers listen. Used by nodes that join, and by clients
@@ -273,6 +279,26 @@ def _slots(value: object) -> int:
         if 1 <= int(text) <= 10_000:
             return int(text)
     raise ValueError("a whole number from 1 to 10000")
+
+
+def _backup_interval(value: object) -> int:
+    with suppress(ValueError):
+        if (interval := read_duration(value)) >= _UNITS["s"]:
+            return interval
+    raise ValueError("a time such as 6h or 1d; to turn backups off, set backups = false")
+
+
+def _backup_keep(value: object) -> int:
+    with suppress(ValueError):
+        if (count := _slots(value)) <= 100:
+            return count
+    raise ValueError("a whole number from 1 to 100; to turn backups off, set backups = false")
+
+
+def _local_folder(value: object) -> Path:
+    if "://" in str(value):
+        raise ValueError("the path of a folder; for a bucket, run grampus cluster storage set URL")
+    return _path(value)
 
 
 def _size(value: object) -> int:
@@ -413,6 +439,10 @@ _READ: dict[str, Callable[[object], Any]] = {
     "notes_limit": _size,
     "bucket_credentials": _path,
     "bucket_cache": _size,
+    "backups": _flag,
+    "backup_interval": _backup_interval,
+    "backup_keep": _backup_keep,
+    "backup_dir": _local_folder,
     "kill_grace": read_duration,
     "cluster_servers": _cluster_servers,
     "server": _servers,
@@ -503,6 +533,7 @@ def explain(config: Config) -> list[Row]:
             "kill_grace",
             "lost_kernel_timeout",
             "alert_delay",
+            "backup_interval",
         ):
             value = _spell(value)
         elif name in ("notes_limit", "bucket_cache"):
@@ -582,6 +613,10 @@ def _defaults(data: Path) -> dict[str, Any]:
         "notes_limit": DEFAULT_NOTES_LIMIT,
         "bucket_credentials": None,
         "bucket_cache": 10 << 30,
+        "backups": True,
+        "backup_interval": 12 * _UNITS["h"],
+        "backup_keep": 5,
+        "backup_dir": None,
         "kill_grace": 10 * _UNITS["s"],
         "cluster_servers": (),
         "server": (),

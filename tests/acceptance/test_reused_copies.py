@@ -8,6 +8,8 @@ import shutil
 
 import pytest
 
+from grampus.datasets.scans import _boot_and_disk
+from grampus.storage.damage_notes import read_damage
 from tests.acceptance.node import Ground
 from tests.failing_disk import failing_disk
 from tests.ports import free_port
@@ -199,10 +201,15 @@ def test_a_flipped_bit_does_not_reach_the_next_run(user, reused):
     files = [each.parent / "pair/a.txt" for each in trees]
     if reused in pattern:
         files = until(lambda: list(worker.glob(pattern[reused])))
+    noted = read_damage(user.ground.data)
     with failing_disk(*files) as flip_bits:
         assert user.run_in(reused, SHOW) == ORIGINAL
+        assert read_damage(user.ground.data) == noted, "what programs change is no damage"
         flip_bits()
         assert user.run_in(reused, SHOW) == ORIGINAL
+    # Elsewhere, a dataset's change times don't tell a disk from a program.
+    if reused != "dataset" or _boot_and_disk(bytes(worker)):
+        assert read_damage(user.ground.data) != noted
 
 
 def test_a_damaged_input_fails_the_task_if_there_is_no_other_copy(user):

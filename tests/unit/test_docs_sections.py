@@ -32,4 +32,4 @@ def test_examples_that_have_slipped_are_noticed():
     page += (DOCS / "operations/backup.md").read_text()
     blocks = iter(["", *(found[0] for found in BLOCK.finditer(page))])
     slipped = BLOCK.sub(lambda _: next(blocks), page)
-    assert ("Back up and restore a cluster", "recover") in unexplained(slipped)
+    assert ("Automatic backups", "recover") in unexplained(slipped)

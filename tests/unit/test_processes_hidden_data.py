@@ -1,5 +1,6 @@
 """Which of a node's paths are hidden from tasks, and when. Nothing is really mounted."""
 
+import asyncio
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -21,14 +22,15 @@ from grampus.worker.process.hidden_data import (
 def node(tmp_path, monkeypatch):
     top = tmp_path.resolve()
     (top / "data/worker").mkdir(parents=True)
-    others = ("state", "log_dir", "tls_key", "bucket_file", "checkpoint_dir")
+    others = ("state", "log_dir", "tls_key", "bucket_file", "checkpoint_dir", "backup_dir")
     config = SimpleNamespace(data=top / "data", hide_data=True, **{n: top / n for n in others})
     node = SimpleNamespace(top=top, config=config, has_users=True, by_default=False, replica=Mock())
     monkeypatch.setattr(hidden_data, "has_users", lambda _: node.has_users)
     monkeypatch.setattr(hidden_data, "hides_data_by_default", lambda _: node.by_default)
     monkeypatch.setattr(hidden_data, "home_folder", lambda _: top / "home")
     monkeypatch.setenv("TMPDIR", str(top / "tmp"))
-    node.start = lambda: hidden_data.keep_data_hidden(config, Mock(), node.replica)
+    node.start = lambda: hidden_data.keep_data_hidden(config, Mock(), node.replica, "history")
+    monkeypatch.setattr(hidden_data, "read_setting", lambda _: None)
     node.file = config.data / PATHS_FILE
     return node
 
@@ -72,12 +74,29 @@ def test_the_first_user_hides_the_data(node):
 def test_everything_with_secrets_is_hidden_even_on_another_disk(node):
     (node.config.data / "ledger").symlink_to(node.top / "disk")
     node.start()
-    inner = ("token", "log", "logs", "mlflow", "snapshots", f"worker/{hidden_data.SOCKET}")
-    outer = {"data", "disk", "state", "log_dir", "tls_key", "bucket_file"}
+    inner = (
+        "backups",
+        "token",
+        "log",
+        "logs",
+        "mlflow",
+        "snapshots",
+        f"worker/{hidden_data.SOCKET}",
+    )
+    outer = {"data", "disk", "state", "log_dir", "tls_key", "bucket_file", "backup_dir"}
     assert listed(node) == [
         outer | {f"data/{name}" for name in inner},
         {"data/worker", "data/blobs", "data/tls/ca.pem", "checkpoint_dir", "tmp", "home"},
     ]
+
+
+def test_backups_in_a_shared_folder_are_hidden_before_the_first_one(node, monkeypatch):
+    before_backup = node.start()
+    bucket = SimpleNamespace(url=f"file://{node.top}/bucket")
+    monkeypatch.setattr(hidden_data, "read_setting", lambda _: bucket)
+    asyncio.run(before_backup())
+    assert "bucket/history/backups" in listed(node)[0]
+    assert (node.top / "bucket/history/backups").is_dir()
 
 
 def test_a_home_in_the_data_folder_keeps_only_its_dot_folders(node):

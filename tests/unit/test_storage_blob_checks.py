@@ -80,11 +80,6 @@ def test_a_server_does_not_send_a_damaged_blob(damaged):
     assert asyncio.run(BlobHandler(damaged).answer(GetBlob(HASH, 0))).size == -1
 
 
-def test_the_regular_check_finds_damage(damaged):
-    damaged.check_share(512 + int(HASH[:2], 16))
-    assert damaged.size(HASH) == -1
-
-
 def test_a_worker_fetches_a_damaged_blob_again(damaged, tmp_path, clock):
     server = LocalBlobStore(tmp_path / "server")
     server.put(DATA)

@@ -20,6 +20,12 @@ const TITLES: Record<string, string> = {
   worker_failing: "Tasks keep failing on worker *",
   stuck_attempts: "Worker * has stuck tasks",
   broken_gpu: "Worker * has a broken GPU",
+  server_damage: "Server * has found damaged files",
+  worker_damage: "Worker * has found damaged files",
+  ledgers_differ: "The servers' ledgers differ",
+  ledgers_uncompared: "The ledgers haven't been compared",
+  scrub_overdue: "Server * can't check its files",
+  backup_failed: "The backup of server * has failed",
   bucket: "The bucket is unavailable",
   skipped_ticks: "* keeps skipping ticks",
 }

@@ -58,6 +58,7 @@ from grampus.api.routes import (
     reservations,
     secrets,
     storage,
+    upkeep,
     workers,
 )
 from grampus.api.routes.access import audit, tokens, users
@@ -181,7 +182,7 @@ MODULES = (
     secrets, passwords, variables, attempts, rest, assets,
     alerts,
     packages, pools, questions, quotas, reservations, storage, expiry, held, health,
-    topics, diagnostics, datasets,
+    upkeep, topics, diagnostics, datasets,
     users, tokens, audit,
 )  # fmt: skip
 #: Models to which the OpenAPI document refers by name, and which no signature declares.

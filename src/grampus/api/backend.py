@@ -23,6 +23,7 @@ from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.consensus.membership.status import ClusterStatus
 from grampus.domain.cluster.expiry import Expiring
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.upkeep import UpkeepReport
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
 from grampus.domain.values.trailer import Trailer
@@ -100,6 +101,10 @@ class _NoExpiries:
 
     async def adopt_authority(self) -> None:
         return
+
+
+async def _no_upkeep(start: str) -> dict[str, UpkeepReport | None]:
+    return {}
 
 
 class BlobStore(Protocol):
@@ -490,6 +495,10 @@ class Backend:
     vault: Vault
     storage: Storage = field(default_factory=_NoStorage)
     expiries: Expiries = field(default_factory=_NoExpiries)
+    #: Starts a backup or a scrub on all servers, or nothing for "", and returns their reports by
+    #: name. `upkeep` returns the last ones from memory.
+    ask_upkeep: Callable[[str], Awaitable[dict[str, UpkeepReport | None]]] = _no_upkeep
+    upkeep: Callable[[], dict[str, UpkeepReport | None]] = dict
     #: Returns the health conditions, errors first. It needs no leader.
     conditions: Callable[[], list[Condition]] = list
     #: Time in ms since this server last heard from the leader; 0 on the leader.

@@ -41,6 +41,7 @@ def restore(
     scan: bytes = b"",
     announce: Callable[[list[Pack]], object] | None = None,
     progress: Progress | None = None,
+    on_damage: Callable[[str], object] | None = None,
 ) -> bytes:
     """Makes the folder equal to the version, whatever is in it, and **deletes everything else**.
     Without an index, it empties the folder. Returns the record to pass as `scan` the next time.
@@ -51,6 +52,8 @@ def restore(
     Args:
         announce: Is told which packs will be fetched, in their order, before the first one is.
             Each is opened once, and closed before the next.
+        on_damage: Makes it read even the files that `scan` vouches for, and is given the path of
+            each of those that is wrong.
     """
     top, entries = os.fsencode(folder), index.entries if index else {}
     if IS_WINDOWS and (unfit := next((e for e in entries.values() if not fits_windows(e)), None)):
@@ -68,9 +71,20 @@ def restore(
     wanted = defaultdict[int, "array[int]"](lambda: array("I"))
     meter, missing = Meter(progress, "reading", index.content.size), 0
     for at, entry in enumerate(files):
-        for chunk in _prepare_file(top, entry, kept.pop(entry.path, None), scanned, meter):
+        status, before = kept.pop(entry.path, None), missing
+        is_untouched = (
+            status is not None
+            and status.st_nlink <= 1
+            and scanned.knows(Stamp.of(status), entry.digests)
+        )
+        if is_untouched and on_damage is None:
+            meter.add(entry.size)
+            continue
+        for chunk in _prepare_file(top, entry, status, meter):
             wanted[_place(entry, chunk)[0]].extend((at, chunk))
             missing += entry.length(chunk)
+        if is_untouched and missing > before and on_damage is not None:
+            on_damage(os.fsdecode(os.path.join(top, entry.path)))
 
     if announce is not None:
         announce([index.packs[number] for number in wanted if number != INLINE_PACK])
@@ -127,7 +141,7 @@ def _create(top: bytes, entry: Entry) -> None:
 
 
 def _prepare_file(
-    top: bytes, entry: Entry, status: os.stat_result | None, scan: Scan, meter: Meter
+    top: bytes, entry: Entry, status: os.stat_result | None, meter: Meter
 ) -> Iterator[int]:
     """Gives the file its size and an inode of its own, and yields the chunks that are wrong."""
     full = os.path.join(top, entry.path)
@@ -135,9 +149,6 @@ def _prepare_file(
         _create(top, entry)
     elif status.st_nlink > 1:
         _separate(full, status)
-    elif scan.knows(Stamp.of(status), entry.digests):
-        meter.add(entry.size)
-        return
     else:
         grant(full, status, stat.S_IRUSR)
     size = 0 if status is None else status.st_size

@@ -11,6 +11,7 @@ import os
 import re
 import ssl
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +26,7 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config, Listen
 from grampus.consensus.interfaces import Listener, Replica
 from grampus.domain.datasets.records import SPOOL_FOLDER
+from grampus.errors import Refused
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
 from grampus.ledger.apply_versions import PARTIAL_VERSION, WARNING_VERSION
 from grampus.ledger.homes.queries import find_deleted
@@ -104,6 +106,7 @@ from grampus.server.preflight.driver import PreflightDriver
 from grampus.server.records.keeper import RecordKeeper
 from grampus.server.records.model_inputs import ModelInputs
 from grampus.server.task_logs.async_store import AsyncLogStore
+from grampus.server.task_logs.disk_store import DiskLogStore
 from grampus.server.task_logs.limits import folder_bytes
 from grampus.server.task_logs.reader import LogCopies
 from grampus.server.task_logs.receiver import LogReceiver
@@ -118,6 +121,8 @@ from grampus.worker.output.logs import AttemptLogs
 
 if TYPE_CHECKING:
     from grampus.api.http.listener import ApiServer
+    from grampus.server.upkeep.all_servers import AllServers
+    from grampus.server.upkeep.service import Upkeep
 
 
 class LeaderServices:
@@ -363,6 +368,7 @@ class LeaderServices:
         blobs: BlobStore,
         storage: Storage,
         expiries: Expiries,
+        upkeep: Upkeep | AllServers,
         keys: ClusterServer,
         keep_alive: Callable[[int], Awaitable[None]],
         clock_is_own: Callable[[], bool],
@@ -387,6 +393,8 @@ class LeaderServices:
             blobs=blobs,
             storage=storage,
             expiries=expiries,
+            upkeep=upkeep.reports,
+            ask_upkeep=upkeep.ask,
             read_log=ForwardedLogs(status, self.logs, leader, SystemClock(), self.log_copies),
             explain=ForwardedExplainer(status, self.explainer, leader),
             connected_workers=ForwardedWorkers(status, leader),
@@ -450,6 +458,12 @@ class LeaderServices:
                     await in_background("deleting old logs", partial(store.run, reads, barrier))
             finally:
                 store.close()
+
+    async def drop_damaged_logs(self) -> None:
+        """Removes the damaged files with copies of logs."""
+        if self._log_store is not None:
+            with suppress(Refused):  # It continues after the timeout.
+                await self._log_store.call(DiskLogStore.drop_damaged)
 
     def gateway_at(self, host: str) -> str | None:
         """Returns the URL of this server's gateway, or None if it has none that works. Call

@@ -87,6 +87,8 @@ from grampus.server.node_port.leader_handler import LeaderHandler
 from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.node_port.peer_listeners import ask_peers
 from grampus.server.task_logs.peers import ServerLogPeers
+from grampus.server.upkeep.all_servers import AllServers
+from grampus.server.upkeep.service import Upkeep
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.generation import Generation
 from grampus.system.side_work import keep_running
@@ -201,6 +203,14 @@ class ClusterNode:
             replica, identity.me.id, identity.me.name, lambda: replica.members.voters,
             services.clock,
         )  # fmt: skip
+        self._all_upkeep = AllServers(replica, peers, self._audit)
+        self._upkeep = Upkeep(
+            config, identity.cluster, identity.node, transfers, fetch=self._blobs.fetch,
+            drop_damaged_logs=services.drop_damaged_logs,
+            prepare_backup=self._all_upkeep.prepare_backup,
+        )  # fmt: skip
+        peers.vitals.upkeep = self._upkeep.report
+        services.health.sources.append(self._all_upkeep.conditions)
         self._node_port = self._make_node_port()
         replica.set_patience(self._node_port.patience)
         services.leadership.is_starved = lambda: replica.is_starved
@@ -359,6 +369,7 @@ class ClusterNode:
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
             in_background("handing over for the bucket", self._bucket_handover.run),
+            self._upkeep.run(),
             in_background("watching the disk", self._disk_alert.run),
             in_background("watching what expires", self._expiries.run),
             in_background("sending alerts", services.alert_sender.run),
@@ -416,6 +427,7 @@ class ClusterNode:
             blobs=self._bucket.blobs,
             storage=self._bucket,
             expiries=self._expiries,
+            upkeep=self._all_upkeep,
             keys=self._keys,
             keep_alive=self._keep_alives.keep_alive,
             clock_is_own=self._services.status.leads,

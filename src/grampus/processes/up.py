@@ -72,6 +72,7 @@ from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.standalone_listing import StandaloneListing
+from grampus.server.upkeep.service import Upkeep
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder
@@ -149,7 +150,8 @@ class StandaloneNode:
         self._token = follow_node_token(tokens.derive, renewals, replica)
         # The first token is not written again: its file may be mounted read-only.
         keep_stored(self._token, partial(write_token_file, config.data, unless=stored))
-        keep_data_hidden(config, connections.loop_reader, replica)
+        history = folder.identity.bucket_folder(ledger.history or folder.identity.history)
+        hide_data = keep_data_hidden(config, connections.loop_reader, replica, history)
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
         self._disk_alert = DiskAlert(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(), config.name
@@ -157,8 +159,7 @@ class StandaloneNode:
         self._expiries = ExpiryWatch(connections.run_readers, Proposer(replica), SystemClock())
         transfers = Transfers(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(),
-            folder.identity.bucket_folder(ledger.history or folder.identity.history),
-            config.bucket_file,
+            history, config.bucket_file,
         )  # fmt: skip
         self._bucket: BucketService = BucketService(
             transfers, SingleDisk(self._blobs), config.data / "snapshots", ledger.snapshot,
@@ -181,7 +182,13 @@ class StandaloneNode:
                 lambda: in_background("deleting old runs", self._services.retention.run)
             ],
         )  # fmt: skip
+        self._upkeep = Upkeep(
+            config, self._cluster_id, self._folder_id, transfers,
+            fetch=SingleDisk(self._blobs).fetch, drop_damaged_logs=self._services.drop_damaged_logs,
+            prepare_backup=hide_data,
+        )  # fmt: skip
         health = self._services.health
+        health.sources.append(self._upkeep.conditions)
         health.sources.append(lambda: low_disk(config.name, self._disk_alert.space))
         health.sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
         health.local_sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
@@ -252,6 +259,7 @@ class StandaloneNode:
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
+            self._upkeep.run(),
             in_background("watching the disk", self._disk_alert.run),
             in_background("watching what expires", self._expiries.run),
             in_background("listing this node", listing.run),
@@ -347,6 +355,7 @@ class StandaloneNode:
             blobs=self._bucket.blobs,
             storage=self._bucket,
             expiries=self._expiries,
+            upkeep=self._upkeep,
             keys=self._keys,
             keep_alive=self._keys.keep_alive,
             clock_is_own=lambda: True,

@@ -92,6 +92,7 @@ async def run_worker(
             access.tls.reload()
         config = _with_group(config, access.group)
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)
+        blobs.is_cache = True
         release = keep_release(folder.worker, stack)
         worker = Worker(
             folder.worker, name=config.name, slots=config.slots, addresses=servers,

@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
+from grampus.domain.health.damage import MAX_NOTES, Damage
 from grampus.domain.scalars.integers import Count
 from grampus.domain.training.booking import MAX_WORKER_GPUS, MAX_WORKER_LABELS, Gpu
 from grampus.protocol.attempts import ModelFiles
@@ -176,6 +177,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     gpus: Annotated[tuple[Gpu, ...], Meta(max_length=MAX_WORKER_GPUS)] = ()
     #: Number of GPUs that its machine has, if it was started without `--gpus`.
     unoffered_gpus: Count = 0
+    #: The damaged files that it has lately found.
+    damage: Annotated[tuple[Damage, ...], Meta(max_length=MAX_NOTES)] = ()
 
 
 class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):

@@ -10,6 +10,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from grampus.domain.health.disks import DiskSpace
+from grampus.domain.health.upkeep import UpkeepReport
 
 #: Limit of `Stopping.reason`.
 MAX_REASON = 280
@@ -19,6 +20,9 @@ PLANNED, DAMAGED, FAILED = "planned", "damaged", "failed"
 
 class GetVitals(Struct, frozen=True, array_like=True, tag="get-vitals"):
     """Answered by `Vitals`."""
+
+    #: The job that the server should start first: `backup`, `scrub`, or "" for none.
+    start: str = ""
 
 
 class Vitals(Struct, frozen=True, array_like=True, tag="vitals"):
@@ -37,6 +41,7 @@ class Vitals(Struct, frozen=True, array_like=True, tag="vitals"):
     sync_ms: float | None = None
     #: True if it has checked `now` against an earlier trusted time, and has no doubt about it.
     vouches: bool = False
+    upkeep: UpkeepReport | None = None
 
 
 class Stopping(Struct, frozen=True, array_like=True, tag="stopping"):

@@ -21,7 +21,7 @@ import math
 import os
 import re
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Self
 
@@ -30,6 +30,7 @@ from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import content_hash
 from grampus.storage.blob_checks import BlobChecks, checked_pieces, end_checksum
 from grampus.storage.blob_threads import sync_together
+from grampus.storage.damage_notes import record_damage
 from grampus.storage.partial_blobs import PartialBlob, PartialBlobs, out_of_order
 from grampus.system.disk_space import free_and_reserve
 
@@ -105,6 +106,11 @@ class LocalBlobStore:
         self.lacked_room = False
         #: How often it has refused a blob for lack of room.
         self.refusals = 0
+        #: Deletes the older automatic backups, and how many bytes that would free.
+        self.reclaim: Callable[[], object] = bool
+        self.reclaimable = 0
+        #: True if the servers have every blob too, as on a worker.
+        self.is_cache = False
         self._lock = threading.Lock()
         self._checks, self._checks_lock = BlobChecks(), threading.Lock()
         self._partial = PartialBlobs()
@@ -191,6 +197,8 @@ class LocalBlobStore:
                     log.error(
                         "a stored file is damaged, and was moved to %s: check the disk", aside
                     )
+        if not is_intact:
+            record_damage(path, is_repaired=self.is_cache)
 
     def _name_file(self, temporary: Path | str, hash: str) -> None:
         """Turns a file whose bytes were just hashed into a blob."""
@@ -203,10 +211,16 @@ class LocalBlobStore:
         """Returns how many bytes can be stored before the disk is short of space for the log, the
         ledger and what people save."""
         free, reserve = self.space()
-        return max(free - reserve - self._partial.booked_bytes(), 0)
+        return max(free + self.reclaimable - reserve - self._partial.booked_bytes(), 0)
+
+    def make_way(self, size: int) -> None:
+        """Gives up old backups if `size` more bytes would reach into the reserve."""
+        if self.reclaimable and size > self.spare_bytes() - self.reclaimable:
+            self.reclaim()
 
     def require_spare(self, size: int) -> None:
         """Raises DiskFull if `size` bytes from a task would reach into the reserve."""
+        self.make_way(size)
         if size > self.spare_bytes():
             self.lacked_room = True
             self.refusals += 1
@@ -215,6 +229,7 @@ class LocalBlobStore:
     def require_room(self, size: int) -> None:
         """Raises DiskFull if `size` bytes would take more than half of the reserve. What people
         save may use that half, and so may copies between nodes, which don't say who made them."""
+        self.make_way(size)
         free, reserve = self.space()
         if size and size > free - reserve // 2:
             self.lacked_room = True
@@ -493,11 +508,6 @@ class LocalBlobStore:
             if len(folder.name) == 2:
                 for file in sorted(folder.iterdir()):
                     yield file.name, file.stat().st_mtime
-
-    def check_share(self, number: int) -> None:
-        """Checks one of the 256 folders, so that damage is found while other copies exist."""
-        for file in self._folder.glob(f"{number % 256:02x}/*"):
-            self.intact_size(file.name)
 
     def _temporary(self) -> Path:
         return self._incoming / os.urandom(16).hex()

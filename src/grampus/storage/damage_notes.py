@@ -8,19 +8,20 @@ from __future__ import annotations
 import logging
 import os
 import threading
+from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
 from grampus.clock import SystemClock
-from grampus.domain.health.damage import Damage
+from grampus.domain.health.damage import MAX_NOTES, Damage
 from grampus.errors import FolderError
 from grampus.storage import secret_file
 
 log = logging.getLogger("grampus.storage")
 
 FILE = "damage.json"
-MAX_NOTES = 50
 _writing = threading.Lock()
 
 
@@ -32,7 +33,7 @@ def record_damage(path: Path | str, *, is_repaired: bool, data: Path | None = No
     data = data or next((x for x in path.parents if os.path.exists(x / "node.toml")), None)
     if data is None:
         return
-    note = Damage(SystemClock().now(), str(path), describe_disk(path), is_repaired)
+    note = Damage(SystemClock().now(), str(path), str(find_mount(path)), is_repaired)
     with _writing:
         _write(data, [*(each for each in read_damage(data) if each.path != note.path), note])
 
@@ -59,24 +60,34 @@ def read_damage(data: Path) -> list[Damage]:
     try:
         return msgspec.json.decode(content, type=list[Damage])
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        return [Damage(int(status.st_mtime * 1000), str(file), describe_disk(file), True)]
+        return [Damage(int(status.st_mtime * 1000), str(file), str(find_mount(file)), True)]
 
 
-def describe_disk(path: Path) -> str:
-    """Returns the device and the mount point of a path, as in `/dev/sdb1 at /srv`."""
+class Mount(NamedTuple):
+    device: str
+    point: str
+    #: The type of its file system.
+    kind: str
+
+    def __str__(self) -> str:
+        return f"{self.device} at {self.point}".strip()
+
+
+def find_mount(path: Path) -> Mount:
     import psutil
 
-    real = Path(os.path.realpath(path))
-    try:
-        mounts = {Path(x.mountpoint): x.device for x in psutil.disk_partitions(all=True)}
-    except OSError:
-        mounts = {}
-    point = next((each for each in (real, *real.parents) if each in mounts), real.parent)
-    return f"{mounts.get(point, '')} at {point}".strip()
+    real, mounts = Path(os.path.realpath(path)), {}
+    with suppress(OSError):
+        for each in psutil.disk_partitions(all=True):
+            mounts[Path(each.mountpoint)] = Mount(each.device, each.mountpoint, each.fstype)
+    found = (mounts[each] for each in (real, *real.parents) if each in mounts)
+    return next(found, Mount("", str(real.parent), ""))
 
 
 def _write(data: Path, notes: list[Damage]) -> None:
+    kept = sorted(notes, key=lambda each: not each.is_repaired)[-MAX_NOTES:]
+    kept.sort(key=notes.index)
     try:
-        secret_file.write(data / FILE, msgspec.json.encode(notes[-MAX_NOTES:]))
+        secret_file.write(data / FILE, msgspec.json.encode(kept))
     except (FolderError, UnicodeEncodeError) as error:
         log.error("the damage can't be noted: %s", error)

@@ -174,6 +174,11 @@ class DataFolder:
             self._lock = None
 
 
+def read_identity(path: Path) -> Identity:
+    """Returns the identity of a data folder without locking it. Raises FolderError and OSError."""
+    return _read(path / _IDENTITY)
+
+
 def read_node_id(path: Path) -> str:
     """Returns the node id in a data folder, also in a copy of one. Raises FolderError."""
     return _read(path / _IDENTITY).node

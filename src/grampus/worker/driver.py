@@ -21,10 +21,12 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.cluster.streams.client import StreamClient
 from grampus.cluster.streams.movers import Movers
+from grampus.domain.health.damage import recent
 from grampus.errors import Refused
 from grampus.protocol import Message, ReadLog, Reports
 from grampus.protocol.diagnostics import Describe
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.damage_notes import read_damage
 from grampus.storage.sqlite import StorageFailed
 from grampus.system.side_work import keep_running
 from grampus.worker.core.attempt import UNLAUNCHED
@@ -122,6 +124,8 @@ class Worker:
         self._tls, self._leased = tls, leased
         self._histories, self._on_servers = histories, on_servers
         self._folder = folder.absolute()
+        #: False in `grampus up`, whose server reports the damage in their common data folder.
+        self._has_own_folder = blobs.is_cache
         self._clock, offer = SystemClock(), offer or Offer()
         workspace = self._workspace = Workspace(
             folder, name=name, folder_id=folder_id, cluster=cluster, offer=offer, blobs=blobs,
@@ -547,4 +551,7 @@ class Worker:
         if session is not None:
             waiting, gpus = {**shared.waiting(), **self._core.held_back()}, self._workspace.gpus
             load = self._health.report(session, shared.states(), waiting)
+            if self._has_own_folder:
+                notes = recent(read_damage(self._folder.parent), self._clock.now())
+                load = replace(load, damage=tuple(notes))
             self._send(replace(load, gpus=gpus.inventory.gpus, unoffered_gpus=gpus.unoffered))

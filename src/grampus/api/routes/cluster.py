@@ -83,6 +83,8 @@ def _status_response(
     found["advice"] += advice
     conditions = condition_answers(backend, rights_of(request))
     found["conditions"] = [each.model_dump() for each in conditions]
+    taken = [x.backups.kept[-1].taken for x in backend.upkeep().values() if x and x.backups.kept]
+    found["last_backup"] = time_text(max(taken, default=None))
     return Response(msgspec.json.encode(found), media_type="application/json")
 
 

@@ -80,6 +80,9 @@ class ClusterAnswer(Answer):
         description="Servers that do not support a newer apply version, while others do."
     )
     conditions: list[ConditionAnswer] = Field(description="As in `GET /api/v1/health`.")
+    last_backup: Time | None = Field(
+        None, description="When the newest automatic backup was taken; null if there is none."
+    )
 
 
 class LedgerLine(Answer):

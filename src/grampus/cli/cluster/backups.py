@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from grampus.cli.cluster import upkeep
 from grampus.cli.commands.storage import snapshot_to_bucket
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json
@@ -25,8 +26,13 @@ def snapshot(
     ] = False,
     key: Annotated[
         Path | None,
-        typer.Option("--key", metavar="FILE", help="With --to-bucket: where to save the key."),
+        typer.Option("--key", metavar="FILE", help="Save the key to the secrets in this file."),
     ] = None,
+    now: Annotated[
+        bool,
+        typer.Option("--now", help="Take the automatic backups now, and print where they are."),
+    ] = False,
+    show: Annotated[bool, typer.Option("--list", help="List the automatic backups.")] = False,
 ) -> None:
     """Back up the cluster to a file or its bucket.
 
@@ -35,19 +41,29 @@ def snapshot(
 
     If there are secrets, the key that opens them is written to FILE.key. Store it separately,
     because anyone with both files can read the secrets. If the cluster doesn't have that key, the
-    command writes the snapshot and then fails."""
+    command writes the snapshot and then fails.
+
+    Servers also back themselves up twice a day. To restore secrets from those backups, you need the
+    key: save it once, with just --key."""
     from grampus.cli.snapshot_key import refuse_without_key, save_with_key
     from grampus.ledger.backup import read_contents
 
-    if to_bucket == (file is not None):
-        raise UsageError("pass either a FILE to write, or --to-bucket")
-    if key is not None and not to_bucket:
-        raise UsageError(
-            f"--key only works with --to-bucket: this snapshot's key goes to {file}.key"
-        )
+    actions = sum((file is not None, to_bucket, now, show))
+    if actions > 1 or not (actions or key):
+        raise UsageError("pass either a FILE to write, or --to-bucket, --now, --list or --key")
+    if key is not None and file is not None:
+        raise UsageError(f"--key doesn't work with a FILE: this snapshot's key goes to {file}.key")
     with connect() as client:
-        if file is None:
+        if to_bucket:
             snapshot_to_bucket(client, key)
+            return
+        if key is not None:
+            upkeep.save_key(client, key)
+        if now:
+            upkeep.back_up_now(client)
+        if show:
+            upkeep.list_backups(client)
+        if file is None:
             return
         size, lacks_key = save_with_key(client, file)
     held = read_contents(file)
@@ -97,7 +113,7 @@ def recover(
 
 def restore(
     file: Annotated[
-        str, typer.Argument(metavar="FILE", help="File or URL made by `grampus cluster snapshot`.")
+        str, typer.Argument(metavar="FILE", help="File, folder or URL of a snapshot or backup.")
     ],
     name: Annotated[
         str | None, typer.Option("--name", metavar="NAME", help="Name of a cluster's first server.")

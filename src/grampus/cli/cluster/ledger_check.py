@@ -1,4 +1,4 @@
-"""Compares the ledgers of the servers."""
+"""Compares the ledgers of the servers, or has them check all their files."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from grampus.cli.cluster import upkeep
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import note, print_json, print_table
-from grampus.errors import UsageError
+from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import LedgerCheck
@@ -23,20 +24,36 @@ def check(
             "--wait", metavar="TIME", help="How long to wait for the servers, for example 5m."
         ),
     ] = "1m",
+    scrub: Annotated[
+        bool,
+        typer.Option("--scrub", help="Check every stored file instead, and show the progress."),
+    ] = False,
     output: Output = Format.text,
 ) -> None:
-    """Compare the ledgers of all servers now.
+    """Compare the servers' ledgers, or check all their files.
 
-    The exit code is 1 unless all are equal. The servers also do this every 10 minutes; a server
-    whose ledger differs stops permanently."""
+    The exit code is 1 unless all ledgers are equal, or all files are intact. The servers also
+    compare their ledgers every 10 minutes and scrub their files every week, and repair the damage
+    that they find. A scrub continues when --wait has passed."""
+    from grampus.config import read_duration
+
+    try:
+        timeout = read_duration(wait)
+    except ValueError as error:
+        raise UsageError(f"--wait {wait}: {error}") from None
     with connect() as client:
-        found = _compare(client, wait)
+        if scrub:
+            if not upkeep.scrub(client, timeout, as_json=output is Format.json):
+                raise typer.Exit(1)
+            return
+        scrubs = _describe_scrubs(client) if output is Format.text else {}
+        found = _compare(client, timeout)
     if output is Format.json:
         print_json(found)
     else:
         print(f"entry   {found.index:,}")
-        rows = [(each.name, each.state, each.sum[:16]) for each in found.servers]
-        print_table(("NAME", "LEDGER", "SUM"), rows)
+        rows = [(x.name, x.state, x.sum[:16], scrubs.get(x.name, "")) for x in found.servers]
+        print_table(("NAME", "LEDGER", "SUM", "SCRUB"), rows)
     for each in found.servers:
         if each.state == "differs":
             note(
@@ -55,17 +72,19 @@ def check(
         raise typer.Exit(1)
 
 
-def _compare(client: Client, wait: str) -> LedgerCheck:
-    """Starts a comparison and returns its result, which is incomplete if `wait` has passed."""
+def _describe_scrubs(client: Client) -> dict[str, str]:
+    try:
+        return {each.name: upkeep.describe_scrub(each.scrub) for each in client.upkeep().servers}
+    except NotFound:  # A server of an earlier release.
+        return {}
+
+
+def _compare(client: Client, timeout: int) -> LedgerCheck:
+    """Starts a comparison and returns its result, which is incomplete after `timeout` ms."""
     from time import sleep
 
     from grampus.clock import SystemClock
-    from grampus.config import read_duration
 
-    try:
-        timeout = read_duration(wait)
-    except ValueError as error:
-        raise UsageError(f"--wait {wait}: {error}") from None
     clock = SystemClock()
     end = clock.ticks() + timeout
     found, pause = client.begin_check(), 0.05

@@ -38,6 +38,8 @@ def status(connect: Connect, output: Output = Format.text) -> None:
         print(f"version   {found.apply_version}, held back by {', '.join(found.held_back)}")
     else:
         print(f"version   {found.apply_version}")
+    if found.last_backup is not None:
+        print(f"backup    {ago(found.last_backup, SystemClock().now())}")
     if endpoints:
         print(f"services  {endpoints}")
     print()

@@ -12,6 +12,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 from msgspec import Struct
@@ -27,6 +28,7 @@ from grampus.http_client.author import author
 from grampus.ledger.backup import LEDGER, read_contents, unpack
 from grampus.rpc.address import is_everywhere
 from grampus.server.alerts.restoring import drop_old_alerts
+from grampus.server.backups.folder import BackupFolder, require_backup
 from grampus.server.bootstrap.founding import (
     check_no_ledger,
     inspect_survivor,
@@ -192,7 +194,8 @@ def restore_folder(
         shutil.rmtree(aside, ignore_errors=True)
         aside.mkdir(mode=0o700)
         try:
-            found = unpack(file, aside / LEDGER, LocalBlobStore(folder.blobs))
+            read = BackupFolder(file).unpack if file.is_dir() else partial(unpack, file)
+            found = read(aside / LEDGER, LocalBlobStore(folder.blobs))
             peers = original_peers(aside / LEDGER)
             is_upgraded = upgrade_ledger(aside / LEDGER, now)
             about_bucket = settle_bucket(
@@ -262,7 +265,7 @@ def _install(
 
 def _read_key(file: Path, key: Path | None) -> list[str]:
     """Returns the keys in the file `key`, or in that beside the snapshot `file`."""
-    path = key or file.with_name(file.name + ".key")
+    path = key or Path(f"{file}.key")
     if key is None and not path.exists():
         return []
     try:
@@ -276,6 +279,9 @@ def _read_key(file: Path, key: Path | None) -> list[str]:
 
 def check_snapshot(file: Path) -> None:
     """Raises UsageError if the file does not exist, and Refused if it is not a snapshot."""
+    if file.is_dir():
+        require_backup(file)
+        return
     if not file.is_file():
         raise UsageError(f"there is no file {file}")
     read_contents(file)

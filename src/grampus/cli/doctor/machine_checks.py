@@ -22,6 +22,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import NoReturn
 
+from grampus.cli.doctor.backup_checks import check_backups
 from grampus.cli.doctor.expiry_checks import check_expiry
 from grampus.cli.doctor.finding import Finding
 from grampus.cli.doctor.image_checks import check_images
@@ -52,7 +53,11 @@ def check_machine(config: Config) -> list[Finding]:
         *(check_limits, check_gpus, check_images, _cache, check_node, check_roles, check_ports),
         check_expiry,
     ]
-    return [_run_check(probe, config) for probe in probes] + check_health(config)
+    return (
+        [_run_check(probe, config) for probe in probes]
+        + check_backups(config)
+        + check_health(config)
+    )
 
 
 def _run_check(probe: Callable[[Config], Finding], config: Config) -> Finding:

@@ -13,6 +13,7 @@ from grampus.consensus.health.member_health import MemberHealth
 from grampus.consensus.members import NotMember
 from grampus.consensus.raft.snapshots import SnapshotInstalled
 from grampus.domain.health.disks import DiskSpace
+from grampus.domain.health.upkeep import UpkeepReport
 from grampus.errors import Diverged
 from grampus.protocol import Stopping, Vitals
 from grampus.protocol.vitals import DAMAGED, FAILED, MAX_REASON, PLANNED
@@ -45,17 +46,21 @@ class PeerVitals:
         #: Both are set by the owner. `space` returns `Vitals.space`.
         self.replica: LogState | None = None
         self.space: Callable[[], DiskSpace | None] = lambda: None
+        #: Set by the owner. It starts the job in `GetVitals.start`, and returns `Vitals.upkeep`.
+        self.upkeep: Callable[[str], UpkeepReport | None] = lambda start: None
         self._newest: dict[int, tuple[int, Vitals]] = {}
         #: This server's commit index at each of a peer's last responses.
         self._commits: dict[int, deque[int]] = {}
         self._stops: dict[int, tuple[int, Stopping]] = {}
 
-    def own(self) -> Vitals:
+    def own(self, start: str = "") -> Vitals:
         now, clocks = self.clock.share()
         replica = self.replica
         applied, sync_ms = (replica.applied_index, replica.sync_ms) if replica else (0, None)
         is_outvoted, vouches = self.clock.is_outvoted, self.clock.vouches()
-        return Vitals(now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches)
+        return Vitals(
+            now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, self.upkeep(start)
+        )
 
     def set_peers(self, peers: Collection[int]) -> None:
         self.clock.set_peers(peers)
@@ -103,6 +108,10 @@ class PeerVitals:
             stop=notice,
             stopped_ms=now - stopped_at,
         )
+
+    def upkeep_of(self, id: int) -> UpkeepReport | None:
+        vitals = self.own() if id == self._id else self._fresh(id)
+        return None if vitals is None else vitals.upkeep
 
     def _fresh(self, peer: int) -> Vitals | None:
         at, vitals = self._newest.get(peer, (0, None))

@@ -10,7 +10,7 @@ from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
 
 #: The kinds that only a connected worker can confirm or end.
-REPORTED_KINDS = ("worker_troubled", "stuck_attempts", "broken_gpu")
+REPORTED_KINDS = ("worker_troubled", "stuck_attempts", "broken_gpu", "worker_damage")
 #: How long work may wait for a worker that restarts, and for an autoscaler or a drained one, in ms.
 RESTART_MS, PLANNED_MS = 10_000, 1_800_000
 #: How many skipped ticks in a row are a condition.

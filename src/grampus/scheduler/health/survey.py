@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from grampus.clock import Clock
 from grampus.domain.health import work_rules as rules
 from grampus.domain.health.condition import Condition, Unknown
+from grampus.domain.health.damage import judge_damage
 from grampus.ledger.health import queries
 from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -75,6 +76,7 @@ class Survey:
                 worker.name, worker.group, session, load.trouble, len(load.stuck), gpus
             )
             yield from rules.judge_report(report)
+            yield from judge_damage("worker", worker.name, load.damage, self._clock.now())
 
     def _find_unreported(self, scheduler: Scheduler, listed: Sequence[Condition]) -> list[Unknown]:
         """A worker that this leader doesn't hear from may still have its problem."""

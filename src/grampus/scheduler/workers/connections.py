@@ -134,7 +134,8 @@ class StandaloneDirectory:
 
 
 def _has_problem(load: Load) -> bool:
-    return bool(load.trouble or load.stuck) or "broken" in [gpu.state for gpu in load.gpus]
+    has_broken_gpu = any(gpu.state == "broken" for gpu in load.gpus)
+    return bool(load.trouble or load.stuck or load.damage or has_broken_gpu)
 
 
 def _is_significant(known: Load, now: Load) -> bool:
@@ -649,7 +650,7 @@ class WorkerConnections:
         return {session: self._loads.get(session) for session in self._control}
 
     def loads_with_problems(self) -> dict[int, Load]:
-        """Returns the loads that report trouble, stuck attempts or broken GPUs, by session."""
+        """Returns the loads that report trouble, damage, stuck attempts or broken GPUs."""
         loads = {session: self._loads.get(session) for session in sorted(self._with_problems)}
         found = {session: load for session, load in loads.items() if load and _has_problem(load)}
         self._with_problems = set(found)

@@ -137,11 +137,16 @@ from grampus.sdk.answers.tasks import (
 )
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFile, TaskFiles
 from grampus.sdk.answers.upkeep import (
+    BackupsInfo,
     DiagnosedNode,
     ExpiryInfo,
     ExpiryItem,
     HeldWork,
+    KeptBackup,
     RenewedAuthority,
+    ScrubInfo,
+    ServerUpkeep,
+    UpkeepInfo,
 )
 from grampus.sdk.answers.workflows import Applied, Origin, WorkflowInfo, WorkflowVersion
 
@@ -151,6 +156,7 @@ __all__ = [
     "Attempt",
     "Backfill",
     "BackfillPreview",
+    "BackupsInfo",
     "BatchProblem",
     "BucketSnapshot",
     "ClusterInfo",
@@ -184,6 +190,7 @@ __all__ = [
     "InterpreterUse",
     "JobInfo",
     "JoinToken",
+    "KeptBackup",
     "Kernel",
     "Key",
     "KeyChange",
@@ -243,8 +250,10 @@ __all__ = [
     "SavedHook",
     "SavedNote",
     "ScheduleInfo",
+    "ScrubInfo",
     "SecretInfo",
     "SentEvent",
+    "ServerUpkeep",
     "ServiceEvent",
     "ServiceInfo",
     "ServiceRecords",
@@ -265,6 +274,7 @@ __all__ = [
     "TopicEvent",
     "TopicListener",
     "UpcomingTick",
+    "UpkeepInfo",
     "VariableInfo",
     "VersionTraffic",
     "Worker",

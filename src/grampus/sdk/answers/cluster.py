@@ -119,6 +119,7 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     `apply_version`: the apply version by which entries are applied at present.
     `held_back`: names of the servers that do not support the next apply version, while others do.
     `conditions`: what is wrong with the cluster, as from `health()`.
+    `last_backup`: when the newest automatic backup was taken, or None.
     """
 
     cluster: str
@@ -135,6 +136,7 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     apply_version: int = 0
     held_back: list[str] = []
     conditions: list[HealthCondition] = []
+    last_backup: datetime | None = None
 
 
 class LedgerSum(Struct, frozen=True, kw_only=True):

@@ -29,6 +29,7 @@ from grampus.sdk.answers import (
     ResourceQueue,
     StorageInfo,
     TokenLine,
+    UpkeepInfo,
     Worker,
 )
 from grampus.sdk.answers.upkeep import DIAGNOSTICS_FOLDER, DIAGNOSTICS_SUMMARY
@@ -156,7 +157,7 @@ class ClusterOperations(Operations):
         can't read some of them: see `locked` in `secrets.list()`.
         """
         size = self._transport.download(SNAPSHOT, file)
-        self._save_backup_key(file.with_name(file.name + ".key"))
+        self.save_backup_key(file.with_name(file.name + ".key"))
         return size
 
     def save_snapshot_to_bucket(self, key: Path | None = None) -> BucketSnapshot:
@@ -166,8 +167,20 @@ class ClusterOperations(Operations):
         """
         response = self._transport.request("POST", f"{_STORAGE}/snapshots", work=3600)
         if key is not None:
-            self._save_backup_key(key)
+            self.save_backup_key(key)
         return msgspec.json.decode(response.content, type=BucketSnapshot)
+
+    def upkeep(self) -> UpkeepInfo:
+        """Returns each server's automatic backups, and the progress of its scrub."""
+        return self._api.get("/cluster/upkeep", UpkeepInfo)
+
+    def begin_backup(self) -> UpkeepInfo:
+        """Starts an automatic backup on every server. Follow it with `upkeep`."""
+        return self._api.post("/cluster/upkeep/backup", UpkeepInfo)
+
+    def begin_scrub(self) -> UpkeepInfo:
+        """Makes every server check all its files for damage. Follow it with `upkeep`."""
+        return self._api.post("/cluster/upkeep/scrub", UpkeepInfo)
 
     def save_diagnostics(self, file: str | Path, nodes: Names = ()) -> list[DiagnosedNode]:
         """Writes the status, settings and recent log of these nodes, or of all, to a tar.gz file.
@@ -238,17 +251,18 @@ class ClusterOperations(Operations):
         response = self._transport.request("DELETE", _STORAGE, query=query)
         return msgspec.json.decode(response.content, type=StorageInfo)
 
-    def _save_backup_key(self, file: Path) -> None:
-        """Writes no file if there are no secrets, or if the cluster cannot open them itself."""
+    def save_backup_key(self, file: Path) -> bool:
+        """Writes the key that opens the secrets in backups. Returns False, and writes nothing, if
+        there are no secrets, or if the cluster cannot open them itself."""
         try:
             response = self._transport.request("GET", BACKUP_KEY, allow_missing=True)
         except Refused:
-            return
+            return False
         if response.status_code == 404:  # A server of an earlier release.
-            return
+            return False
         keys = msgspec.json.decode(response.content, type=_BackupKey).keys
         if not keys:
-            return
+            return False
         partial = file.with_name(file.name + ".part")
         try:
             with create_private(partial) as out:
@@ -260,6 +274,7 @@ class ClusterOperations(Operations):
             raise Refused(f"{file} cannot be written: {error.strerror or error}") from error
         with contextlib.suppress(ServerUnreachable):  # `stale` works without a majority.
             self._transport.request("POST", f"{BACKUP_KEY}/stored")
+        return True
 
 
 class _BackupKey(msgspec.Struct):

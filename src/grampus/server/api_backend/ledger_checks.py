@@ -9,7 +9,10 @@ from grampus.api.backend import LedgerCheck, LedgerState, LedgerSum
 from grampus.consensus.members import Members
 from grampus.errors import NotFound, Refused
 
-NO_OTHER_SERVER = "there is one server only, and none to compare its ledger with"
+NO_OTHER_SERVER = (
+    "there is one server only, and none to compare its ledger with. To check its files for damage:"
+    " grampus cluster check --scrub"
+)
 
 
 class LedgerAuditor(Protocol):

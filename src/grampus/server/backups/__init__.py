@@ -1,1 +1,1 @@
-"""Automatic backups: where they go, how they are written and verified, and when they are deleted."""
+"""Automatic backups at rest: where they are, their format, and how to restore them."""

@@ -23,7 +23,7 @@ from grampus.storage.bucket_access import check_url, read_options
 def download_snapshot(url: str, credentials: Path, file: Path) -> None:
     """Raises UsageError, Refused, NotFound and BucketUnavailable."""
     root, *parts = check_url(url).rsplit("/", 3)
-    if "://" not in root or parts[1] != "snapshots":
+    if "://" not in root or parts[1] not in ("snapshots", "backups"):
         raise UsageError(f"{url} isn't a URL that `grampus cluster snapshot --to-bucket` printed")
     bucket, name = _connect(root, credentials), "/".join(parts)
     if (size := asyncio.run(bucket.size(name))) < 0:

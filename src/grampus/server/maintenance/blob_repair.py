@@ -14,7 +14,6 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from grampus.clock import SystemClock
 from grampus.errors import GrampusError
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -27,8 +26,6 @@ log = logging.getLogger("grampus.blobs")
 #: Time between two checks, in seconds. While blobs are missing, it starts with the shorter one and
 #: doubles as long as none of them arrives.
 MAX_INTERVAL_S, MIN_INTERVAL_S = 30.0, 0.5
-#: Time between the checks of two of the 256 shares of the blobs, in seconds: all in a month.
-CHECK_INTERVAL_S = 10_000
 #: Hashes in one query.
 PAGE_SIZE = 500
 
@@ -52,7 +49,6 @@ class BlobRepair:
         #: Number of missing blobs at the last check, minus those that were fetched since.
         self.missing = 0
         self._reported_missing = 0
-        self._checked_share = int(SystemClock().now() / 1000 // CHECK_INTERVAL_S)
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -61,19 +57,11 @@ class BlobRepair:
             before = self.missing
             try:
                 await on_blob_thread(self._blobs.discard_idle_uploads)
-                await self._check_share()
                 await self.run_once()
             except (GrampusError, OSError) as error:
                 log.warning("missing blobs could not be fetched and are tried again: %s", error)
             wait = min(2 * wait, MAX_INTERVAL_S) if self.missing == before else MIN_INTERVAL_S
             await asyncio.sleep(wait if self.missing else MAX_INTERVAL_S)
-
-    async def _check_share(self) -> None:
-        """The clock selects the share, so that restarts don't begin with the same one again."""
-        share = int(SystemClock().now() / 1000 // CHECK_INTERVAL_S)
-        if share != self._checked_share:
-            self._checked_share = share
-            await asyncio.to_thread(self._blobs.check_share, share)
 
     async def run_once(self) -> None:
         """Counts the missing blobs, and tries once to fetch each of them."""

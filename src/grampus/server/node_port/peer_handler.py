@@ -215,7 +215,8 @@ class PeerHandler:
             case ReadIndex():
                 return ReadIndexed(0) if self.non_member_reason(hello) else await self._read_index()
             case GetVitals() if self._vitals is not None:
-                return self._vitals.own()
+                may_start = message.start and not self.non_member_reason(hello)
+                return self._vitals.own(message.start if may_start else "")
             case PutSnapshot():
                 # No member check: the leader may have joined while this server was stopped.
                 return await self._snapshot(hello, message)

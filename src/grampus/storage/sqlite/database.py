@@ -45,6 +45,7 @@ _KEPT_FREE = 64 * 1024 * 1024
 _MEMORY = ":memory:"
 #: Steps of SQLite's virtual machine between checks of the time limit.
 _STEPS = 100_000
+_STEPS_PER_REST = 100
 #: For `Database.meter`: the microseconds that a query costs, with the usual work on its rows.
 _STATEMENT_COST, _STEP_COST, _ROW_COST, _COLUMN_COST, _BYTE_COST = 20, 0.05, 15, 2, 0.1
 _ADVICE: tuple[tuple[type[apsw.Error], str], ...] = (
@@ -161,6 +162,15 @@ class Database:
         if self._until is None:
             self._connection.set_progress_handler(self._is_late, _STEPS)
         self._until = time.monotonic() + seconds
+
+    def rest_with(self, rest: Callable[[], object]) -> None:
+        """Calls `rest` again and again during long statements. It replaces `limit_time`."""
+
+        def on_progress() -> bool:
+            rest()
+            return False
+
+        self._connection.set_progress_handler(on_progress, _STEPS_PER_REST)
 
     def _is_late(self) -> bool:
         if self.meter is not None:

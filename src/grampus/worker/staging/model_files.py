@@ -33,6 +33,7 @@ from grampus.domain.model import (
 )
 from grampus.errors import GrampusError
 from grampus.protocol import ModelFiles
+from grampus.storage.damage_notes import record_damage
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import MAX_NAME_BYTES
 from grampus.worker.staging.checks.contents import COMPILED
@@ -125,6 +126,8 @@ class ModelFolders:
                 self._checked[hash] = ModelFolder(path, manifest, claim, seal, time.monotonic())
         except (BadModel, OSError) as error:
             log.warning("%s is made again: %s", path, error)
+            if known and isinstance(error, BadModel) and await asyncio.to_thread(seal.check):
+                await asyncio.to_thread(record_damage, path, is_repaired=True)  # No program did it.
             seal.close()
             if hash in self._kept:
                 self._kept.retire(hash)

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from grampus.domain.scalars.size import describe_size
+from grampus.storage.blob_threads import on_blob_thread
 from grampus.tasks.values.waiting_result import WAITING_LINK
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.staged_attempts import RunningAttempt
@@ -37,4 +38,5 @@ class WaitingResults:
             text = f"the disk there has no room for its result of about {describe_size(size)}"
             self._set_waiting(n, f"{text}: free some space")
         if sizes:
+            await on_blob_thread(self._transfer.blobs.make_way, max(sizes.values()))
             await self._transfer.make_room(max(sizes.values()))

@@ -17,6 +17,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from grampus.clock import SystemClock
+from grampus.storage.damage_notes import record_damage
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.worker.process import file_tree
 from grampus.worker.staging.checks.contents import COMPILED, Contents
@@ -51,6 +52,8 @@ class CheckedTree:
         #: Modes are taken from the first check, because some disks choose their own.
         self._modes: dict[str, int] = {}
         self._folder_inodes: dict[str, int] = {}
+        #: The change time that each file had when it was last found right.
+        self._change_times: dict[str, int] = {}
         #: The CRC of each compiled file.
         self._compiled: dict[str, int] = {}
 
@@ -148,7 +151,11 @@ class CheckedTree:
         if status.st_nlink > 1 or status.st_size != expected.size:
             raise _Differs(path)
         if _crc(self.path + path, expected.size) != expected.crc:
+            # No program can change a file without changing this time.
+            if self._change_times.get(path) == os.lstat(self.path + path).st_ctime_ns:
+                record_damage(self.path + path, is_repaired=True)
             raise _Differs(path)
+        self._change_times[path] = status.st_ctime_ns
 
     def _compare_folder(
         self, path: str, status: os.stat_result, *, is_deep: bool, is_new: bool

@@ -24,6 +24,7 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.scalars.size import describe_size
 from grampus.errors import Refused
+from grampus.storage.damage_notes import record_damage
 from grampus.system.disk_space import FULL_DISK
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import plan
@@ -149,8 +150,11 @@ class DatasetLending:
                 clone(neighbor, copy.files, index, thread.progress)
             # A writer would commit damage as its own work, so it never shares a check.
             shares_check = not part.writes and copy.hashed_at >= staged.since.data
-            scan = copy.record.scan if shares_check else b""
-            scan = restore(copy.files, index, open_blob, scan=scan, progress=thread.progress)
+            on_damage = None if shares_check else partial(record_damage, is_repaired=True)
+            scan = restore(
+                copy.files, index, open_blob, scan=copy.record.scan, progress=thread.progress,
+                on_damage=on_damage,
+            )  # fmt: skip
             if not shares_check:
                 copy.hashed_at = time.monotonic()
             opened.deployed.show(copy.files)

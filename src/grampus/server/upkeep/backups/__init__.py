@@ -1,0 +1,1 @@
+"""Takes, verifies and deletes automatic backups."""
