@@ -265,13 +265,15 @@ def test_watches_have_a_limit_of_their_own_and_the_refusal_says_how_to_raise_it(
     monkeypatch.setattr(request_guard, "MAX_REQUESTS", 1)
     monkeypatch.setattr(watch_limit, "_FEWEST", 1)
     monkeypatch.setattr(watch_limit, "MAX_WATCHES", 2)
+    monkeypatch.setattr("grampus.api.routes.keys.kv.WATCHES_PER_SECOND", 1)
     path = "/api/v1/kv?watch=true"
 
     async def scenario(node, client):
         async with AsyncExitStack() as stack:
-            for files in 16_383, 16_384:
+            for files, heartbeat in (16_383, "2"), (16_384, "3"):
                 monkeypatch.setattr(watch_limit, "file_limit", partial(int, files))
-                assert (await stack.enter_async_context(client.stream("GET", path))).is_success
+                watch = await stack.enter_async_context(client.stream("GET", path))
+                assert watch.headers["Grampus-Heartbeat"] == heartbeat
                 detail = problem_of(await client.get(path), 429, "overloaded")["detail"]
                 assert "watches are open" in detail
                 assert ("LimitNOFILE" in detail) == (files == 16_383)

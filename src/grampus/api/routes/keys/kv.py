@@ -55,6 +55,8 @@ RAW = "application/octet-stream"
 SEEN = "Grampus-Seen"
 #: Seconds between the signs of life of a watch. A client leaves a server that misses a few.
 HEARTBEAT_S = 2
+#: A new watch waits a second longer for each so many open ones, or they would occupy the server.
+WATCHES_PER_SECOND = 256
 MAX_SEEN_LENGTH = 100
 _KEYS = b"/api/v1/kv/"
 #: Problems that any read of keys can have.
@@ -199,10 +201,11 @@ async def list_keys(
         first = min(int(last_event_id), NUMBER) + 1
     if shared.notifier.is_closed:
         raise Stopped("the server stops: continue at another one")
-    pieces = keys.watch(start, first, view, HEARTBEAT_S)
+    heartbeat_s = HEARTBEAT_S + len(shared.watches) // WATCHES_PER_SECOND
+    pieces = keys.watch(start, first, view, heartbeat_s)
     # Wait for the first piece, so that `compacted` becomes a 410 and not an event.
     begun = await anext(pieces)
-    headers = _headers(keys, begun.until) | {HEARTBEAT_HEADER: str(HEARTBEAT_S)}
+    headers = _headers(keys, begun.until) | {HEARTBEAT_HEADER: str(heartbeat_s)}
     return WatchResponse(shared.watches, _events(pieces, begun, rights), headers)
 
 
