@@ -421,6 +421,18 @@ export interface components {
         BackupKeyRequest: {
             keys: string[];
         };
+        BackupLine: {
+            location: string;
+            /** Format: date-time */
+            taken: string;
+        };
+        BackupsAnswer: {
+            destination: string;
+            is_running: boolean;
+            kept: components["schemas"]["BackupLine"][];
+            leaves_machine: boolean;
+            problem: string;
+        };
         BatchAccepted: {
             items: components["schemas"]["BatchItem"][];
         };
@@ -527,6 +539,7 @@ export interface components {
             conditions: components["schemas"]["ConditionAnswer"][];
             held_back: string[];
             history: string;
+            last_backup?: string | null;
             leader: string | null;
             led: number;
             members: components["schemas"]["MemberAnswer"][];
@@ -2714,6 +2727,15 @@ export interface components {
             /** @default  */
             version_column: string;
         };
+        ScrubAnswer: {
+            began: string | null;
+            damaged: number;
+            finished: string | null;
+            is_running: boolean;
+            problem: string;
+            read_bytes: number;
+            total_bytes: number;
+        };
         SecretAnswer: {
             author: string;
             /** Format: date-time */
@@ -2765,6 +2787,11 @@ export interface components {
         };
         ServerAddresses: {
             items: string[];
+        };
+        ServerUpkeepAnswer: {
+            backups: components["schemas"]["BackupsAnswer"];
+            name: string;
+            scrub: components["schemas"]["ScrubAnswer"];
         };
         Service: {
             /** @default true */
@@ -3512,6 +3539,11 @@ export interface components {
             /** @default  */
             reason: string;
         };
+        UpkeepAnswer: {
+            is_key_saved: boolean | null;
+            servers: components["schemas"]["ServerUpkeepAnswer"][];
+            silent: string[];
+        };
         UsageAnswer: {
             cpu_limit: number;
             cpu_time: number;
@@ -3724,6 +3756,7 @@ export interface components {
             /** @default 0 */
             outdated: number;
             paused: boolean;
+            task_count: number;
             trial: boolean;
             version: number;
         };

@@ -7,6 +7,7 @@ export type Named = Pick<HealthCondition, "kind" | "subject" | "severity">
 /** `*` stands for the subject. */
 const TITLES: Record<string, string> = {
   no_leader: "The cluster has no leader",
+  frequent_elections: "The leader changes often",
   server_down: "Server * is down",
   server_lagging: "Server * is falling behind",
   low_disk: "Server * is short of disk space",

@@ -53,7 +53,7 @@ export function AlertsPage() {
   const rules = useRead<AlertRuleList>(address(["alerts", "rules"]))
   const mutes = useRead<MuteList>(address(["alerts", "mutes"]))
   const connections = useRead<ConnectionList>(address(["connections"]))
-  const workflows = usePages<Workflow>(address(["workflows"]))
+  const workflows = usePages<Workflow>(address(["workflows"], { view: "brief" }))
   const own = ownRules(workflows.items ?? [])
   const stored = connections.data?.items ?? []
   const names = channels(stored, rules.data?.items ?? [], own)

@@ -80,11 +80,24 @@ def definition_fields(workflow: Workflow, passwords: bool = False) -> dict[str, 
 
 
 def workflow_answer(
-    view: WorkflowView, passwords: bool = False, origin: OriginView | None = None
+    view: WorkflowView,
+    passwords: bool = False,
+    origin: OriginView | None = None,
+    *,
+    with_tasks: bool = True,
 ) -> WorkflowAnswer:
-    definition = definition_fields(view.definition, passwords)
+    shown = view.definition if with_tasks else msgspec.structs.replace(view.definition, tasks=())
+    definition = definition_fields(shown, passwords)
+    if not with_tasks:
+        del definition["tasks"]
     definition.pop("is_job", None)  # Released clients would refuse it, and none needs it.
-    return WorkflowAnswer.of(view, definition=definition, origin=origin_answer(origin), outdated=0)
+    return WorkflowAnswer.of(
+        view,
+        definition=definition,
+        origin=origin_answer(origin),
+        outdated=0,
+        task_count=len(view.definition.tasks),
+    )
 
 
 def origin_answer(view: OriginView | None) -> OriginAnswer | None:

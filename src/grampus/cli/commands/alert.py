@@ -121,7 +121,7 @@ def _describe_unused(client: Client, pattern: str) -> str:
     if pattern == "*":
         return ""
     names = []
-    for workflow in client.workflows():
+    for workflow in client.workflows(brief=True):
         if matches_workflow(pattern, workflow.name):
             return ""
         names.append(workflow.name)
@@ -142,7 +142,7 @@ def _describe_unlabeled(client: Client, rule: AlertRule) -> str:
     """Returns a message if no workflow has the tags and owners of a rule, else ""."""
     if not _labels(rule):
         return ""
-    labeled = client.workflows(tags=rule.tags, owners=rule.owners)
+    labeled = client.workflows(tags=rule.tags, owners=rule.owners, brief=True)
     if any(matches_workflow(rule.workflows, workflow.name) for workflow in labeled):
         return ""
     return f"no workflow matches this rule yet: {_describe_scope(rule)}"

@@ -157,7 +157,11 @@ def list_(
     from grampus.clock import SystemClock
 
     with connect() as client:
-        found = list(client.workflows(tags=split_commas(tag), owners=split_commas(owner)))
+        found = list(
+            client.workflows(
+                tags=split_commas(tag), owners=split_commas(owner), brief=output is Format.text
+            )
+        )
         paused = _paused_schedules(client) if found and output is Format.text else {}
     if output is Format.json:
         print_json(found)
@@ -172,7 +176,8 @@ def list_(
     labels = [name for name in ("owners", "tags") if any(getattr(each, name) for each in found)]
     rows = []
     for each in found:
-        active, tasks = str(each.active_runs), str(len(each.definition.get("tasks", ())))
+        active = str(each.active_runs)
+        tasks = str(each.task_count or len(each.definition.get("tasks", ())))
         state = "PAUSED" if each.paused else "ACTIVE"
         if each.name in paused:
             state += f", {paused[each.name]} paused"

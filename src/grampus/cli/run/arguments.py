@@ -77,7 +77,8 @@ def with_suggestion(client: Client, name: str, error: NotFound) -> NotFound:
     file = next((file for file in files if Path(file).is_file()), None)
     if file is not None:
         return NotFound(f"{error} (to run the file {file}: grampus run start {file})")
-    return NotFound(f"{error}{did_you_mean(name, [each.name for each in client.workflows()])}")
+    known = [each.name for each in client.workflows(brief=True)]
+    return NotFound(f"{error}{did_you_mean(name, known)}")
 
 
 def definition(client: Client, name: str, version: int | None) -> Workflow:

@@ -48,6 +48,7 @@ class WorkflowVersion(Struct, frozen=True, kw_only=True):
     """A version of a workflow, without its definition: see `Client.workflow`.
 
     `trial`: whether this version was only run as a trial, and not applied.
+    `task_count`: None from servers before 0.5.0, which always send the tasks.
     `outdated`: how many of its dates are outdated; only from `Client.workflows`.
     `author`: who applied it; None if that is not known.
     """
@@ -76,6 +77,7 @@ class WorkflowInfo(Struct, frozen=True, kw_only=True):
     trial: bool = False
     origin: Origin | None = None
     outdated: int = 0
+    task_count: int | None = None
 
     @property
     def tags(self) -> tuple[str, ...]:

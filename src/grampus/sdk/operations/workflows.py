@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from grampus.errors import InvalidInput
 from grampus.sdk.answers import Applied, WorkflowInfo, WorkflowVersion
 from grampus.sdk.http.naming import as_list, segment
 from grampus.sdk.operations.base import Operations
@@ -59,12 +61,23 @@ class WorkflowOperations(Operations):
         Server(self._transport).store_bundles([loaded])
 
     def workflows(
-        self, *, tags: str | Sequence[str] = (), owners: str | Sequence[str] = ()
+        self,
+        *,
+        tags: str | Sequence[str] = (),
+        owners: str | Sequence[str] = (),
+        brief: bool = False,
     ) -> Iterator[WorkflowInfo]:
         """Yields all workflows, sorted by name.
 
-        `tags`, `owners`: only the workflows that have all of them."""
+        `tags`, `owners`: only the workflows that have all of them.
+        `brief`: lets the server leave the tasks out of each definition, which is much faster."""
         query = {"tag": as_list(tags) or None, "owner": as_list(owners) or None}
+        if brief:
+            # An earlier server refuses `view`. Any other mistake is reported again below.
+            with suppress(InvalidInput):
+                return iter(
+                    [*self._api.pages("/workflows", WorkflowInfo, {**query, "view": "brief"})]
+                )
         return self._api.pages("/workflows", WorkflowInfo, query)
 
     def workflow(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 from fastapi import Path, Query, Request, Response
@@ -114,6 +114,10 @@ async def list_workflows(
     cursor: paging.Cursor = None,
     tag: Tags = None,
     owner: Owners = None,
+    view: Annotated[
+        Literal["full", "brief"],
+        Query(description="`brief` leaves the tasks out of each definition, and is much faster."),
+    ] = "full",
 ) -> WorkflowPage:
     after, labels = paging.read_name(cursor), read_label_filter(tag, owner)
     query = backend.reads.query
@@ -121,7 +125,9 @@ async def list_workflows(
     more = paging.of_name(views[limit - 1].name) if len(views) > limit else None
     outdated = await query(count_by_workflow)
     items = [
-        workflow_answer(each).model_copy(update={"outdated": outdated[each.name]})
+        workflow_answer(each, with_tasks=view == "full").model_copy(
+            update={"outdated": outdated[each.name]}
+        )
         for each in views[:limit]
     ]
     return WorkflowPage(items=items, next=more)
@@ -216,6 +222,7 @@ async def put_bundle(
     summary="List the files of a bundle",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def list_bundle_files(backend: TheBackend, uploads: TheUploads, hash: Hash) -> BundleAnswer:
     if not await uploads.has(hash):
         raise NotFound(f"bundle {hash} is not stored here")

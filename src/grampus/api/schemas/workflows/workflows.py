@@ -93,6 +93,7 @@ class WorkflowAnswer(Answer):
     definition: dict[str, Any] = Field(
         description=f"The definition. Values of a param are described by {PARAMS}"
     )
+    task_count: int = Field(description="Number of tasks in this version.")
     active_runs: int = Field(description="Number of runs that have not ended.")
     trial: bool = Field(description="True if the version is that of a trial and was not published.")
     origin: OriginAnswer | None = Field(description="Null if it is not known, and in lists.")

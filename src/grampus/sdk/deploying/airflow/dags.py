@@ -136,7 +136,7 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
         if text := _version_note(project.root, file, packages, library):
             project.notes.append(Problem(text))
         pools = {*project.file.pools, *(pool.name for pool in Pools(self._transport).list())}
-        workflows = {each.name for each in self.workflows()}
+        workflows = {each.name for each in self.workflows(brief=True)}
         names = {folder.workflow_name(dag.id) for each in files for dag in each.dags}
         joining = (self.workflow(name).definition for name in names & workflows - set(members))
         choice = replace(
