@@ -28,7 +28,7 @@ from benchmarks.wide_data import cluster
 from grampus import Client
 from grampus.domain.workflow import Shell, Task, Workflow
 
-WRITERS, READERS = 4, 3
+WRITERS, READERS, RUNS = 4, 3, 500
 Work = Callable[[httpx.Client], object]
 
 
@@ -52,6 +52,28 @@ def keep_listing(seconds: float, http: httpx.Client) -> None:
 
     with ThreadPoolExecutor(READERS) as pool:
         list(pool.map(repeat, [time.monotonic() + seconds] * READERS))
+
+
+def time_listing_runs(http: httpx.Client) -> float:
+    durations = []
+    for _ in range(5):
+        began = time.monotonic()
+        read(f"/runs?limit={RUNS}", http)
+        durations.append(time.monotonic() - began)
+    return statistics.median(durations)
+
+
+def compare_listing_runs(http: httpx.Client) -> None:
+    """The names make the two workflows neighbors in the ledger's tables."""
+    publishing("near_a", 1)(http)
+    http.post("/workflows/near_a/pause").raise_for_status()
+    http.post("/runs:batch", json={"items": [{"workflow": "near_a"}] * RUNS}).raise_for_status()
+    alone = time_listing_runs(http)
+    publishing("near_b", 2400, 100)(http)
+    print(
+        f"listing {RUNS} runs beside a definition of 8 MB: {1000 * time_listing_runs(http):.0f} ms,"
+        f" and {1000 * alone:.0f} ms without it"
+    )
 
 
 def connect_to_leader(folder: Path, client: Client) -> httpx.Client:
@@ -119,6 +141,8 @@ def main() -> None:
                 f"{name:42} {took:5.1f} s, {client.cluster().term - term} elections;"
                 f" puts {len(puts) / took / idle_rate:.2f}, p99 {1000 * p99:.0f} ms"
             )
+        with connect_to_leader(Path(folder), client) as http:
+            compare_listing_runs(http)
         for output in sorted(Path(folder).glob("*.out")):
             for block in re.findall(r"held up for .*", output.read_text()):
                 print(f"server {output.stem}: {block}")
