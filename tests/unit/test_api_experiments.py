@@ -138,19 +138,26 @@ async def test_who_may_ask_for_the_files_of_a_model(book, backend, who, error, t
 async def test_a_folder_lists_its_own_entries_up_to_a_limit(book, backend, monkeypatch):
     book.turn = nullcontext
     files = [ModelFile(f"1/{path}", 3, ()) for path in ("a", "a/z", "a/d/x", "a/d/y", "ab/c")]
-    backend.reads.query.side_effect = lambda query, top, limit: files[:limit]
+    backend.reads.query.side_effect = lambda query, *args: query(None, *args)
+    monkeypatch.setattr(artifacts, "read_artifacts", lambda queries, top, limit: files[:limit])
+    folder = Artifact(book, node_caller(), "1/a")
     monkeypatch.setattr(artifacts, "MAX_LISTED", 5)
-    assert await Artifact(book, node_caller(), "1/a").entries() == [
+    assert json.loads(await folder.describe(artifacts.encode_entries))["files"] == [
         {"path": "d", "is_dir": True},
         {"path": "z", "is_dir": False, "file_size": 3},
     ]
     monkeypatch.setattr(artifacts, "MAX_LISTED", 4)
     with pytest.raises(Refused, match="more than 4 files"):
-        await Artifact(book, node_caller(), "1/a").entries()
+        await folder.describe(artifacts.encode_entries)
 
 
 @looped
 async def test_an_artifact_is_cut_into_parts_while_there_is_room(book, backend, monkeypatch):
+    async def add(part):
+        data = b"".join([piece async for piece in part])
+        return content_hash(data), len(data)
+
+    backend.blobs.add = add
     monkeypatch.setattr(artifacts, "PART_BYTES", 4)
     artifact = Artifact(book, node_caller(), "1/a")
     await artifact.write(pieces(b"abc", b"defghi"))

@@ -35,6 +35,7 @@ from grampus.api.http.request_guard import (
     allowed_hosts,
     cookie_name,
 )
+from grampus.api.http.stream_turns import StreamTurns
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.identity.on_behalf import OnBehalf
 from grampus.api.metrics.metrics import Metrics
@@ -266,6 +267,7 @@ def create_app(
     artifact_pages.add_pages(app)
     console_paths = add_console(app, read_files())
     url = backend.url if isinstance(backend, Backend) else None
+    app.add_middleware(StreamTurns)
     app.add_middleware(KeyShortcut, backend=backend)
     app.add_middleware(OnBehalf, backend=backend, directory=directory, authenticator=authenticator)
     app.add_middleware(RequestSenders)

@@ -24,6 +24,7 @@ from grampus.api.responses import respond
 from grampus.api.schemas.base import Answer
 
 Endpoint = TypeVar("Endpoint", bound=Callable[..., Any])
+Build = Callable[[], Awaitable[Response | Answer | None]]
 _BODY_PROBLEMS = responses("malformed", "request-timeout", "too-large", "unsupported-media-type")
 
 
@@ -100,17 +101,19 @@ def _offloading(
     @functools.wraps(endpoint)
     async def handler(**given: Any) -> Response:
         request = given["request"] if takes_request else given.pop("request")
-        backend = request.app.state.shared.backend
-        accepted = header_of(request.scope, b"accept-encoding")
-        return await offload(backend, _build_response, endpoint, given, status, accepted)
+        return await offload_response(request, functools.partial(endpoint, **given), status)
 
     return handler
 
 
-async def _build_response(
-    endpoint: Callable[..., Any], given: dict[str, Any], status: int, accepted: str
-) -> Response:
-    return await compress_response(_encode(await endpoint(**given), status), accepted)
+async def offload_response(request: Request, build: Build, status: int = 200) -> Response:
+    """Like `may_be_heavy`, for the last part of a route."""
+    accepted = header_of(request.scope, b"accept-encoding")
+    return await offload(request.app.state.shared.backend, _build, build, status, accepted)
+
+
+async def _build(build: Build, status: int, accepted: str) -> Response:
+    return await compress_response(_encode(await build(), status), accepted)
 
 
 def _encode(answer: Response | Answer | None, status: int) -> Response:

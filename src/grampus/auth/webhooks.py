@@ -28,7 +28,7 @@ SENDER_SECRETS = frozenset({"stripe", "slack"})
 TOLERANCE_MS = 300_000
 _STANDARD = ("webhook-", "svix-")
 #: Fields of a signed event that stay the same when its sender tries again.
-_ID_FIELDS = {"stripe": ("id",), "slack": ("event_id", "trigger_id")}
+ID_FIELDS = {"stripe": ("id",), "slack": ("event_id", "trigger_id")}
 
 
 class _Signatures(NamedTuple):
@@ -151,9 +151,9 @@ def event_key(scheme: str, headers: Mapping[str, str], event: object = None) -> 
     If the signature covers an id, the key is that id, and other headers are ignored."""
     if scheme == "standard":
         key = _standard(headers, "id")
-    elif scheme in _ID_FIELDS:
+    elif scheme in ID_FIELDS:
         fields = event if isinstance(event, dict) else {}
-        ids = (fields.get(name) for name in _ID_FIELDS[scheme])
+        ids = (fields.get(name) for name in ID_FIELDS[scheme])
         key = next((id for id in ids if id and isinstance(id, str)), "")
     else:
         names = ("idempotency-key", "x-github-delivery", "webhook-id", "svix-id")

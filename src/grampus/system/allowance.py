@@ -12,8 +12,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
-#: The cost of decoding, checking and encoding one byte of JSON, and of one item in a response.
-JSON_BYTE, ITEM = 0.1, 20
+#: The cost of a byte that Python code looks at, and of one that only a compiled decoder reads.
+JSON_BYTE, DECODED_BYTE = 0.1, 0.02
+#: The cost of an item in a response.
+ITEM = 20
 
 
 class TooHeavy(Exception):

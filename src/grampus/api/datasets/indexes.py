@@ -15,6 +15,7 @@ from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import MAX_BLOBS, Content
 from grampus.errors import NotFound, Refused, TooLarge
 from grampus.ledger.datasets.queries import StoredVersion, find_own_blobs
+from grampus.system.allowance import JSON_BYTE, spend
 
 #: The most that all pieces of an index can have. 100,000 files with 64 GiB need about a fifth.
 MAX_INDEX_BYTES = 256 * 1024**2
@@ -77,6 +78,7 @@ async def _read(
         total = 0
         for hash in hashes:
             loaded[hash] = await read_range(backend, hash, 0, MAX_INDEX_BLOB)
+            spend(2 * JSON_BYTE * len(loaded[hash]))
             if (total := total + len(loaded[hash])) > MAX_INDEX_BYTES:
                 raise TooLarge("the list of files is too long. Use several datasets")
 

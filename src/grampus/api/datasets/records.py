@@ -15,6 +15,7 @@ from grampus.datasets.records.segments import Record, read_record, split_segment
 from grampus.domain.datasets.records import records_of
 from grampus.ledger.datasets.records import read_root
 from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.system.allowance import JSON_BYTE, spend
 
 #: The most bytes in a sample, roughly.
 MAX_BYTES = 4 << 20
@@ -22,7 +23,9 @@ MAX_BYTES = 4 << 20
 
 async def read_whole(blobs: BlobStore, hash: str) -> bytes:
     with await blobs.open_file(hash) as file:
-        return await asyncio.to_thread(file.read)
+        data = await asyncio.to_thread(file.read)
+    spend(JSON_BYTE * len(data))
+    return data
 
 
 @dataclass(frozen=True)

@@ -13,13 +13,17 @@ from contextlib import ExitStack
 from typing import IO
 
 from grampus.api.backend import Backend
+from grampus.api.offloading.archives import spend_on_archive
 from grampus.api.requests.bodies import BUNDLE_LIMIT
 from grampus.errors import NotFound
+from grampus.system.allowance import spend
 
 #: Maximum number of bytes of a file that are shown.
 TEXT_LIMIT = 1024 * 1024
 #: Larger bundles are read from a temporary file.
 _IN_MEMORY = 16 * 1024 * 1024
+#: In microseconds.
+_COPIED_BYTE = 0.002
 _MAX_FILES = 10_000
 _BROKEN = (zipfile.BadZipFile, zlib.error, RuntimeError, ValueError, EOFError, OSError)
 #: The other methods don't limit how much they unpack at once.
@@ -79,6 +83,8 @@ async def open_code(backend: Backend, hash: str) -> Code:
         async for piece in backend.blobs.open(hash):
             if file.tell() + len(piece) > BUNDLE_LIMIT:  # A blob of another kind.
                 return Code()
+            spend(_COPIED_BYTE * len(piece))
             await asyncio.to_thread(file.write, piece)
+        await asyncio.to_thread(spend_on_archive, file)
         stack.pop_all()
     return await asyncio.to_thread(Code, file)

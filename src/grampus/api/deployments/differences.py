@@ -17,18 +17,22 @@ from grampus.api.responses import definition_fields
 from grampus.api.schemas.workflows.sources import FileDiff
 from grampus.domain.workflow import Workflow
 from grampus.sdk.loading.yaml.dump import dump
+from grampus.system.allowance import ITEM, JSON_BYTE, spend
 
 #: Maximum number of characters that one request compares.
 _BUDGET = 16 * 1024 * 1024
 #: Maximum number of pairs of lines that are looked at for one file.
 _MAX_STEPS = 1_000_000
 _CONTEXT = 3
+#: The microseconds for writing a byte of a definition as YAML.
+_YAML_BYTE = 2
 
 _Entry = tuple[int, int, bool] | None
 
 
 def definition_text(workflow: Workflow | None) -> str:
     """Returns a definition as YAML, with passwords hidden."""
+    spend(0 if workflow is None else _YAML_BYTE * len(msgspec.json.encode(workflow)))
     return "" if workflow is None else dump(msgspec.convert(definition_fields(workflow), Workflow))
 
 
@@ -38,6 +42,7 @@ def definition_diff(old: Workflow | None, new: Workflow) -> str:
 
 def text_diff(old: str, new: str) -> str:
     """Returns the hunks of a unified diff."""
+    spend(ITEM + 3 * JSON_BYTE * (len(old) + len(new)))
     a, b = _lines(old), _lines(new)
     start = max(0, _common(a, b) - _CONTEXT)
     a, b = a[start:], b[start:]

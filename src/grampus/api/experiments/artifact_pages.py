@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from urllib.parse import quote
 
 from fastapi import FastAPI, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import AppState
-from grampus.api.experiments.artifacts import Artifact, read_file
+from grampus.api.experiments.artifacts import Artifact, Files, read_file
 from grampus.api.http.request_guard import PAGES
 from grampus.api.signed_pages import PAGE_HEADERS, media_type, read_page_token, sign_page
 from grampus.errors import NotFound
@@ -22,9 +23,12 @@ MAX_SHOWN = 5_000
 
 async def list_files(shared: AppState, folder: Artifact, find: str) -> dict[str, object]:
     """Returns the files below a folder that have `find` in their path, each with its address."""
-    files = await folder.files()  # This checks the caller's roles.
-    names = sorted((name for name in files if name and find.lower() in name.lower()), key=_order)
     base = sign_page(shared, _KIND, folder.path.encode().hex())
+    return await folder.describe(partial(_list, base, find))  # This checks the caller's roles.
+
+
+def _list(base: str, find: str, files: Files) -> dict[str, object]:
+    names = sorted((name for name in files if name and find.lower() in name.lower()), key=_order)
     items = [
         {
             "name": name,

@@ -5,14 +5,16 @@ A path begins with the ID of its experiment. `registry/NAME/VERSION` shows the f
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from typing import TypeVar
 
 import msgspec
 
 from grampus.api.backend import Backend
-from grampus.api.experiments.journal import Journal, read_blob, write_blob
+from grampus.api.experiments.journal import Journal, read_blob
 from grampus.api.lineage_recording import note_version_read
 from grampus.api.notes.note_room import require_spare
+from grampus.api.offloading.offload import offload_query
 from grampus.api.problems import unwrap_answer
 from grampus.api.rights.rights import Rights
 from grampus.domain.access.caller import Caller, CallerKind
@@ -24,8 +26,11 @@ from grampus.experiments.messages import REGISTRY_FOLDER, Call, writer_role
 from grampus.ledger.experiments.commands import DeleteArtifacts, PutArtifact
 from grampus.ledger.experiments.queries import read_artifacts
 from grampus.ledger.models.queries import read_version
+from grampus.ledger.runs.queries.queries import RunQueries
 
 MAX_LISTED = 100_000
+Files = dict[str, ModelFile]
+T = TypeVar("T")
 
 
 class Artifact:
@@ -62,18 +67,14 @@ class Artifact:
 
     async def files(self) -> dict[str, ModelFile]:
         """Returns all files by their relative paths. The artifact's own path is ""."""
+        return await self.describe(dict)
+
+    async def describe(self, function: Callable[[Files], T]) -> T:
+        """Calls a module's function with `files`, in a work process if there are many."""
         if self._names[0] == REGISTRY_FOLDER and len(self._names) > 2:
-            found, top = await self._model_files(), "/".join(self._names[3:])
-        else:
-            await self._require(Role.VIEWER)
-            top = self.path
-            found = await self._backend.reads.query(read_artifacts, top, MAX_LISTED + 1)
-        if len(found) > MAX_LISTED:
-            raise Refused(f"{self.path} has more than {MAX_LISTED:,} files: name a folder in it")
-        prefix = f"{top}/" if top else ""
-        return {
-            each.path[len(prefix) :]: each for each in found if f"{each.path}/".startswith(prefix)
-        }
+            return function(_below("/".join(self._names[3:]), await self._model_files()))
+        await self._require(Role.VIEWER)
+        return await offload_query(self._backend, _describe, self.path, function)
 
     async def _model_files(self) -> list[ModelFile]:
         name, which = self._names[1:3]
@@ -88,15 +89,6 @@ class Artifact:
         await note_version_read(self._backend, self._caller, name, number)
         return list(read_manifest(await read_blob(self._backend, version.manifest)).own_files)
 
-    async def entries(self) -> list[dict[str, object]]:
-        """Returns what is directly in the folder, as MLflow lists it."""
-        found: dict[str, dict[str, object]] = {}
-        for path, file in (await self.files()).items():
-            name, slash, _ = path.partition("/")
-            size = {} if slash else {"file_size": file.size}
-            found[name] = {"path": name, "is_dir": bool(slash), **size}
-        return [found[name] for name in sorted(found) if name]
-
     async def write(self, pieces: AsyncIterator[bytes]) -> None:
         await self._require(writer_role(self._caller))
         size, parts = await store_parts(self._backend, pieces)
@@ -107,6 +99,28 @@ class Artifact:
         await self._require(writer_role(self._caller))
         command = DeleteArtifacts(self._backend.clock.now(), self.path)
         unwrap_answer(await self._backend.propose(command))
+
+
+def _describe(queries: RunQueries, path: str, function: Callable[[Files], T]) -> T:
+    found = read_artifacts(queries, path, MAX_LISTED + 1)
+    if len(found) > MAX_LISTED:
+        raise Refused(f"{path} has more than {MAX_LISTED:,} files: name a folder in it")
+    return function(_below(path, found))
+
+
+def _below(top: str, found: list[ModelFile]) -> Files:
+    prefix = f"{top}/" if top else ""
+    return {each.path[len(prefix) :]: each for each in found if f"{each.path}/".startswith(prefix)}
+
+
+def encode_entries(files: Files) -> bytes:
+    """Returns what is directly in a folder, as MLflow lists it."""
+    found: dict[str, dict[str, object]] = {}
+    for path, file in files.items():
+        name, slash, _ = path.partition("/")
+        size = {} if slash else {"file_size": file.size}
+        found[name] = {"path": name, "is_dir": bool(slash), **size}
+    return msgspec.json.encode({"files": [found[name] for name in sorted(found) if name]})
 
 
 async def read_file(backend: Backend, file: ModelFile) -> AsyncIterator[bytes]:
@@ -121,18 +135,28 @@ async def store_parts(
     """Stores a file, and returns its size and the hashes of its parts."""
     parts, size = [], 0
     async for part in _in_parts(pieces):
-        await require_spare(backend, len(part))
-        parts.append(await write_blob(backend, part))
-        size += len(part)
+        await require_spare(backend, sum(map(len, part)))
+        hash, length = await backend.blobs.add(_one_by_one(part))
+        parts.append(hash)
+        size += length
     return size, tuple(parts)
 
 
-async def _in_parts(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    held = bytearray()
+async def _one_by_one(pieces: list[bytes]) -> AsyncIterator[bytes]:
+    for piece in pieces:
+        yield piece
+
+
+async def _in_parts(pieces: AsyncIterator[bytes]) -> AsyncIterator[list[bytes]]:
+    """Joining the pieces of a part would block the event loop."""
+    held, room = list[bytes](), PART_BYTES
     async for piece in pieces:
-        held += piece
-        while len(held) >= PART_BYTES:
-            yield bytes(held[:PART_BYTES])
-            del held[:PART_BYTES]
+        rest = piece
+        while len(rest) >= room:
+            yield [*held, rest[:room]]
+            held, rest, room = [], rest[room:], PART_BYTES
+        if rest:
+            held.append(rest)
+            room -= len(rest)
     if held:
-        yield bytes(held)
+        yield held

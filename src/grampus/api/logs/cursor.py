@@ -18,12 +18,11 @@ from grampus.api.logs.order import sections
 from grampus.api.logs.text import CharacterReader, MatchingLineReader, Part, PartReader
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.runs.story import LogEntry, MissingKind
-from grampus.domain.run import FINAL_ATTEMPT
+from grampus.domain.run import FINAL_ATTEMPT, FINAL_TASK
 from grampus.errors import GrampusError, NotFound
 from grampus.ledger.bookings.queries import tasks_and_members
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.runs.views import AttemptView, TaskView
+from grampus.ledger.runs.views import AttemptView
 from grampus.protocol import LogChunk, ReadLog
 
 Stream = Literal["stdout", "stderr", "metrics"]
@@ -32,6 +31,24 @@ STREAMS: tuple[Stream, Stream] = ("stdout", "stderr")
 MAX_PIECE_BYTES = 256 * 1024
 #: Maximum number of bytes of a UTF-8 character before its last byte.
 _MAX_LEAD = 3
+
+
+class Selected(msgspec.Struct, frozen=True):
+    """What the ledger says about the selected logs."""
+
+    #: In the order of their start.
+    attempts: list[AttemptView]
+    #: The number of each task's newest attempt.
+    newest: dict[str, int]
+    have_tasks_ended: bool
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """The server decodes this several times faster than a pickle."""
+        return _decode_selected, (msgspec.msgpack.encode(self),)
+
+
+def _decode_selected(data: bytes) -> Selected:
+    return msgspec.msgpack.decode(data, type=Selected, strict=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,12 +70,18 @@ class Selection:
     #: True if each piece has the time when it was written. A piece then covers about one second.
     timestamps: bool = False
 
-    async def read_tasks(self, reads: RunReaders, run: str) -> list[TaskView]:
-        """Returns the tasks of the run to which the selected attempts belong."""
+    def read(self, queries: RunQueries, run: str) -> Selected:
         if self.task is None:
-            return await reads.query(tasks_and_members, run)
-        view = await reads.query(RunQueries.task, run, self.task)
-        return [] if view is None else [view]
+            tasks = tasks_and_members(queries, run)
+        else:
+            view = queries.task(run, self.task)
+            tasks = [] if view is None else [view]
+        attempts = [a for task in tasks for a in task.attempts if self.attempt in (None, a.attempt)]
+        return Selected(
+            sorted(attempts, key=lambda a: (a.started, a.session, a.n)),
+            {task.name: max(a.attempt for a in task.attempts) for task in tasks if task.attempts},
+            all(task.state in FINAL_TASK for task in tasks),
+        )
 
     def cursor(self, attempt: AttemptView, stream: Stream, newest: int) -> Cursor:
         """Returns a cursor at the beginning of the selected part of a stream. `newest` is the
@@ -69,16 +92,6 @@ class Selection:
             attempt, stream, self.offset, end, self.tail, reader, self.timestamps,
             is_removed=self.attempt is None and attempt.attempt <= newest - KEPT_ATTEMPTS,
         )  # fmt: skip
-
-    def attempts(self, tasks: Sequence[TaskView]) -> list[AttemptView]:
-        """Returns the selected attempts in the order of their start."""
-        found = [
-            attempt
-            for task in tasks
-            for attempt in task.attempts
-            if self.attempt in (None, attempt.attempt)
-        ]
-        return sorted(found, key=lambda a: (a.started, a.session, a.n))
 
     def streams(self) -> tuple[Stream, ...]:
         return (self.stream,) if self.stream else STREAMS

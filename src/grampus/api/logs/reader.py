@@ -9,8 +9,9 @@ note, not an error in the middle of the answer.
 
 from __future__ import annotations
 
+import asyncio
 import heapq
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from dataclasses import replace
 from enum import Enum
 from itertools import groupby
@@ -18,6 +19,7 @@ from itertools import groupby
 from grampus.api.backend import Backend
 from grampus.api.logs.cursor import Cursor, Selection, Stream
 from grampus.api.logs.order import in_order
+from grampus.api.offloading.offload import offload_query
 from grampus.api.run_notifier import (
     HEARTBEAT_INTERVAL_S,
     PROBE_INTERVAL_S,
@@ -25,14 +27,15 @@ from grampus.api.run_notifier import (
     has_lost_majority,
 )
 from grampus.api.schemas.runs.story import LogEntry
-from grampus.domain.run import FINAL_ATTEMPT, FINAL_RUN, FINAL_TASK, AttemptState
+from grampus.domain.run import FINAL_ATTEMPT, FINAL_RUN, AttemptState
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.views import AttemptView, TaskView
+from grampus.ledger.runs.views import AttemptView
 
 #: Shortest and longest pause between two reads of a log that can grow.
 MIN_PAUSE_S, MAX_PAUSE_S = 0.1, 1.0
 #: Seconds to wait for the rest of a log after the end of its attempt.
 FINAL_WAIT_S = 5.0
+_ATTEMPTS_PER_TURN = 1000
 #: In these states the reported size of the output is exact, because the worker saw the attempt end.
 _EXACT_COUNTS = frozenset({AttemptState.SUCCEEDED, AttemptState.FAILED, AttemptState.TIMED_OUT})
 
@@ -49,11 +52,10 @@ class Signal(Enum):
 async def stored_log(backend: Backend, run: str, selection: Selection) -> AsyncIterator[LogEntry]:
     """Yields the present content of the logs, one attempt after the other."""
     unreachable: dict[int, Cursor] = {}
-    tasks = await selection.read_tasks(backend.reads, run)
-    newest = _newest_attempts(tasks)
-    for attempt in selection.attempts(tasks):
+    selected = await offload_query(backend, selection.read, run)
+    for attempt in selected.attempts:
         cursors = [
-            selection.cursor(attempt, stream, newest[attempt.task])
+            selection.cursor(attempt, stream, selected.newest[attempt.task])
             for stream in selection.streams()
             if not _is_empty(attempt, stream)
         ]
@@ -149,14 +151,13 @@ class Follower:
         """Reads from the ledger which attempts have started or ended."""
         # Read the run first: if it has ended, the tasks that are read after it have ended too.
         view = await self._ports.reads.query(RunQueries.run, self._run)
-        tasks = await self._selection.read_tasks(self._ports.reads, self._run)
-        self._final = (
-            view is None or view.state in FINAL_RUN or all(t.state in FINAL_TASK for t in tasks)
-        )
+        selected = await offload_query(self._ports, self._selection.read, self._run)
+        self._final = view is None or view.state in FINAL_RUN or selected.have_tasks_ended
         for known in self._cursors.values():
             known.is_deleted = view is None
-        newest = _newest_attempts(tasks)
-        for attempt in self._selection.attempts(tasks):
+        for number, attempt in enumerate(selected.attempts):
+            if number % _ATTEMPTS_PER_TURN == 0:
+                await asyncio.sleep(0)
             if attempt.attempt == self._selection.attempt and attempt.state in FINAL_ATTEMPT:
                 self._final = self._final or self._selection.task is not None
             for stream in self._selection.streams():
@@ -165,7 +166,7 @@ class Follower:
                     cursor.attempt = attempt
                 elif not _is_empty(attempt, stream):
                     self._cursors[key] = self._selection.cursor(
-                        attempt, stream, newest[attempt.task]
+                        attempt, stream, selected.newest[attempt.task]
                     )
         # Attempts that start later are followed from their beginning.
         self._selection = replace(self._selection, tail=None)
@@ -200,11 +201,6 @@ class Follower:
             cursor.ended = True
             for entry in [*cursor.flush(), *cursor.end_notes(self._unreachable)]:
                 yield entry
-
-
-def _newest_attempts(tasks: Sequence[TaskView]) -> dict[str, int]:
-    """Returns the number of the newest attempt of each task."""
-    return {task.name: max((a.attempt for a in task.attempts), default=0) for task in tasks}
 
 
 def _is_empty(attempt: AttemptView, stream: Stream) -> bool:

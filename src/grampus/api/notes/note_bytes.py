@@ -9,6 +9,7 @@ import msgspec
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import Backend
+from grampus.system.allowance import DECODED_BYTE, spend
 from grampus.tasks.notebook.conflicts import describe_conflict
 
 
@@ -33,11 +34,16 @@ def notebook_problem(path: str, data: bytes) -> str:
 
 
 async def read_blob(backend: Backend, hash: str) -> bytes:
-    return b"".join([piece async for piece in backend.blobs.open(hash)])
+    """For a blob that will be decoded."""
+    pieces = []
+    async for piece in backend.blobs.open(hash):
+        spend(DECODED_BYTE * len(piece))
+        pieces.append(piece)
+    return b"".join(pieces)
 
 
-async def one_piece(data: bytes) -> AsyncIterator[bytes]:
-    yield data
+async def stored_notebook_problem(backend: Backend, path: str, hash: str) -> str:
+    return notebook_problem(path, await read_blob(backend, hash))
 
 
 async def stream_blob(

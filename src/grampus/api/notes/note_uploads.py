@@ -6,15 +6,17 @@ servers, and the upload goes on when one of them fails.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator
 
 import msgspec
 from fastapi import Request
 
 from grampus.api.backend import Backend
-from grampus.api.notes.note_bytes import notebook_problem, one_piece
+from grampus.api.notes.note_bytes import (
+    stored_notebook_problem,
+)
 from grampus.api.notes.note_room import full_disk_refused, require_room, require_sync
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import unwrap_answer
 from grampus.api.requests.bodies import read_body
 from grampus.domain.note_path import NOTE_LIMIT, describe_too_large, is_notebook, size_limit
@@ -79,13 +81,11 @@ async def _store(
 ) -> tuple[str, int]:
     """Checks and stores the bytes of a note. `declared` is their number, or 0 if unknown."""
     await _check_size(backend, path, declared)
-    if is_notebook(path):
-        data = b"".join([piece async for piece in body])
-        if problem := await asyncio.to_thread(notebook_problem, path, data):
-            raise InvalidInput([Problem(problem, field="body")])
-        body = one_piece(data)
     with full_disk_refused():
         hash, size = await backend.blobs.add(body)
+    if is_notebook(path):
+        if problem := await offload(backend, stored_notebook_problem, backend, path, hash):
+            raise InvalidInput([Problem(problem, field="body")])
     has_limit = await backend.reads.query(can_sync)
     if has_limit and not await backend.reads.query(sizes_of_versions, [hash]):
         await require_room(backend, size, by_program=False)

@@ -13,12 +13,13 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from operator import attrgetter
-from typing import ParamSpec, TypeVar, cast
+from typing import Concatenate, ParamSpec, TypeVar, cast
 
 from grampus.api.backend import Backend
 from grampus.api.offloading.remote_backend import Call, Outcome, Setting, pack_work, run_work
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded
 from grampus.ledger.access.acting import ACTING
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work_process.frames import dumps
 from grampus.system.allowance import TooHeavy, allowing, current_allowance, spend
 
@@ -54,6 +55,22 @@ async def offload(
             raise OutcomeUnknown(f"the change may have been made, but {error}") from None
         raise
     return cast(T, pickle.loads(answer).unwrap())
+
+
+async def offload_query(
+    backend: Backend,
+    query: Callable[Concatenate[RunQueries, P], T],
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """Like `offload`, for a query that may read much to return little."""
+    return await offload(backend, _query, backend, query, args, kwargs)
+
+
+async def _query(
+    backend: Backend, query: Callable[..., T], args: tuple[object, ...], kwargs: dict[str, object]
+) -> T:
+    return await backend.reads.query(query, *args, **kwargs)
 
 
 async def compute(

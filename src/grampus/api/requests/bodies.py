@@ -77,8 +77,11 @@ def json_reader(model: type[Model], limit: int) -> Callable[[Request], Awaitable
     """Returns a dependency that reads a JSON body of at most `limit` bytes into a `model`."""
 
     async def read(request: Request) -> Model:
-        value = decode_body(data := await read_json(request, limit))
-        if len(data) > JSON_LIMIT:
+        data = await read_json(request, limit)
+        if len(data) <= JSON_LIMIT:
+            value = decode_body(data)
+        else:
+            value = await asyncio.to_thread(decode_body, data)
             refuse_many_unknown(value, model)
         try:
             return model.model_validate(value)

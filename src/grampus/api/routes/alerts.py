@@ -15,6 +15,7 @@ from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.alerts import (
     AlertAnswer,
     AlertRuleAnswer,
@@ -248,6 +249,7 @@ def _fields(view: NotificationView, title: str) -> dict[str, object]:
     operation_id="listNotifications",
     summary="List the messages with alerts",
 )
+@may_be_heavy
 async def get_notifications(
     backend: TheBackend,
     rights: TheRights,
@@ -276,6 +278,7 @@ async def get_notifications(
     summary="Show a message with its alerts",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_notification(
     backend: TheBackend,
     rights: TheRights,

@@ -11,6 +11,7 @@ from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.upkeep import HeldLine, HeldList, HeldRequest
 from grampus.errors import InvalidInput, NotFound, Problem
@@ -28,6 +29,7 @@ def _line(held: Held) -> HeldLine:
 
 
 @router.get("/cluster/held", operation_id="listHeld", summary="List what is held after a restore")
+@may_be_heavy
 async def get_held(backend: TheBackend) -> HeldList:
     return HeldList(items=[_line(each) for each in await backend.reads.query(list_held)])
 

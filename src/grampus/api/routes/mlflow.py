@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from operator import methodcaller
 from urllib.parse import quote
 
 import msgspec
@@ -12,7 +13,7 @@ from starlette.responses import JSONResponse, StreamingResponse
 
 from grampus.api.dependencies import caller_of
 from grampus.api.experiments.artifact_pages import list_files
-from grampus.api.experiments.artifacts import Artifact, read_file
+from grampus.api.experiments.artifacts import Artifact, encode_entries, read_file
 from grampus.api.experiments.inputs import note_declared, note_download
 from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
 from grampus.api.experiments.listing import list_experiments
@@ -150,10 +151,10 @@ async def _use_artifact(journal: Journal, request: Request, path: str) -> Respon
     artifact = Artifact(journal, caller_of(request), path or request.query_params.get("path", ""))
     request.scope[TARGET] = f"artifacts of experiment {artifact.path.partition('/')[0]}"
     if not path:
-        return JSONResponse({"files": await artifact.entries()})
+        return Response(await artifact.describe(encode_entries), media_type="application/json")
     match request.method:
         case "GET":
-            if (file := (await artifact.files()).get("")) is None:
+            if (file := await artifact.describe(methodcaller("get", ""))) is None:
                 raise NotFound(f"there is no artifact {artifact.path}")
             if artifact.experiment:
                 await note_download(journal, caller_of(request), artifact.path, artifact.experiment)

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
+from functools import partial
 
 from fastapi import Response
 
+from grampus.api.backend import Backend
 from grampus.api.dependencies import Stale, TheState, new_router, wait_until_current
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import responses
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.responses import local_text, run_answers, run_brief
-from grampus.api.rights.rights import TheRights
+from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.health import condition_answers
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.health import ConditionAnswer
@@ -48,22 +50,21 @@ async def get_overview(shared: TheState, rights: TheRights, stale: Stale, tag: T
     answer = kept[visible] = kept.pop(visible, SharedAnswer[bytes]())
     if len(kept) > MAX_KEPT:
         del kept[next(iter(kept))]
-
-    async def compute() -> bytes:
-        view = await backend.reads.query(RunQueries.overview, visible)
-        failed = [each.failing.run for each in view.workflows if each.failing]
-        runs = (*failed, *view.running.runs, *view.waiting.runs, *view.jobs)
-        held = sum(visible.has(each.workflow) for each in await backend.reads.query(list_held))
-        answers = {each.id: each for each in await run_answers(backend, runs)}
-        conditions = condition_answers(backend, rights)
-        # On a thread, because the answer has thousands of runs.
-        return await asyncio.to_thread(
-            lambda: overview_answer(view, answers, held, conditions).model_dump_json().encode()
-        )
-
+    compute = partial(offload, backend, _encode_overview, backend, rights)
     body, applied = await answer.get(backend.clock, backend.status, stale, compute)
     tag.check(applied)
     return Response(body, headers=tag.headers, media_type="application/json")
+
+
+async def _encode_overview(backend: Backend, rights: Rights) -> bytes:
+    visible = rights.visible
+    view = await backend.reads.query(RunQueries.overview, visible)
+    failed = [each.failing.run for each in view.workflows if each.failing]
+    runs = (*failed, *view.running.runs, *view.waiting.runs, *view.jobs)
+    held = sum(visible.has(each.workflow) for each in await backend.reads.query(list_held))
+    answers = {each.id: each for each in await run_answers(backend, runs)}
+    conditions = condition_answers(backend, rights)
+    return overview_answer(view, answers, held, conditions).model_dump_json().encode()
 
 
 def overview_answer(

@@ -13,6 +13,7 @@ from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.pools import PoolAnswer, PoolHolder, PoolList, PoolRequest
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.errors import InvalidInput, NotFound, Problem
@@ -46,6 +47,7 @@ async def _find(backend: Backend, name: str, visible: Visible = ALL_NAMES) -> Po
     operation_id="listPools",
     summary="List pools by name",
 )
+@may_be_heavy
 async def get_pools(backend: TheBackend, rights: TheRights) -> PoolList:
     found = await backend.reads.query(list_pools, backend.clock.now(), rights.visible)
     return PoolList(items=[_answer(view) for view in found])
@@ -57,6 +59,7 @@ async def get_pools(backend: TheBackend, rights: TheRights) -> PoolList:
     summary="Show a pool: who has places, and how many tasks wait",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_pool(backend: TheBackend, rights: TheRights, name: Name) -> PoolAnswer:
     return await _find(backend, name, rights.visible)
 

@@ -11,6 +11,7 @@ from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.quotas import QuotaAnswer, QuotaList, QuotaRequest, QuotaUsageAnswer
 from grampus.domain.access.roles import EVERYTHING
 from grampus.domain.access.visible import Visible
@@ -31,6 +32,7 @@ def _newer(version: int) -> str:
 
 
 @router.get("/quotas", operation_id="listQuotas", summary="List the quotas of teams")
+@may_be_heavy
 async def get_quotas(
     backend: TheBackend,
     rights: TheRights,

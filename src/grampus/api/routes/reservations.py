@@ -8,6 +8,7 @@ from fastapi import Query
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.offloading.offload import offload_query
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
@@ -95,7 +96,7 @@ def _check(groups: tuple[str, ...], patterns: tuple[str, ...]) -> None:
 
 
 async def _refuse_misplaced(backend: Backend, reserved: list[Reservation], advice: str) -> None:
-    if names := await backend.reads.query(list_misplaced, reserved):
+    if names := await offload_query(backend, list_misplaced, reserved):
         raise Refused(f"{listed(names, 10)} could no longer run. {advice}")
 
 

@@ -14,12 +14,14 @@ from grampus.api.metrics.cluster_metrics import render_conditions, render_server
 from grampus.api.metrics.expiry_metrics import render_expiry
 from grampus.api.metrics.gpu_metrics import render_gpus
 from grampus.api.metrics.run_metrics import render_demand, render_outdated, render_runs
+from grampus.api.offloading.offload import offload_query
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.reruns.outdated_views import count_by_workflow
 from grampus.api.responses import respond, worker_answer
 from grampus.api.rights.rights import TheRights
 from grampus.api.room_answers import RoomAnswers
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.workers import (
     DemandAnswer,
     Health,
@@ -52,6 +54,7 @@ router = new_router("")
     dependencies=[Depends(wait_until_current)],
     tags=["workers"],
 )
+@may_be_heavy
 async def list_workers(backend: TheBackend, rights: TheRights) -> WorkerList:
     views = await backend.reads.query(RunQueries.workers)
     present = await backend.connected_workers()
@@ -71,6 +74,7 @@ async def list_workers(backend: TheBackend, rights: TheRights) -> WorkerList:
     dependencies=[Depends(wait_until_current)],
     tags=["workers"],
 )
+@may_be_heavy
 async def list_live_attempts(backend: TheBackend, rights: TheRights) -> LiveAttemptList:
     views = await backend.reads.query(RunQueries.live_attempts, rights.visible)
     return LiveAttemptList(items=[_attempts_answer(view) for view in views])
@@ -90,6 +94,7 @@ def _attempts_answer(view: WorkerAttemptsView) -> WorkerAttemptsAnswer:
     dependencies=[Depends(wait_until_current)],
     tags=["workers"],
 )
+@may_be_heavy
 async def get_demand(
     backend: TheBackend,
     group: Annotated[str, Path(pattern=f"^{GROUP_NAME}$", description="Name of the group.")],
@@ -217,7 +222,7 @@ async def get_metrics(shared: TheState, rights: TheRights) -> Response:
     text += render_conditions(backend.conditions())
     now = backend.clock.now()
     counts = await backend.reads.query(RunQueries.counts)
-    measures = await backend.reads.query(read_measures, now, *run_counts.questions())
+    measures = await offload_query(backend, read_measures, now, *run_counts.questions())
     run_counts.answer(measures)
     text += shared.metrics.render(
         counts,
@@ -227,8 +232,8 @@ async def get_metrics(shared: TheState, rights: TheRights) -> Response:
         await asyncio.to_thread(backend.log_bytes),
     )
     text += render_runs(run_counts, measures, now).encode()
-    text += render_outdated(run_counts, await backend.reads.query(count_by_workflow)).encode()
-    text += render_demand(await backend.reads.query(read_demand, now)).encode()
+    text += render_outdated(run_counts, await offload_query(backend, count_by_workflow)).encode()
+    text += render_demand(await offload_query(backend, read_demand, now)).encode()
     last_snapshot = (await backend.reads.query(read_snapshot_rule)).last
     text += render_expiry(await backend.expiries.list(), last_snapshot).encode()
     # Only the leader has workers. Others don't ask it, so that they respond while it is down.

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
+import msgspec
 from msgspec import Struct
 
 from grampus.domain.access.roles import Grant, Role
@@ -46,11 +49,8 @@ def read_table(queries: RunQueries) -> AccessTable:
         return AccessTable()
     db = queries.database
     with db.transaction():
-        grants: dict[str, tuple[Grant, ...]] = {}
-        for who, role, pattern in db.query(
-            "SELECT who, role, pattern FROM access ORDER BY who, pattern"
-        ):
-            grants[who] = (*grants.get(who, ()), Grant(Role(role), pattern))
+        sql = "SELECT who, json_group_object(pattern, role) FROM access GROUP BY who ORDER BY who"
+        grants = {who: _read_grants(roles) for who, roles in db.query(sql)}
         revision = db.one("SELECT value FROM meta WHERE key = 'access_revision'")
         tokens = db.query(f"SELECT {rows.TOKEN_COLUMNS} FROM api_token ORDER BY id")
         people = db.query(f"{rows.PEOPLE} ORDER BY name")
@@ -63,6 +63,13 @@ def read_table(queries: RunQueries) -> AccessTable:
             grants=grants,
             tokens={row[0]: rows.read_token(row) for row in tokens},
         )
+
+
+@lru_cache(maxsize=2048)
+def _read_grants(roles: str) -> tuple[Grant, ...]:
+    """Cached, because all requests wait for the table after each login."""
+    by_pattern = msgspec.json.decode(roles, type=dict[str, Role])
+    return tuple(Grant(role, pattern) for pattern, role in sorted(by_pattern.items()))
 
 
 def has_users(queries: RunQueries) -> bool:

@@ -60,6 +60,7 @@ class _QuotaRoom:
 
     def __init__(self, queries: RunQueries) -> None:
         self._left: dict[tuple[str, str], int] = {}
+        self._keys: dict[str, list[tuple[str, str]]] = {}
         for quota in list_quotas(queries):
             if quota.slots is not None:
                 self._left[quota.pattern, "slots"] = quota.slots
@@ -67,9 +68,11 @@ class _QuotaRoom:
                 self._left[quota.pattern, "gpus"] = quota.gpus * WHOLE_GPU
 
     def _amounts(self, workflow: str, task: Task) -> Iterator[tuple[tuple[str, str], int]]:
-        for pattern, kind in self._left:
+        if workflow not in self._keys:
+            self._keys[workflow] = [key for key in self._left if covers(key[0], workflow)]
+        for pattern, kind in self._keys[workflow]:
             amount = task.slots if kind == "slots" else task.resources.gpu
-            if amount and covers(pattern, workflow):
+            if amount:
                 yield (pattern, kind), amount
 
     def limit(self, workflow: str, task: Task, count: int) -> int:

@@ -66,7 +66,7 @@ def trace_next(queries: RunQueries, now: int, model: str = "") -> RecordLineage 
         return None
     with queries.database.transaction():
         row = queries.database.one(
-            "SELECT model, version, origin FROM lineage_due JOIN model_version"
+            "SELECT model, version, origin FROM lineage_due CROSS JOIN model_version"
             " USING (model, version) WHERE ?1 IN ('', model) ORDER BY version DESC LIMIT 1",
             (model,),
         )

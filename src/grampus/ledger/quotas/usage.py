@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass, field
+from functools import cache
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.resources.quota import TeamRules
@@ -34,13 +35,14 @@ def read_usage(queries: RunQueries, now: int) -> dict[str, Usage]:
         found = {quota.pattern: Usage() for quota in rules.quotas}
         if not found:
             return found
+        owner_of = cache(rules.owner_of)
         for workflow, version, index, count, slots in list(queries.database.query(_LIVE)):
-            usage = found.get(rules.owner_of(workflow, ""))
+            usage = found.get(owner_of(workflow, ""))
             if usage and (graph := queries.graph(workflow, version)):
                 usage.slots += slots
                 usage.gpus += count * graph.task(index).resources.gpu
         for workflow, version, index, count, _ in read_ready(queries, now):
-            usage = found.get(rules.owner_of(workflow, ""))
+            usage = found.get(owner_of(workflow, ""))
             if usage and (graph := queries.graph(workflow, version)) and not graph.is_member(index):
                 usage.waiting[workflow] += count
         return found

@@ -9,6 +9,7 @@ from fastapi import Query, Request
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.requests import paging
 from grampus.api.requests.time_parameters import TIME_SCHEMA, read_time
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.access.common import check_operations
 from grampus.api.schemas.access import AuditAnswer, AuditPage
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
@@ -23,6 +24,7 @@ router = new_router("/api/v1", wait_until_current, tags=["users"])
     summary="List who changed what, newest first",
     description="Equal changes within one hour share a row. Rows stay for 400 days.",
 )
+@may_be_heavy
 async def get_audit(
     state: TheState,
     request: Request,

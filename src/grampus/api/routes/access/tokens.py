@@ -13,8 +13,10 @@ from fastapi import Path, Query, Request
 
 from grampus.api.dependencies import TheCaller, TheState, new_router, wait_until_current
 from grampus.api.identity.on_behalf import TARGET
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.access.common import (
     change,
     check_operations,
@@ -41,6 +43,7 @@ from grampus.domain.access.roles import Role, narrow
 from grampus.domain.access.table import AccessTable
 from grampus.errors import Forbidden, InvalidInput, NotFound, Problem, Refused
 from grampus.ledger.access.commands import CreateApiToken, RenewNodeToken, RevokeApiToken
+from grampus.system.allowance import ITEM, spend
 
 router = new_router("/api/v1", wait_until_current, tags=["users"])
 
@@ -95,6 +98,7 @@ def _visible(table: AccessTable, caller: Caller, user: str | None) -> list[ApiTo
     description="Admins get those of all users, others their own, and a token only itself.",
     responses=responses("forbidden", "not-found"),
 )
+@may_be_heavy
 async def list_tokens(
     state: TheState,
     caller: TheCaller,
@@ -103,6 +107,7 @@ async def list_tokens(
 ) -> ApiTokenList:
     table, now = await state.access.table(), state.backend.clock.now()
     found = sorted(_visible(table, caller, user), key=lambda each: (each.person, -each.created))
+    spend(ITEM * sum(1 + len(table.grants.get(each.person, ())) for each in found))
     return ApiTokenList(
         items=[
             ApiTokenAnswer.of(each, **_fields(table, each, now))
@@ -231,7 +236,7 @@ async def renew_node_token(
     table = await require_support(state)
     if not state.node_token.can_renew:
         raise Refused("the token of this server is fixed")
-    notices = await renewal_notices(state.backend)
+    notices = await offload(state.backend, renewal_notices, state.backend)
     if not asked.dry_run:
         request.scope[TARGET] = "node token"
         table = await change(state, RenewNodeToken(state.backend.clock.now(), table.node_token + 1))

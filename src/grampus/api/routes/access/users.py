@@ -9,6 +9,7 @@ from fastapi import Path, Query, Request
 from grampus.api.dependencies import AppState, TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.access import notices
 from grampus.api.routes.access.common import (
     change,
@@ -37,6 +38,7 @@ from grampus.ledger.access.commands import AddPerson, DisablePerson, GrantRole, 
 from grampus.ledger.access.owners import list_owned
 from grampus.ledger.apply_versions import OWNER_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.system.allowance import ITEM, spend
 
 router = new_router("/api/v1", wait_until_current, tags=["users"])
 
@@ -79,9 +81,11 @@ async def _first_notices(state: AppState, table: AccessTable, request: Request) 
 
 
 @router.get("/users", operation_id="listUsers", summary="List users and groups with their grants")
+@may_be_heavy
 async def list_users(state: TheState) -> UserList:
     table = await state.access.table()
     invited, grants = _invited(state, table), table.grants
+    spend(ITEM * len(table.people) + ITEM / 4 * sum(map(len, grants.values())))
     return UserList(
         items=[
             _answer(p, grants.get(name, ()), name in invited) for name, p in table.people.items()

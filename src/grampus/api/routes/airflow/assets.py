@@ -13,6 +13,7 @@ from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import HttpProblem, unwrap_answer
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.airflow.rest import page_of, route_options
 from grampus.api.schemas.airflow_rest import AssetEventRequest, DatasetEventRequest
 from grampus.domain.airflow.assets import MAX_EXTRA_BYTES, AssetEvent, number_of
@@ -30,6 +31,7 @@ router = new_router("")
         "listAssets", "List assets, as in Airflow", "limit", "offset", "name_pattern", "uri_pattern"
     ),
 )
+@may_be_heavy
 async def get_assets(request: Request, backend: TheBackend, rights: TheRights) -> Response:
     found = await _known(backend, rights)
     for field in ("name", "uri"):
@@ -48,6 +50,7 @@ async def get_assets(request: Request, backend: TheBackend, rights: TheRights) -
     "/api/v2/assets/events",
     **route_options("postAssetEvent", "Post an event of an asset, as in Airflow 3"),
 )
+@may_be_heavy
 async def post_asset_event(
     backend: TheBackend,
     rights: TheRights,
@@ -66,6 +69,7 @@ async def post_asset_event(
     "/api/v1/datasets/events",
     **route_options("postDatasetEvent", "Post an event of an asset, as in Airflow 2"),
 )
+@may_be_heavy
 async def post_dataset_event(
     backend: TheBackend,
     rights: TheRights,

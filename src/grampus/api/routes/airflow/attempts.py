@@ -10,6 +10,7 @@ from fastapi import Request, Response
 from grampus.api.attempt_credentials import find_attempt
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheState, new_router
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.bodies import read_body
 from grampus.api.rights.rights import Rights, TheRights
@@ -40,6 +41,11 @@ from grampus.ledger.vault.queries import sealed_items
 router = new_router("/api/v1", tags=["runs"])
 
 _BINARY = {RAW: {"schema": {"type": "string", "format": "binary"}}}
+#: The requests whose work grows with the ledger.
+_LISTS = (
+    requests.FindAssets, requests.FindDags, requests.FindRuns, requests.ReadAssetEvents,
+    requests.ReadConsumed, requests.ReadStates, requests.ReadXComs,
+)  # fmt: skip
 _DECODER = msgspec.json.Decoder(requests.Request)
 
 
@@ -66,10 +72,17 @@ async def answer_task(state: TheState, rights: TheRights, request: Request) -> R
         asked = _DECODER.decode(body)
     except (ValueError, RecursionError) as error:
         raise HttpProblem("malformed", str(error)) from None
-    answer = await _answer(backend, rights, attempt, asked)
-    return Response(
-        msgspec.json.encode(answer), media_type=RAW, headers={"Cache-Control": "no-store"}
-    )
+    if isinstance(asked, _LISTS):
+        answer = await offload(backend, _encode_answer, backend, rights, attempt, asked)
+    else:
+        answer = await _encode_answer(backend, rights, attempt, asked)
+    return Response(answer, media_type=RAW, headers={"Cache-Control": "no-store"})
+
+
+async def _encode_answer(
+    backend: Backend, rights: Rights, attempt: LiveAttemptView, asked: requests.Request
+) -> bytes:
+    return msgspec.json.encode(await _answer(backend, rights, attempt, asked))
 
 
 async def _answer(

@@ -19,6 +19,7 @@ from grampus.api.identity.basic_tokens import USE_A_TOKEN, with_bearer
 from grampus.api.problems import HttpProblem
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.airflow.starts import start_dag_run
 from grampus.api.schemas.airflow_rest import (
     PasswordRequest,
@@ -150,6 +151,7 @@ def _in_utc(when: datetime | None) -> datetime | None:
         *run_search.PARAMETERS,
     ),
 )  # fmt: skip
+@may_be_heavy
 async def list_runs(request: Request, backend: TheBackend, rights: TheRights) -> Response:
     api, dag = await _find_dag(request, backend, rights)
     runs = await backend.reads.query(dag_runs.list_runs, dag.workflow)
@@ -172,6 +174,7 @@ async def get_run(request: Request, backend: TheBackend, rights: TheRights) -> R
         "task_id",
     ),
 )  # fmt: skip
+@may_be_heavy
 async def list_instances(request: Request, backend: TheBackend, rights: TheRights) -> Response:
     found = await _read_instances(request, backend, rights)
     for name in ("state", "task_id"):
@@ -184,6 +187,7 @@ async def list_instances(request: Request, backend: TheBackend, rights: TheRight
     _INSTANCES + "/{task_id}",
     **route_options("getTaskInstance", "Show a task of a run, as in Airflow"),
 )
+@may_be_heavy
 async def get_instance(request: Request, backend: TheBackend, rights: TheRights) -> Response:
     task_id = request.path_params["task_id"]
     found = [x for x in await _read_instances(request, backend, rights) if x["task_id"] == task_id]

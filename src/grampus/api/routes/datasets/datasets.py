@@ -23,6 +23,7 @@ from grampus.api.requests.bodies import json_body, read_body
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.datasets.senders import TheSender, TheViewpoint
 from grampus.api.routes.runs.runs import RAW
 from grampus.api.schemas.datasets import (
@@ -139,6 +140,7 @@ async def _add(backend: Backend, command: PutDataset | RestoreDataset) -> AddedD
 
 
 @router.get("", operation_id="listDatasets", summary="List datasets by name")
+@may_be_heavy
 async def list_datasets(backend: TheBackend, rights: TheRights, run: TheViewpoint) -> DatasetList:
     found = await backend.reads.query(queries.list_datasets, rights.visible, run)
     return DatasetList(items=[_dataset(view) for view in found])
@@ -150,6 +152,7 @@ async def list_datasets(backend: TheBackend, rights: TheRights, run: TheViewpoin
     summary="Show a dataset's versions, and who wrote and read each",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_dataset(
     backend: TheBackend, rights: TheRights, name: Name, run: TheViewpoint
 ) -> DatasetDetails:
@@ -192,6 +195,7 @@ async def get_version(
     summary="List the files of a version",
     responses=responses("not-found", "conflict"),
 )
+@may_be_heavy
 async def list_files(
     backend: TheBackend,
     rights: TheRights,
@@ -245,6 +249,7 @@ async def record_read(
     description="Refused while a task writes the dataset. A trial's task adds a private version.",
     responses=_CHANGES,
 )
+@may_be_heavy
 async def add_version(
     uploads: TheUploads,
     name: Name,

@@ -13,6 +13,7 @@ from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
 from grampus.api.rights.keys import check_write, may_read
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.keys.kv import KEY_WRITES
 from grampus.api.routes.keys.kv_sessions import LockName
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
@@ -52,6 +53,7 @@ Cursor = Annotated[str, Query(max_length=KEY_LIMIT, description=_CURSOR)]
     summary="List sessions with their keys",
     responses=responses(*_READS),
 )
+@may_be_heavy
 async def list_sessions(
     backend: TheBackend,
     rights: TheRights,
@@ -72,6 +74,7 @@ async def list_sessions(
     summary="List registrations with their holders",
     responses=responses(*_READS),
 )
+@may_be_heavy
 async def list_registrations(
     backend: TheBackend, limit: Limit = PAGE, cursor: Cursor = ""
 ) -> RegistrationPage:
@@ -90,6 +93,7 @@ async def list_registrations(
     summary="List locks with their holders and waiters",
     responses=responses(*_READS),
 )
+@may_be_heavy
 async def list_locks(backend: TheBackend, limit: Limit = PAGE, cursor: Cursor = "") -> LockPage:
     found = await backend.keys.query(lambda keys: holders.list_locks(keys, cursor, limit + 1))
     items = [_lock(each) for each in found[:limit]]

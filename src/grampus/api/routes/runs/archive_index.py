@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from typing import IO
 
 from grampus.api.backend import BlobStore
+from grampus.api.offloading.archives import spend_on_archive
 from grampus.storage.split_archive import data_offset, open_whole, read_spans
 
 _MAX_REMEMBERED = 2
@@ -19,7 +20,9 @@ _lock = threading.Lock()
 
 def index_of(hash: str, archive: IO[bytes]) -> dict[str, zipfile.ZipInfo]:
     """Returns the files in the blob `hash` by name. It blocks."""
-    index = _indexes.get(hash) or zipfile.ZipFile(open_whole(archive)).NameToInfo
+    if (index := _indexes.get(hash)) is None:
+        spend_on_archive(whole := open_whole(archive))
+        index = zipfile.ZipFile(whole).NameToInfo
     with _lock:
         _indexes.pop(hash, None)
         _indexes[hash] = index

@@ -35,6 +35,7 @@ from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.outdated import preview_outdated, repair_outdated
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
@@ -236,6 +237,7 @@ def _check_reverse(workflow: Workflow) -> None:
     description="Starts nothing.",
     responses=responses("not-found", "conflict"),
 )
+@may_be_heavy
 async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -> BackfillPreview:
     if body.only == "outdated":
         return await preview_outdated(backend, rights, body)
@@ -296,6 +298,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     response_model=BackfillStarted,
     responses=responses(*WRITES, "not-found", "conflict"),
 )
+@may_be_heavy
 async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> Response:
     id = body.id or f"bf-{run_id(backend.entropy(8))}"
     command: StartBackfill | WithDependents | RepairOutdated
@@ -367,6 +370,7 @@ async def _start_command(
     operation_id="listBackfills",
     summary="List backfills, newest first",
 )
+@may_be_heavy
 async def get_backfills(
     backend: TheBackend,
     rights: TheRights,

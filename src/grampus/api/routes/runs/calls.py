@@ -19,6 +19,7 @@ from grampus.api.requests.bodies import read_body
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads, get_uploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.results import raw_result
 from grampus.api.routes.runs.runs import RAW, TheRun
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
@@ -59,6 +60,7 @@ _NO_DRIVER = "only the running driver of a dynamic workflow can use this route"
     response_model=CallList,
     responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id")},
 )
+@may_be_heavy
 async def list_all(
     backend: TheBackend,
     tag: TheTag,

@@ -20,6 +20,7 @@ from grampus.api.reruns.dependent_backfills import (
 from grampus.api.reruns.preview import check_plan, why_replaced
 from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.schemas.runs.runs import RetryAnswer, RunStateAnswer
 from grampus.api.schemas.runs.tasks import TaskStateAnswer
@@ -75,6 +76,7 @@ async def resume_run(backend: TheBackend, rights: TheRights, run: TheRun) -> Run
     status_code=202,
     responses=_ENDS,
 )
+@may_be_heavy
 async def retry_run(
     backend: TheBackend,
     rights: TheRights,

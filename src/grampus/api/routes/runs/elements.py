@@ -13,6 +13,7 @@ from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.responses import respond
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TaskName, TheRun
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.runs.tasks import SMALL_VALUE, ElementAnswer, ElementList
@@ -34,6 +35,7 @@ router = new_router("/api/v1", wait_until_current, tags=["runs"])
     response_model=ElementList,
     responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id")},
 )
+@may_be_heavy
 async def list_all(
     backend: TheBackend,
     tag: TheTag,

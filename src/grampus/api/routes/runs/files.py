@@ -7,6 +7,7 @@ address, in a sandbox (`signed_pages`).
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
+from functools import partial
 from typing import Annotated
 from urllib.parse import quote
 
@@ -24,13 +25,16 @@ from grampus.api.dependencies import (
 )
 from grampus.api.http.request_guard import PAGES
 from grampus.api.lineage_recording import note_read
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import responses
+from grampus.api.router import offload_response
 from grampus.api.routes.runs.archive_index import read_archive
-from grampus.api.routes.runs.kept_files import Archives, find_archives, list_archives
+from grampus.api.routes.runs.kept_files import Archives, KeptFile, find_archives, list_archives
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
 from grampus.api.signed_pages import PAGE_HEADERS, media_type, read_page_token, sign_page
 from grampus.errors import NotFound
+from grampus.system.allowance import ITEM, spend
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
@@ -44,16 +48,22 @@ Attempt = Annotated[
     "/runs/{id}/tasks/{task}/files",
     operation_id="listTaskFiles",
     summary="List the files that a task has kept",
+    response_model=TaskFiles,
     responses=responses("not-found", "ambiguous-id"),
 )
 async def list_files(
-    shared: TheState, run: TheRun, task: TaskName, attempt: Attempt = None
-) -> TaskFiles:
+    shared: TheState, request: Request, run: TheRun, task: TaskName, attempt: Attempt = None
+) -> Response:
     archives = await _find(shared.backend, run, task, attempt)
-    files, warnings = await list_archives(shared.backend.blobs, archives)
     hashes = list(archives.hashes.values())
     subject = hashes[0] if len(hashes) == 1 else f"{run}.{task}.{archives.attempt}"
     base = sign_page(shared, _KIND, subject)
+    return await offload_response(request, partial(_list, shared.backend, archives, base))
+
+
+async def _list(backend: Backend, archives: Archives, base: str) -> TaskFiles:
+    files, warnings = await list_archives(backend.blobs, archives)
+    spend(ITEM * len(files))
     items = [
         TaskFile(
             name=name, size=files[name].entry.file_size, media_type=media_type(name),
@@ -119,13 +129,17 @@ async def _find(backend: Backend, run: str, task: str, attempt: int | None) -> A
     return found
 
 
-async def _send(
-    backend: Backend, archives: Archives, name: str, kind: str, headers: Mapping[str, str]
-) -> Response:
+async def _find_file(backend: Backend, archives: Archives, name: str) -> KeptFile:
     files = (await list_archives(backend.blobs, archives)).files
     if name not in files:
         raise NotFound(f"the task has kept no file {name[:200]}")
-    hash, entry = files[name]
+    return files[name]
+
+
+async def _send(
+    backend: Backend, archives: Archives, name: str, kind: str, headers: Mapping[str, str]
+) -> Response:
+    hash, entry = await offload(backend, _find_file, backend, archives, name)
 
     async def read() -> AsyncIterator[bytes]:
         with await backend.blobs.open_file(hash) as file:

@@ -14,6 +14,7 @@ from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.responses import respond
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.runs.tracking import MetricPage, MetricRow, MetricValues
@@ -36,6 +37,7 @@ router = new_router("/api/v1", wait_until_current, tags=["runs"])
     response_model=MetricPage,
     responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id")},
 )
+@may_be_heavy
 async def list_metrics(
     backend: TheBackend,
     tag: TheTag,

@@ -14,6 +14,7 @@ from grampus.api.reruns.dataset_notes import backfill_notes, find_written
 from grampus.api.reruns.outdated_backfills import check_plan, describe_plan, make_repair
 from grampus.api.reruns.outdated_plan import OutdatedPlan, Wanted, plan_acceptance, plan_outdated
 from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
 from grampus.api.schemas.runs.backfills import AcceptRequest, BackfillPreview, BackfillRequest
 from grampus.domain.schedules.schedule_names import (
@@ -108,6 +109,7 @@ async def repair_outdated(
     description="The response lists the dates. They are outdated again when an input runs again.",
     responses=responses(*WRITES, "not-found", "conflict"),
 )
+@may_be_heavy
 async def accept_outdated(
     backend: TheBackend, rights: TheRights, body: Annotated[AcceptRequest, json_body()]
 ) -> BackfillPreview:

@@ -10,6 +10,7 @@ from fastapi import Query
 from grampus.api.dependencies import TheBackend, TheCaller, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TaskName, TheRun
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
 from grampus.api.schemas.runs.questions import AnswerRequest, Question, QuestionList
@@ -33,6 +34,7 @@ def _question(view: QuestionView) -> Question:
 
 
 @router.get("/questions", operation_id="listQuestions", summary="List approvals that wait")
+@may_be_heavy
 async def get_questions(
     backend: TheBackend,
     caller: TheCaller,

@@ -13,6 +13,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.logs.cursor import Selection
 from grampus.api.logs.reader import stored_log
 from grampus.api.problems import responses
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TaskName, TheRun
 from grampus.api.schemas.runs.rendered_inputs import RenderedInputAnswer, RenderedInputsAnswer
 from grampus.domain.rendered_inputs import (
@@ -44,6 +45,7 @@ _SEARCHED_BYTES = 1 << 20
     " Airflow operator. Secrets are masked, and long values are cut.",
     responses=responses("not-found", "ambiguous-id", "conflict"),
 )
+@may_be_heavy
 async def get_rendered_inputs(
     backend: TheBackend,
     run: TheRun,

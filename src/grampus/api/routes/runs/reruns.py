@@ -20,6 +20,7 @@ from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
 from grampus.api.reruns.preview import preview_rerun
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.routes.runs.starts import find_source, find_taken, window_and_params
 from grampus.api.schemas.runs.reruns import RerunPlanAnswer, RerunPlanRequest, RerunStepAnswer
@@ -41,6 +42,7 @@ _MAX_STEPS = 10_000
     description="Lists what is reused, what runs, and why. It starts nothing.",
     responses=responses(*WRITES, "not-found", "conflict"),
 )
+@may_be_heavy
 async def plan_rerun(
     backend: TheBackend,
     uploads: TheUploads,

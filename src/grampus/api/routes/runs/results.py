@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from functools import partial
 
 import msgspec
 from fastapi import Request, Response
@@ -16,6 +17,7 @@ from grampus.api.dependencies import TheBackend, caller_of, new_router, wait_unt
 from grampus.api.lineage_recording import note_read
 from grampus.api.problems import responses
 from grampus.api.responses import respond
+from grampus.api.router import offload_response
 from grampus.api.routes.runs.pickled_results import complete_bytes, describe
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tasks import INLINE_RESULT, PreviewAnswer, ResultAnswer
@@ -23,6 +25,8 @@ from grampus.domain.run import Value
 from grampus.domain.values.trailer import Description
 from grampus.errors import NotFound
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.views import OutputView
+from grampus.system.allowance import DECODED_BYTE, spend
 from grampus.tasks.value import notebook_result
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
@@ -53,9 +57,13 @@ async def get_result(
     if output is None:
         raise NotFound(f"run {run} has no task {task}")
     await note_read(backend, caller_of(request), run, output.task)
-    value = output.value
     if RAW in request.headers.get("accept", ""):
-        return await raw_result(backend, value)
+        return await raw_result(backend, output.value)
+    return await offload_response(request, partial(_show, backend, output))
+
+
+async def _show(backend: Backend, output: OutputView) -> Response:
+    value = output.value
     found = Description() if value is None else await describe(backend, value)
     answer = ResultAnswer(
         task=output.task,
@@ -90,6 +98,7 @@ async def read_value(backend: Backend, value: Value) -> bytes:
     if value.data is not None:
         return value.data
     assert value.blob is not None
+    spend(DECODED_BYTE * value.size)
     return b"".join([piece async for piece in backend.blobs.open(value.blob)])
 
 

@@ -24,6 +24,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.reruns.outdated_views import describe_run
 from grampus.api.responses import respond, run_answers, task_answer, task_columns
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.datasets import DatasetUseAnswer
 from grampus.api.schemas.runs.runs import RunDetails, RunPage, RunStateAnswer
@@ -116,6 +117,7 @@ def not_published(workflow: WorkflowView) -> Refused:
     responses={**NOT_MODIFIED, **responses()},
     openapi_extra={"parameters": [PARAM_DOC]},
 )
+@may_be_heavy
 async def list_runs(
     backend: TheBackend,
     tag: TheTag,
@@ -184,6 +186,7 @@ def _read_run(
     response_model=TaskList | TaskColumns,
     responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id")},
 )
+@may_be_heavy
 async def list_tasks(
     backend: TheBackend,
     tag: TheTag,

@@ -18,6 +18,7 @@ from grampus.api.definitions.approvers import check_version
 from grampus.api.definitions.followed_workflows import find_tick_sources
 from grampus.api.definitions.secrets import with_param_passwords
 from grampus.api.dependencies import AppState, TheState, new_router, wait_until_current
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.dag_runs import with_claim, without_inherited_id
@@ -47,6 +48,7 @@ from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
 from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.apply_versions import FLOW_VERSION, RERUN_VERSION, WINDOW_VERSION
 from grampus.ledger.dependents.commands import WithDependents
+from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.apply.parts import reused_tasks
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
@@ -303,7 +305,7 @@ async def start_run(
     if body.like is not None and await find_taken(backend, rights.visible, [body.like]):
         raise NotFound(f"there is no run {body.like}")
     id = await chosen_id(state, rights, body.workflow, body.id, idempotency_key)
-    command = None
+    command: AnyCommand | None = None
     if id is not None:
         if existing := await backend.reads.query(RunQueries.run, id):
             # The workflow may have changed since, so only the hash shows if the request is equal.
@@ -319,6 +321,8 @@ async def start_run(
             )
     else:
         id = str(run_id(backend.entropy(8)))
+    if command is None and body.reuses:  # The plan of a rerun grows with its tasks.
+        command = await offload(backend, submission, backend, id, body, rights)
     answer = await propose_newer(
         backend,
         command or await submission(backend, id, body, rights),

@@ -13,6 +13,7 @@ from grampus.api.requests import paging
 from grampus.api.responses import respond
 from grampus.api.rights.reasons import hide_other_runs
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.schemas.base import PAGE_LIMIT
 from grampus.api.schemas.runs.story import (
@@ -45,6 +46,7 @@ TaskName = Annotated[
     response_model=StoryPage,
     responses=responses("not-found", "ambiguous-id"),
 )
+@may_be_heavy
 async def get_story(
     backend: TheBackend,
     run: TheRun,

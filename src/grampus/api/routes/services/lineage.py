@@ -15,6 +15,7 @@ from grampus.api.notes.note_access import TheNotes
 from grampus.api.problems import responses
 from grampus.api.requests.time_parameters import read_time
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.services.models import Name, Which, read_which
 from grampus.api.schemas.services.lineage import (
     DescendantAnswer,
@@ -43,6 +44,7 @@ _MAX_SOURCE_BYTES = 1024
     summary="Show where a version comes from, and where it was served",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_lineage(
     backend: TheBackend, rights: TheRights, notes: TheNotes, name: Name, which: Which
 ) -> LineageAnswer:
@@ -114,6 +116,7 @@ async def list_served(
     description="It also works for a deleted run.",
     responses=responses(),
 )
+@may_be_heavy
 async def list_of_run(
     backend: TheBackend,
     rights: TheRights,

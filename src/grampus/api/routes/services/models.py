@@ -27,6 +27,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.services.models_from_runs import (
     describe_kept_model,
     find_kept_model,
@@ -201,6 +202,7 @@ async def _propose(backend: Backend, command: ModelCommand) -> object:
     response_model=ModelPage,
     responses={**NOT_MODIFIED, **responses()},
 )
+@may_be_heavy
 async def list_all(
     backend: TheBackend,
     rights: TheRights,
@@ -225,6 +227,7 @@ async def list_all(
     response_model=ModelDetailAnswer,
     responses={**NOT_MODIFIED, **responses("not-found")},
 )
+@may_be_heavy
 async def get_model(
     backend: TheBackend,
     rights: TheRights,
@@ -370,6 +373,7 @@ async def add_version(
     response_model=ModelVersionDetailAnswer,
     responses={**NOT_MODIFIED, **responses("not-found")},
 )
+@may_be_heavy
 async def get_version(
     backend: TheBackend, rights: TheRights, name: Name, which: Which, tag: TheTag
 ) -> Response:

@@ -10,9 +10,10 @@ from grampus.api.backend import Backend
 from grampus.api.experiments.artifacts import store_parts
 from grampus.api.experiments.registration import describe_files
 from grampus.api.notes.note_room import require_spare
+from grampus.api.offloading.offload import offload
 from grampus.api.rights.rights import Rights
 from grampus.api.routes.runs.archive_index import read_archive
-from grampus.api.routes.runs.kept_files import Archives, find_archives, list_archives
+from grampus.api.routes.runs.kept_files import Archives, KeptFile, find_archives, list_archives
 from grampus.api.routes.runs.runs import find_run
 from grampus.api.schemas.services.models import RunFilesRequest
 from grampus.domain.access.roles import Role
@@ -65,20 +66,26 @@ def join_metrics(logged: dict[str, float], given: dict[str, float]) -> dict[str,
     return {name: logged[name] for name in names[: MAX_METRICS - len(given)]} | given
 
 
-async def describe_kept_model(
-    backend: Backend, kept: KeptModel, path: str, scratch: Path | None
-) -> Manifest:
-    """Stores the kept files at `path` as those of a model, and returns its manifest."""
+async def _choose(backend: Backend, kept: KeptModel, path: str) -> dict[str, tuple[str, KeptFile]]:
+    """Returns the files with their full names, by their names below `path`."""
     task = f"task {kept.origin.task} of run {kept.origin.run}"
     found = (await list_archives(backend.blobs, kept.files)).files
     chosen = choose_files(path, found, kept.files.left_out, task)
     if len(chosen) > MAX_FILES:
         raise TooLarge(f"{path} has more than {MAX_FILES:,} files: name a folder in it")
-    await require_spare(backend, sum(found[name].entry.file_size for name in chosen.values()))
+    return {below: (name, found[name]) for below, name in chosen.items()}
+
+
+async def describe_kept_model(
+    backend: Backend, kept: KeptModel, path: str, scratch: Path | None
+) -> Manifest:
+    """Stores the kept files at `path` as those of a model, and returns its manifest."""
+    chosen = await offload(backend, _choose, backend, kept, path)
+    await require_spare(backend, sum(each.entry.file_size for _, each in chosen.values()))
     files: dict[str, ModelFile] = {}
-    for below, name in chosen.items():
-        with await backend.blobs.open_file(found[name].archive) as archive:
-            pieces = read_archive(backend.blobs, archive, found[name].entry)
+    for below, (name, file) in chosen.items():
+        with await backend.blobs.open_file(file.archive) as archive:
+            pieces = read_archive(backend.blobs, archive, file.entry)
             files[below] = ModelFile(name, *await store_parts(backend, pieces))
     manifest = await describe_files(backend, files, scratch)
     if problems := check_manifest(manifest):

@@ -11,6 +11,7 @@ from fastapi import Query
 from grampus.api.datasets.records import StoredRecords
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.services.services import Name
 from grampus.api.schemas.services.records import (
     OutputPoint,
@@ -43,6 +44,7 @@ _CHART_SEGMENTS, _CHART_RECORDS = 60, 3_000
     summary="List a service's newest recorded requests, or find one by its ID",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def list_records(
     backend: TheBackend,
     name: Name,
@@ -99,6 +101,7 @@ def _show(rows: list[Row], side: str, body: bytes | None, most: int) -> str:
     description=f"The values come from a sample of about {_CHART_RECORDS:,} records.",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_outputs(backend: TheBackend, name: Name) -> OutputSeriesList:
     stored = await StoredRecords.open(backend.reads, backend.blobs, name, backend.clock.now())
     segments = stored.segments[:: len(stored.segments) // _CHART_SEGMENTS + 1]

@@ -24,6 +24,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import definition_fields, respond
 from grampus.api.rights.rights import rights_of
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.workflows import Passwords
 from grampus.api.schemas.base import PAGE_LIMIT, time_text
 from grampus.api.schemas.services.services import (
@@ -144,6 +145,7 @@ async def missing(state: TheState, name: str) -> NotFound:
     response_model=ServiceList,
     responses={**NOT_MODIFIED, **responses()},
 )
+@may_be_heavy
 async def list_all(
     state: TheState,
     request: Request,

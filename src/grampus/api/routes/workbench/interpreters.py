@@ -25,6 +25,7 @@ from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests import preferences
 from grampus.api.requests.bodies import json_body
 from grampus.api.responses import respond
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.workbench.interpreters import (
     UUID_PATTERN,
@@ -95,6 +96,7 @@ async def _setup(
     operation_id="listInterpreters",
     summary="List interpreters that have not ended",
 )
+@may_be_heavy
 async def list_all(backend: TheBackend, owner: TheOwner) -> InterpreterList:
     views = [v for v in await backend.reads.query(list_interpreters) if owner.sees(v.setup.person)]
     sessions = await note_sessions.list_sessions(backend)
@@ -169,6 +171,7 @@ async def list_working_copies(backend: TheBackend, owner: TheOwner) -> WorkingCo
     operation_id="listNoteSessions",
     summary="List which notes have an interpreter",
 )
+@may_be_heavy
 async def list_sessions(backend: TheBackend, owner: TheOwner) -> NoteSessionList:
     found = [
         each for each in await note_sessions.list_sessions(backend) if owner.owns(each[0].owner)

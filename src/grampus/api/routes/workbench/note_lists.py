@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from functools import partial
 from typing import Annotated
 
-from fastapi import Header, Query, Response
+from fastapi import Header, Query, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import AppState, Stale, TheState, new_router, wait_until_current
@@ -13,6 +14,7 @@ from grampus.api.notes.note_access import NoteAccess, TheNotes
 from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.responses import respond
+from grampus.api.router import offload_response
 from grampus.api.routes.runs.streams import SSE, check_stream_limit, sse
 from grampus.api.routes.workbench.notes import note_answer
 from grampus.api.run_notifier import (
@@ -59,6 +61,7 @@ async def list_folder(
     shared: TheState,
     notes: TheNotes,
     stale: Stale,
+    request: Request,
     folder: Annotated[str, Query(description="Path of a folder. Default: the root.")] = "",
     deleted: Annotated[
         bool, Query(description="Notes that can be restored instead, in any folder, newest first.")
@@ -77,6 +80,12 @@ async def list_folder(
 ) -> Response:
     if watch:
         return await _watch(shared, notes, stale, after, last_event_id)
+    return await offload_response(request, partial(_list, notes, folder, deleted, limit, cursor))
+
+
+async def _list(
+    notes: NoteAccess, folder: str, deleted: bool, limit: int, cursor: str | None
+) -> Response:
     if deleted:
         found = await notes.list_deleted(limit)
         return respond(NotePage(items=[note_answer(*each) for each in found], next=None))

@@ -17,12 +17,18 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheCaller, new_router
 from grampus.api.notes import note_room
 from grampus.api.notes.note_access import NoteAccess, TheNotes
-from grampus.api.notes.note_bytes import notebook_problem, read_blob, stream_blob
+from grampus.api.notes.note_bytes import (
+    read_blob,
+    stored_notebook_problem,
+    stream_blob,
+)
 from grampus.api.notes.visible_changes import visible_changes
+from grampus.api.offloading.offload import offload
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TakesAuthor
 from grampus.api.requests.bodies import json_body, read_body
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import RAW
 from grampus.api.schemas.workbench.note_sync import (
     CopyReportRequest,
@@ -84,6 +90,7 @@ _FILES = msgspec.msgpack.Decoder(Annotated[list[bytes], msgspec.Meta(max_length=
     response_model=FolderChangesAnswer,
     responses=responses("not-found", "version-mismatch"),
 )
+@may_be_heavy
 async def get_changes(
     backend: TheBackend,
     notes: TheNotes,
@@ -112,6 +119,7 @@ async def get_changes(
     response_model=NoteEditResults,
     responses=responses(*WRITES, *_BODY_PROBLEMS),
 )
+@may_be_heavy
 async def change_notes(
     backend: TheBackend,
     notes: TheNotes,
@@ -137,7 +145,7 @@ async def _usable(notes: NoteAccess, uploads: Uploads, hashes: list[str]) -> lis
     """Returns those blobs that the caller has uploaded or may read. A hash is no permission."""
     if not notes.table.has_users or notes.rights.is_admin:
         return hashes
-    readable = await notes.readable_sizes(hashes, reads=False)
+    readable = await offload(notes.backend, notes.readable_sizes, hashes, reads=False)
     foreign = set(await uploads.foreign([hash for hash in hashes if hash not in readable]))
     return [hash for hash in hashes if hash not in foreign]
 
@@ -171,8 +179,7 @@ async def _check_bytes(
     if size != edit.size:
         return EditResult(path, "invalid", reason=f"{path} has {size} bytes, not {edit.size}")
     if is_notebook(path):
-        data = await read_blob(backend, edit.hash)
-        if problem := await asyncio.to_thread(notebook_problem, path, data):
+        if problem := await offload(backend, stored_notebook_problem, backend, path, edit.hash):
             return EditResult(path, "invalid", reason=problem)
     return None
 
@@ -231,11 +238,11 @@ async def fetch_files(
 async def _sizes(notes: NoteAccess, hashes: list[str]) -> dict[str, int]:
     """Returns the sizes of those blobs that are versions of notes which the caller may read."""
     await note_room.require_sync(notes.backend)
-    sizes = await notes.readable_sizes(hashes, reads=True)
+    sizes = await offload(notes.backend, notes.readable_sizes, hashes, reads=True)
     if len(sizes) < len(set(hashes)):
         # This server can be behind the one that has listed them.
         await notes.backend.barrier()
-        sizes = await notes.readable_sizes(hashes, reads=True)
+        sizes = await offload(notes.backend, notes.readable_sizes, hashes, reads=True)
     return sizes
 
 

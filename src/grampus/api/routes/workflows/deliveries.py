@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import chain
 from typing import Annotated, Any
 
 import msgspec
@@ -19,6 +20,7 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, TheState, new_router
 from grampus.api.event_bodies import FORM, MULTIPART, decompress, read_event
 from grampus.api.identity.authentication import MAX_WAITING
+from grampus.api.offloading.offload import compute
 from grampus.api.problems import WRITES, HttpProblem, responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.requests.version_support import explain_mismatch
@@ -26,6 +28,7 @@ from grampus.api.responses import respond
 from grampus.api.routes.workflows.hooks import Name
 from grampus.api.schemas.workflows.hooks import EventAccepted
 from grampus.auth.webhooks import (
+    ID_FIELDS,
     TOKEN_PARAMETER,
     TOKEN_PREFIX,
     check_signature,
@@ -55,6 +58,7 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.topics.commands import DeliverEvent, PublishEvent
 from grampus.ledger.topics.packing import MAX_PACKED_BYTES, MAX_PLAIN_BYTES, is_packed, pack_event
 from grampus.ledger.topics.queries import HookView, read_hook
+from grampus.system.allowance import DECODED_BYTE, JSON_BYTE
 
 #: Unlike other routes, a hook takes any query parameter.
 router = APIRouter(prefix="/api/v1")
@@ -71,6 +75,8 @@ _REFUSED = (
     " shows the hooks and why they refuse requests, and `grampus webhook create NAME --renew` gives"
     " one a new token or secret"
 )
+#: What Slack's checks and `event_key` look at.
+_READ_FIELDS = ("type", "challenge", "ssl_check", *chain(*ID_FIELDS.values()))
 _SIZE = f"{MAX_EVENT_BYTES >> 20} MiB"
 _FORM_DOC = {"schema": {"type": "object"}}
 _EVENT: dict[str, Any] = {
@@ -172,7 +178,7 @@ async def _deliver(backend: Backend, hook: HookView, request: Request, body: byt
     if headers.get("x-github-event") == "ping":
         # GitHub sends this event once, when a user creates the hook there.
         return respond(EventAccepted(event=None, created=False), 202)
-    data, event = await _parse(request, body)
+    data, event = await _parse(backend, request, body)
     if hook.scheme == "slack" and (answer := _answer_slack_check(event)):
         return answer
     kept = read_request(headers.items(), request.query_params.multi_items(), TOKEN_PREFIX)
@@ -230,7 +236,7 @@ async def publish_event(
         raise InvalidInput([Problem("not a topic", field="topic", found=repr(topic[:80]),
                                     allowed=TOPIC_FORMAT)])  # fmt: skip
     with _receiving(shared, request):
-        data, _ = await _parse(request, await _read(shared, request))
+        data, _ = await _parse(shared.backend, request, await _read(shared, request))
         return await _publish(shared.backend, topic, key, data, b"")
 
 
@@ -265,25 +271,27 @@ async def _read(shared: AppState, request: Request) -> bytes:
     return b"".join(pieces)
 
 
-async def _parse(request: Request, body: bytes) -> tuple[bytes, object]:
-    """Returns an event as the ledger stores it, and its value. Raises HttpProblem."""
-    encoding = request.headers.get("content-encoding", "")
+async def _parse(backend: Backend, request: Request, body: bytes) -> tuple[bytes, object]:
+    """Returns an event as the ledger stores it, and those of its fields that the server reads.
+    Raises HttpProblem."""
+    if encoding := request.headers.get("content-encoding", ""):
+        body = await asyncio.to_thread(decompress, body, encoding)
+    is_json = body.startswith((b"{", b"["))
+    cost = len(body) * (2 * DECODED_BYTE if is_json else 4 * JSON_BYTE)
+    return await compute(backend, cost, _pack, body, request.headers.get("content-type", ""))
 
-    def parse() -> tuple[bytes, object]:
-        data, event = read_event(
-            decompress(body, encoding), request.headers.get("content-type", "")
+
+def _pack(body: bytes, content_type: str) -> tuple[bytes, object]:
+    data, event = read_event(body, content_type)
+    packed = pack_event(data)
+    if len(data) > MAX_EVENT_BYTES or len(packed) > MAX_PACKED_BYTES:
+        raise HttpProblem(
+            "too-large",
+            f"an event is at most {_SIZE} as JSON, and {MAX_PACKED_BYTES >> 10} KiB when it is"
+            " compressed: send the URL of a file instead of its content",
         )
-        packed = pack_event(data)
-        if len(data) > MAX_EVENT_BYTES or len(packed) > MAX_PACKED_BYTES:
-            raise HttpProblem(
-                "too-large",
-                f"an event is at most {_SIZE} as JSON, and {MAX_PACKED_BYTES >> 10} KiB when it is"
-                " compressed: send the URL of a file instead of its content",
-            )
-        return packed, event
-
-    is_small = len(body) <= MAX_PLAIN_BYTES and not encoding
-    return parse() if is_small else await asyncio.to_thread(parse)
+    fields = event if isinstance(event, dict) else {}
+    return packed, {name: fields[name] for name in _READ_FIELDS if name in fields}
 
 
 async def _publish(

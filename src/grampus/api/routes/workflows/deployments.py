@@ -29,6 +29,7 @@ from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.alerts import rule_command
 from grampus.api.routes.workflows.publishing import (
     BATCH_LIMIT,
@@ -110,6 +111,7 @@ async def plan(
     summary="Show what a project has deployed",
     description="A source that was never deployed has no members.",
 )
+@may_be_heavy
 async def get_source(
     backend: TheBackend,
     rights: TheRights,

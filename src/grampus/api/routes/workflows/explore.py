@@ -15,6 +15,7 @@ from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.reruns.outdated_views import count_by_workflow, describe_ticks
 from grampus.api.responses import respond, run_brief
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.schedules import Name, find_schedule
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.workflows.explore import (
@@ -42,6 +43,7 @@ MAX_DAYS = 371
     response_model=WorkflowSearchPage,
     responses={**NOT_MODIFIED, **responses()},
 )
+@may_be_heavy
 async def search(
     backend: TheBackend,
     rights: TheRights,
@@ -94,6 +96,7 @@ def _found_answer(view: FoundWorkflow, outdated: int) -> FoundWorkflowAnswer:
     tags=["schedules"],
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_calendar(
     backend: TheBackend,
     rights: TheRights,

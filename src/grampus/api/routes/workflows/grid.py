@@ -13,6 +13,7 @@ from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.reruns.outdated_views import describe_runs
 from grampus.api.responses import respond, run_brief
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.workflows import Name
 from grampus.api.schemas.workflows.grid import GridAnswer
 from grampus.errors import NotFound
@@ -35,6 +36,7 @@ _LEGEND = {letter: state for state, letter in LETTERS.items()}
     response_model=GridAnswer,
     responses={**NOT_MODIFIED, **responses("not-found")},
 )
+@may_be_heavy
 async def get_grid(
     backend: TheBackend,
     rights: TheRights,

@@ -14,6 +14,7 @@ from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.workflows.hooks import (
     HookAnswer,
@@ -62,6 +63,7 @@ def _newer(version: int) -> str:
     summary="List webhooks by name",
     dependencies=_CURRENT,
 )
+@may_be_heavy
 async def get_hooks(backend: TheBackend, rights: TheRights) -> HookList:
     found = await backend.reads.query(list_hooks)
     visible = rights.visible

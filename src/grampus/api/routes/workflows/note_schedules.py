@@ -13,9 +13,11 @@ from fastapi import Query
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_access import NoteAccess, TheNotes
+from grampus.api.notes.note_bytes import read_blob
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.workflows import apply_workflow
 from grampus.api.schemas.workbench.interpreters import PATH_LIMIT
 from grampus.api.schemas.workbench.note_schedules import (
@@ -45,6 +47,7 @@ router = new_router("/api/v1/workbench/schedules", wait_until_current, tags=["no
     " default name.",
     responses=responses("not-found", "conflict"),
 )
+@may_be_heavy
 async def draft_schedule(
     backend: TheBackend,
     notes: TheNotes,
@@ -96,6 +99,7 @@ def _text(value: Any) -> str:
     " workflow that does anything else.",
     responses=responses(*WRITES, "not-found", "conflict"),
 )
+@may_be_heavy
 async def schedule_note(
     backend: TheBackend,
     notes: TheNotes,
@@ -133,7 +137,7 @@ async def _read_notebook(notes: NoteAccess, path: str) -> tuple[str, bytes]:
     note = await notes.find(read_note_path(path))
     if note.kind != "notebook":
         raise Refused(f"{note.path} is not a notebook: its name has to end with .ipynb")
-    return note.path, b"".join([piece async for piece in notes.backend.blobs.open(note.hash)])
+    return note.path, await read_blob(notes.backend, note.hash)
 
 
 async def _published(backend: Backend, name: str) -> Workflow | None:

@@ -7,6 +7,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.version_support import require_version
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TheRun, no_workflow
 from grampus.api.routes.workflows.workflows import Name
 from grampus.api.schemas.workflows.packages import (
@@ -31,6 +32,7 @@ router = new_router("/api/v1", wait_until_current, tags=["workflows"])
     summary="Show the package versions that new runs of a workflow, service or job get",
     responses=responses("not-found", "version-mismatch"),
 )
+@may_be_heavy
 async def get_packages(backend: TheBackend, name: Name) -> PackagesAnswer:
     await require_version(backend, PACKAGE_VERSION, "pinning packages")
     version = await backend.reads.query(newest_version, name)
@@ -45,6 +47,7 @@ async def get_packages(backend: TheBackend, name: Name) -> PackagesAnswer:
     summary="Show the package versions of a run",
     responses=responses("not-found", "version-mismatch"),
 )
+@may_be_heavy
 async def get_run_packages(backend: TheBackend, run: TheRun) -> PackagesAnswer:
     await require_version(backend, PACKAGE_VERSION, "pinning packages")
     view = await backend.reads.query(RunQueries.run, run)

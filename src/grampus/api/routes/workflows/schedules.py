@@ -22,6 +22,7 @@ from grampus.api.requests.time_parameters import TIME_SCHEMA, read_time
 from grampus.api.reruns.outdated_views import describe_ticks
 from grampus.api.responses import local_text, respond
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
 from grampus.api.schemas.workflows.schedules import (
     ClockTrusted,
@@ -106,6 +107,7 @@ async def find_schedule(backend: Backend, name: str) -> ScheduleView:
     operation_id="listSchedules",
     summary="List schedules by name",
 )
+@may_be_heavy
 async def list_schedules(
     backend: TheBackend,
     rights: TheRights,
@@ -159,6 +161,7 @@ def find_next_ticks(view: ScheduleView, now: int, count: int) -> list[int]:
     description=f"The first {MAX_UPCOMING} ticks after the present time, also of paused schedules.",
     response_model=UpcomingTicks,
 )
+@may_be_heavy
 async def upcoming_ticks(
     backend: TheBackend,
     rights: TheRights,
@@ -237,6 +240,7 @@ def find_upcoming_ticks(
     " Outdated ticks are listed even if a backfill or a user has started them.",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def list_ticks(
     backend: TheBackend,
     rights: TheRights,

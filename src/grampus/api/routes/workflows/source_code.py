@@ -17,6 +17,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.differences import CodeComparison, definition_diff, definition_text
 from grampus.api.problems import responses
 from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
 from grampus.api.routes.workflows.workflows import Name, Version
 from grampus.api.schemas.workflows.sources import (
@@ -51,6 +52,7 @@ async def find_version(backend: Backend, name: str, version: int | None) -> Work
     summary="Show the definition of a workflow as YAML",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_definition(
     backend: TheBackend, name: Name, version: Version = None
 ) -> DefinitionText:
@@ -64,6 +66,7 @@ async def get_definition(
     summary="List the files that were published with a workflow",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def list_files(backend: TheBackend, name: Name, version: Version = None) -> SourceFileList:
     view = await find_version(backend, name, version)
     code = await read_code(backend, view.definition.bundle)
@@ -95,6 +98,7 @@ def _main_file(code: Code, workflow: Workflow, declared_in: str) -> str | None:
     description=f"The response has at most the first {TEXT_LIMIT} bytes of the file.",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_file(
     backend: TheBackend,
     name: Name,
@@ -117,6 +121,7 @@ async def get_file(
     summary="Compare two versions of a workflow, in definition and code",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_diff(
     backend: TheBackend,
     rights: TheRights,

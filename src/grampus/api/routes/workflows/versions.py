@@ -12,6 +12,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.responses import origin_answer, respond
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
 from grampus.api.routes.workflows.workflows import Name, Version
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
@@ -38,6 +39,7 @@ router = new_router("/api/v1", wait_until_current, tags=["workflows"])
     response_model=GraphAnswer,
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def get_graph(backend: TheBackend, name: Name, version: Version = None) -> Response:
     view = await backend.reads.query(RunQueries.workflow, name, version)
     if view is None:
@@ -72,6 +74,7 @@ def graph_answer(view: WorkflowView) -> GraphAnswer:
     summary="List the versions of a workflow, newest first",
     responses=responses("not-found"),
 )
+@may_be_heavy
 async def list_versions(
     backend: TheBackend,
     name: Name,

@@ -21,7 +21,7 @@ from grampus.storage.sqlite import Database
 from grampus.system.garbage_collector import STARTING_THRESHOLD
 
 MAX_MEMORY_BYTES = 4 << 30
-_NICENESS = 10
+_NICENESS = 5
 #: With more objects than this, the process forgets the definitions that it has decoded.
 _MAX_KEPT_OBJECTS = 3_000_000
 

@@ -1,0 +1,62 @@
+"""A request that moves to a work process has the same response and the same effects."""
+
+import os
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from grampus.api.offloading import offload as offloading
+from grampus.api.offloading.offload import offload
+from grampus.errors import InvalidInput, OutcomeUnknown, Problem
+from grampus.sdk.operations.workflows import WorkflowOperations
+from tests.integration import work_functions
+from tests.integration.api_node import play, problem_of, shell
+
+MUCH = 10**9
+
+
+def test_a_moved_request_keeps_its_caller_and_errors_and_writes_once(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]), prepend=os.pathsep)
+
+    async def scenario(node):
+        backend, client, here = node.app.state.shared.backend, node.client, os.getpid()
+        assert await offload(backend, work_functions.read_much, backend) != here
+        assert await offload(backend, work_functions.spend_in_another_task) == here
+        before = node.status.applied_index()
+        assert await offload(backend, work_functions.set_pool, backend, cost_before=MUCH) != here
+        assert await offload(backend, work_functions.set_pool, backend, cost_after=MUCH) == here
+        assert node.status.applied_index() == before + 2
+
+        monkeypatch.setattr(offloading, "ALLOWANCE", 0)
+        for name in ("hidden", "own"):
+            await node.apply(shell(name, "a", "b", schedule={"cron": "0 0 * * *"}))
+        grants = [{"role": "operator", "pattern": "own"}]
+        await client.post("/api/v1/users", json={"name": "anna", "grants": grants})
+        made = await client.post("/api/v1/tokens", json={"name": "t", "user": "anna"})
+        anna = {"Authorization": f"Bearer {made.json()['token']}"}
+        (listed,) = (await client.get("/api/v1/workflows?view=brief", headers=anna)).json()["items"]
+        assert (listed["task_count"], sorted(listed["definition"])) == (2, ["name", "schedule"])
+
+        asked = {"workflow": "own", "first": "soon", "last": "2020-01-02"}
+        refused = await client.post("/api/v1/backfills", json=asked, headers=anna)
+        assert problem_of(refused, 422, "invalid-input")["problems"][0]["field"] == "first"
+        await client.post("/api/v1/backfills", json=asked | {"first": "2020-01-01"}, headers=anna)
+        assert (await client.get("/api/v1/backfills/last")).json()["by"] == "anna"
+        (row,) = (await client.get("/api/v1/audit?operation=startBackfill")).json()["items"]
+        assert (row["who"], row["count"]) == ("anna", 1)
+
+        with pytest.raises(OutcomeUnknown):
+            await offload(backend, work_functions.set_pool, backend, MUCH, dies=True)
+
+    play(tmp_path, scenario, patience=120)
+
+
+def test_a_brief_list_also_works_with_an_earlier_server():
+    def pages(path, kind, query):
+        if "view" in query:
+            raise InvalidInput([Problem("there is no query parameter `view`")])
+        yield query["tag"]
+
+    client = SimpleNamespace(_api=SimpleNamespace(pages=pages))
+    assert list(WorkflowOperations.workflows(client, tags="daily", brief=True)) == [["daily"]]
