@@ -209,10 +209,14 @@ def alone(log: SingleNodeReplica, ledger: Ledger, snapshots: Snapshots) -> Stand
 
 
 @asynccontextmanager
-async def a_node(folder: Path, version: int | None = None) -> AsyncIterator[Node]:
+async def a_node(
+    folder: Path,
+    version: int | None = None,
+    adjust: Callable[[Backend], Backend] = lambda same: same,
+) -> AsyncIterator[Node]:
     """The ledger has the newest apply version, unless you pass `version`."""
     for part in ("ledger", "log"):
-        (folder / part).mkdir()
+        (folder / part).mkdir(exist_ok=True)
     ledger = Ledger(folder / "ledger" / "ledger.db")
     log = await SingleNodeReplica.open(folder / "log", ledger)
     log.check_commands = ledger.check_apply_version
@@ -247,7 +251,9 @@ async def a_node(folder: Path, version: int | None = None) -> AsyncIterator[Node
         barrier=status.barrier,
     )
     log.subscribe(backend.run_counts.on_commit)
-    app = create_app(backend, notifier, token=TOKEN, listen="127.0.0.1", token_file=TOKEN_FILE)
+    app = create_app(
+        adjust(backend), notifier, token=TOKEN, listen="127.0.0.1", token_file=TOKEN_FILE
+    )
     transport = httpx.ASGITransport(app, raise_app_exceptions=False)
     try:
         async with httpx.AsyncClient(
