@@ -9,7 +9,7 @@ import httpx
 import pytest
 from api_node import Node, json_value, play, play_live, shell
 
-from grampus.api.http.compression import accepts_gzip
+from grampus.api.compression import accepts_gzip
 
 IDENTITY = {"Accept-Encoding": "identity"}
 DOCUMENT = "/api/v1/workflows/wide"
@@ -22,7 +22,7 @@ async def raw(client: httpx.AsyncClient, method: str, path: str) -> tuple[httpx.
 
 
 def test_a_large_text_is_compressed_and_head_has_the_same_headers(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("grampus.api.http.compression.MAX_INLINE_BYTES", 1000)
+    monkeypatch.setattr("grampus.api.compression.MAX_INLINE_BYTES", 1000)
 
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
         await node.apply(shell("wide", *(f"t{n}" for n in range(50))))

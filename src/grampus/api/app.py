@@ -20,12 +20,12 @@ from starlette.responses import Response
 
 from grampus.api import problems
 from grampus.api.backend import Backend
+from grampus.api.compression import Compression
 from grampus.api.dependencies import AppState
 from grampus.api.directory import Directory
 from grampus.api.experiments import artifact_pages
 from grampus.api.experiments.curves import read_log_or_blob
 from grampus.api.experiments.journal import Journal
-from grampus.api.http.compression import Compression
 from grampus.api.http.head_requests import HeadRequests
 from grampus.api.http.public_path import PublicPath, removable_prefix
 from grampus.api.http.request_guard import (

@@ -15,8 +15,8 @@ from typing import Annotated, Any, NamedTuple, TypeVar, get_args
 from fastapi import APIRouter, Depends, Request, Response
 from pydantic import BaseModel
 
+from grampus.api.compression import compress_response
 from grampus.api.headers import header_of
-from grampus.api.http.compression import compress_response
 from grampus.api.lazy_route import LazyRoute
 from grampus.api.offloading.offload import offload
 from grampus.api.problems import responses

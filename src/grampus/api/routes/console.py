@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 
 from fastapi import FastAPI, Request, Response
 
-from grampus.api.http.compression import accepts_gzip
+from grampus.api.compression import accepts_gzip
 from grampus.console.files import INDEX, POLICY, StaticFile
 from grampus.domain.secrets.provider import CALLBACK
 
