@@ -1,18 +1,21 @@
 """Large blobs travel through followers, and through the leader if a follower is no help."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
-from grampus.domain.cluster.copying import StillCopying
+from grampus.domain.cluster.copying import NoRoomForCopy, StillCopying
 from grampus.errors import InvalidInput, NoQuorum, NotFound, ServerUnreachable
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, PutBlob
 from grampus.rpc.wire.remote_errors import from_details, to_details
 from grampus.scheduler.workers import blob_handler
 from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.server.bucket import relayed
 from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.worker.link import followers
 from grampus.worker.link.followers import Followers
 from grampus.worker.staging import blob_transfer
 from grampus.worker.staging.blob_transfer import BlobTransfer
@@ -35,7 +38,7 @@ class Server:
         self.store = LocalBlobStore(folder)
         self.handler = BlobHandler(self.store, self, self)
         self.pieces = self.connections = 0
-        self.elsewhere = []
+        self.elsewhere, self.closed = [], False
         self.breaks_after, self.bucket, self.replication = 1000, False, None
 
     async def request(self, message, within):
@@ -170,3 +173,51 @@ async def test_a_fetch_ends_if_the_copy_is_not_repaired(nodes, monkeypatch, is_r
     with pytest.raises(InvalidInput if is_released else NotFound):
         await worker.fetch(hash)
     assert worker.blobs.size(hash) == -1
+
+
+@pytest.mark.parametrize(("count", "pieces"), [(1, (10, 0)), (2, (1, 9))])
+@looped
+async def test_a_reader_leaves_a_frozen_follower(nodes, monkeypatch, count, pieces):
+    async def frozen(message, within):
+        if within != followers.FROZEN_S:
+            await asyncio.Event().wait()
+        del nodes[2].request  # The next connection is that of a healthy follower.
+        raise ServerUnreachable("no response")
+
+    monkeypatch.setattr(followers, "PROBE_S", 0)
+    nodes[0].followers._addresses = lambda: [("follower", n) for n in range(count)]
+    nodes[2].request = frozen
+    assert await transfer("fetch", nodes) == pieces
+
+
+@pytest.mark.parametrize(("trouble", "pieces"), [("full", 9), ("full", 3), ("slow", 9)])
+@looped
+async def test_a_leader_that_gets_no_copy_relays_the_read(nodes, monkeypatch, trouble, pieces):
+    worker, leader, follower = nodes
+    leader.require = AsyncMock(side_effect=NoRoomForCopy("full"))
+    with pytest.raises(ServerUnreachable, match="full"):
+        await worker.fetch(HASH)
+    if trouble == "slow":
+        monkeypatch.setattr(blob_handler, "OWN_COPY_S", 0)
+        leader.require = lambda hash: asyncio.Event().wait()
+    follower.store.put(DATA)
+    leader.handler.relay, follower.breaks_after = BlobHandler(follower.store).answer, pieces
+    await worker.fetch(HASH)
+    assert (worker.blobs.read(HASH, 0, 200), follower.pieces) == (DATA, pieces)
+
+
+@looped
+async def test_a_relayed_file_is_checked_and_has_a_limit(nodes, monkeypatch):
+    monkeypatch.setattr(blob_checks, "_state", lambda status: (status.st_ino,))
+    store = nodes[2].store
+    read = BlobHandler(store).answer, store.put(DATA), NoRoomForCopy()
+    with await relayed.relayed_file(*read) as file:
+        assert file.read() == DATA
+    store.path(HASH).write_bytes(DATA[::-1])
+    with pytest.raises(NoQuorum, match="damaged"):
+        await relayed.relayed_file(*read)
+    assert store.size(HASH) == -1
+    store.put(DATA)
+    monkeypatch.setattr(relayed, "MAX_FILE_BYTES", len(DATA) - 1)
+    with pytest.raises(NoRoomForCopy):
+        await relayed.relayed_file(*read)

@@ -22,7 +22,7 @@ from grampus.cluster.monitor import About, server_key
 from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.cluster.streams.movers import Movers
-from grampus.config import Config
+from grampus.config import Config, read_listen
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
 from grampus.consensus.membership.condition_source import ServerConditions
@@ -63,6 +63,7 @@ from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.diagnostics.loop_blocks import LoopBlocks
 from grampus.server.diagnostics.other_servers import OtherServers
+from grampus.server.maintenance.blob_relay import relay_read
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.blob_streams import BlobStreams
@@ -153,6 +154,7 @@ class ClusterNode:
         if encryption is not None:
             self._enable_streams(Movers(blobs, encryption.nodes))
         tiered = self._bucket.blobs
+        tiered.relay = self._bucket.blob_handler.relay = partial(relay_read, replica, peers)
         self._blob_repair = BlobRepair(blobs, reads, self._blobs, tiered.outside_bucket)
         self._keys = keys = ClusterServer(
             replica, connections.key_readers, clock, identity.history, os.urandom
@@ -165,6 +167,8 @@ class ClusterNode:
             more_advice=lambda: self._handover.advice() + self._services.advice_on_kept(),
         )  # fmt: skip
         self._lifecycle = ServerLifecycle(identity, replica, self._controller, encryption)
+        given = (*config.cluster_servers, *map(read_listen, peer_list))
+        self._lifecycle.more_addresses = lambda: [*given, *peers.moved.values()]
         self._services = services = LeaderServices(
             config, identity.cluster, replica, connections, blobs,
             token=self._token,

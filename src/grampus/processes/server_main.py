@@ -15,6 +15,8 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
+from msgspec.structs import replace
+
 from grampus.clock import SystemClock
 from grampus.config import Config
 from grampus.consensus.members import NotMember
@@ -58,6 +60,7 @@ async def run_server(
         folder = open_folder(config.data)
         stack.callback(folder.close)
         config = with_known_address(config, folder)
+        config = replace(config, cluster_servers=(*options.join, *config.cluster_servers))
         if options.peers is not None:
             me = own_member(folder, config.listen, config.name, config.advertise)
             await ensure_member(folder, me, config.listen, options.peers, waits)

@@ -86,6 +86,9 @@ class Peers:
         #: joined and was elected while this server was disconnected. It can only send the missing
         #: entries if this server connects to it and answers.
         self._contacts: dict[int, Member] = {}
+        #: Members that have connected from a new address. Recording that takes a majority, which
+        #: may only come together at the new addresses.
+        self.moved: dict[int, Member] = {}
         #: Reads snapshots. Each chunk would have to wait behind the blobs for a common thread.
         self._snapshot_thread = ThreadPoolExecutor(1, thread_name_prefix="grampus-snapshots")
 
@@ -101,6 +104,10 @@ class Peers:
     def add_contact(self, member: Member) -> None:
         if link := self._links.get(member.id):
             link.on_peer_connected()
+            has_left = member.id in self.moved or not self.is_connected(member.id)
+            if has_left and member.address != link.member.address:
+                self.moved[member.id] = member
+                self.set_members(self._members)
         if member.id == self._id or self._members.find(member.id) or member.id in self._contacts:
             return
         if len(self._contacts) == MAX_MEMBERS:
@@ -122,6 +129,12 @@ class Peers:
             for member in (*members.servers, *self._contacts.values())
             if member.id != self._id and member.id not in members.lost
         }
+        self.moved = {
+            id: member
+            for id, member in self.moved.items()
+            if id in wanted and wanted[id].address != member.address
+        }
+        wanted |= self.moved
         self.vitals.set_peers(wanted.keys())
         for id, link in list(self._links.items()):
             if wanted.get(id) != link.member:

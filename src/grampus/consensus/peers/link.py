@@ -27,6 +27,7 @@ from grampus.errors import (
     GrampusError,
     NotLeader,
     Overloaded,
+    ServerUnreachable,
 )
 from grampus.protocol import (
     BULK_FRAME,
@@ -280,6 +281,9 @@ class PeerLink:
         asked = 0 if vitals is None else vitals.clock.ticks()
         connection, answer = await self._connect(self._hello(lane), self._codec, self._group)
         if isinstance(answer, Welcome):
+            if answer.node != self.member.name:
+                connection.close("another server was expected")
+                raise ServerUnreachable(f"server {answer.node} has its address now")
             self._check_welcome(connection, answer, lane)
             if vitals is not None:
                 self._has_vitals = answer.vitals is not None

@@ -7,6 +7,7 @@ because a report will reference it next. A blob that is missing on this server i
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -17,8 +18,8 @@ from grampus.cluster.streams.detours import EARLIER_RELEASE
 from grampus.cluster.streams.grants import StreamGrants
 from grampus.cluster.streams.jobs import STREAM_BYTES
 from grampus.domain.cluster.bucket import BucketUnavailable
-from grampus.domain.cluster.copying import StillCopying
-from grampus.errors import NotFound, Refused
+from grampus.domain.cluster.copying import NoRoomForCopy, StillCopying
+from grampus.errors import NotFound, Refused, first_error
 from grampus.protocol import (
     BlobPiece,
     BlobSizes,
@@ -41,6 +42,15 @@ PIECE_BYTES = 4 * 1024 * 1024
 #: resume. It is less than a worker waits for an answer.
 REPLICATION_TURN_S = 45.0
 _DISK_FULL = "the leader's disk is almost full: free some space there"
+#: How long a reader waits for this server's own copy, if another server has one, in seconds.
+OWN_COPY_S = 3.0
+
+#: Returns the answer of another server that has the blob, or None.
+Relay = Callable[[GetBlob], Awaitable[BlobPiece | None]]
+
+
+async def no_relay(message: GetBlob) -> None:
+    return None
 
 
 class BlobPeers(Protocol):
@@ -82,6 +92,8 @@ class BlobHandler:
         self._peers = peers
         self._bucket = bucket
         self._uploads = UploadLimits()
+        #: Set by the owner in a cluster.
+        self.relay: Relay = no_relay
         #: Set by the owner if the cluster has TLS.
         self.streams: StreamGrants | None = None
 
@@ -138,7 +150,8 @@ class BlobHandler:
             if found.size < 0:
                 with suppress(NotFound):
                     if not await self._load_from_bucket(message.hash):
-                        await peers.require(message.hash)
+                        if relayed := await self._require_or_relay(peers, message):
+                            return relayed
                     return await on_blob_thread(self._answer, message)
         elif found.size >= 0:
             try:
@@ -152,6 +165,32 @@ class BlobHandler:
             if (size := await self._bucket.size_in_bucket(message.hash)) >= 0:
                 return BlobPiece(size)
         return found
+
+    async def _require_or_relay(self, peers: BlobPeers, message: GetBlob) -> BlobPiece | None:
+        """Returns None once this server has the blob. If its disk is full, or its copy is slow to
+        arrive, returns another server's answer, after which the worker reads from a follower."""
+        message = replace(message, direct=None)
+
+        async def require() -> None:
+            await peers.require(message.hash)
+            relaying.cancel()
+
+        async def relay_later() -> BlobPiece | None:
+            await asyncio.sleep(OWN_COPY_S)
+            # Later pieces wait, or each of them would interrupt the copy.
+            if piece := None if message.offset else await self.relay(message):
+                requiring.cancel()
+            return piece
+
+        try:
+            async with asyncio.TaskGroup() as group:
+                requiring, relaying = group.create_task(require()), group.create_task(relay_later())
+        except ExceptionGroup as errors:
+            error = first_error(errors)
+            if isinstance(error, NoRoomForCopy) and (piece := await self.relay(message)):
+                return piece
+            raise error from None
+        return None if relaying.cancelled() else relaying.result()
 
     async def _load_from_bucket(self, hash: str) -> bool:
         try:

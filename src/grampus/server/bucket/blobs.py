@@ -6,11 +6,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from typing import BinaryIO, Protocol, TypeVar
 
 from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.domain.cluster.copying import NoRoomForCopy
 from grampus.domain.model import PART_BYTES
-from grampus.domain.values.trailer import Trailer
+from grampus.domain.values.trailer import Trailer, read_trailer
 from grampus.errors import NotFound
 from grampus.ledger.bucket.queries import find_objects, read_setting
-from grampus.scheduler.workers.blob_handler import BlobPeers
+from grampus.scheduler.workers.blob_handler import BlobPeers, Relay, no_relay
+from grampus.server.bucket.relayed import relayed_file, relayed_pieces
 from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
 from grampus.storage.blob_checks import checked_pieces
 from grampus.storage.blob_threads import on_blob_thread
@@ -55,6 +57,8 @@ class TieredBlobs:
     def __init__(self, disks: ServerDisks, transfers: Transfers) -> None:
         self._disks, self._transfers = disks, transfers
         self._local, self._files = transfers.local, BlobFiles(transfers.local)
+        #: Set by the owner in a cluster.
+        self.relay: Relay = no_relay
 
     async def replicate(self, hash: str) -> None:
         """Makes a local blob durable."""
@@ -138,7 +142,10 @@ class TieredBlobs:
         self._local.distrust(hash)
 
     async def open_file(self, hash: str) -> BinaryIO:
-        return await self._read(hash, lambda: self._files.open_file(hash))
+        try:
+            return await self._read(hash, lambda: self._files.open_file(hash))
+        except NoRoomForCopy as error:
+            return await relayed_file(self.relay, hash, error)
 
     async def _read(self, hash: str, read: Callable[[], Awaitable[T]]) -> T:
         await self.require(hash)
@@ -153,9 +160,13 @@ class TieredBlobs:
             found = await self._transfers.read_trailer(hash, with_outline=with_outline)
             if found is not None:
                 return found
-        return await self._read(
-            hash, lambda: self._files.read_trailer(hash, with_outline=with_outline)
-        )
+        try:
+            return await self._read(
+                hash, lambda: self._files.read_trailer(hash, with_outline=with_outline)
+            )
+        except NoRoomForCopy as error:
+            with await relayed_file(self.relay, hash, error) as file:
+                return await on_blob_thread(read_trailer, file, with_outline=with_outline)
 
     async def open(self, hash: str) -> AsyncIterator[bytes]:
         """Relies on no earlier check, because most clients can't tell wrong bytes from right ones.
@@ -163,7 +174,12 @@ class TieredBlobs:
         is_large = self._local.size(hash) > RECHECK_BYTES
         if not is_large:
             self.distrust(hash)
-        file = await self._read(hash, lambda: on_blob_thread(self._local.open_unchecked, hash))
+        try:
+            file = await self._read(hash, lambda: on_blob_thread(self._local.open_unchecked, hash))
+        except NoRoomForCopy as error:
+            async for piece in relayed_pieces(self.relay, hash, error):
+                yield piece
+            return
         with file:  # An open file survives its eviction.
             pieces = (
                 checked_pieces(hash, file, PIECE, self.distrust)

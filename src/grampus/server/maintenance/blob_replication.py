@@ -22,6 +22,7 @@ from functools import partial
 
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
+from grampus.domain.cluster.copying import NoRoomForCopy
 from grampus.domain.cluster.member import Member
 from grampus.errors import (
     GrampusError,
@@ -85,6 +86,9 @@ class BlobReplicator:
         self.streams: BlobStreams | None = None
         #: By hash, while requests wait for them.
         self._searches: weakref.WeakValueDictionary[str, _Search] = weakref.WeakValueDictionary()
+        #: The server whose blob last didn't fit. It is asked first, because each relayed piece
+        #: repeats the search.
+        self._relays_from = 0
         #: The spare bytes of the other servers, and when to ask again, in seconds of the loop.
         self._spare, self._spare_due = dict[int, int](), 0.0
 
@@ -210,12 +214,12 @@ class BlobReplicator:
         raise NotFound(f"no server has the blob {hash}")
 
     def _without_room(self, error: DiskFull) -> GrampusError:
-        """Returns an error that makes the caller ask the leader, or try again."""
+        """Returns an error that makes the caller turn to another server."""
         own = self._replica.members.find(self._replica.id)
         server = f"server {own.name}" if own else "the server"
         text = f"{server} can't store a copy, because {error}"
         leader = None if self._replica.is_leader else self._replica.leader_address
-        return NotLeader(text, leader) if leader else ServerUnreachable(text)
+        return NotLeader(text, leader) if leader else NoRoomForCopy(text)
 
     async def _find(self, hash: str, ask_workers: bool = False) -> list[str] | None:
         """Returns None if the blob is in the local store now, otherwise the names of the servers
@@ -245,6 +249,7 @@ class BlobReplicator:
         not be asked. A server that does not answer delays the others by NEXT_SERVER_S only."""
         members, silent, transfer = self._replica.members, list[str](), asyncio.Lock()
         left = [m for m in members.servers if m.id != self._replica.id and m.id not in members.lost]
+        left.sort(key=lambda member: member.id != self._relays_from)
 
         async def ask(member: Member) -> bool:
             if not self._peers.is_connected(member.id):
@@ -255,6 +260,7 @@ class BlobReplicator:
             try:
                 return await self._fetch_from(request, hash, transfer, stream)
             except DiskFull:
+                self._relays_from = member.id
                 raise
             except (GrampusError, TimeoutError) as error:
                 silent.append(member.name)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 from grampus.clock import SystemClock
 from grampus.cluster.monitor import keep_registered, server_key
@@ -18,6 +18,7 @@ from grampus.consensus.members import LEFT_BEHIND, ROLLED_BACK, NotMember
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.membership.status import BEHIND_ENTRIES
 from grampus.consensus.raft.replica import RaftReplica
+from grampus.domain.cluster.member import Member
 from grampus.errors import GrampusError, NoQuorum
 from grampus.protocol import ClusterRequest
 from grampus.server.bootstrap.identity import ServerIdentity
@@ -43,6 +44,8 @@ class ServerLifecycle:
         self._replica = replica
         self._controller = controller
         self._encryption = encryption
+        #: Returns where else the other servers may be, in case they have moved too.
+        self.more_addresses: Callable[[], Sequence[Listen | Member]] = list
         #: True once it has applied all that was committed before its start.
         self._has_caught_up = False
 
@@ -66,26 +69,39 @@ class ServerLifecycle:
                 await self._replica.read_barrier()
                 break
             except NoQuorum as error:
-                waits(str(error))
+                waits(f"{error}{self._advice_on_moving()}")
                 await asyncio.sleep(patience)
                 patience = min(2 * patience, 30.0)
         self._has_caught_up = True
         garbage_collector.end_start()
         ready(url)
 
+    def _advice_on_moving(self) -> str:
+        me = self._identity.me
+        known = self._replica.known_members.find(me.id)
+        if known is None or known.address == me.address or self.more_addresses():
+            return ""
+        return "; if the other servers have new addresses too, pass those with --join"
+
     async def announce_address(self) -> None:
         """Reports a changed address of this server to the others, until the member list contains
         it. Before that, they cannot connect to this server, and may therefore lack a majority, and
         a server that has just joined gets no ledger."""
-        identity, replica, me = self._identity, self._replica, self._identity.me
+        replica, me = self._replica, self._identity.me
         while replica.known_members.find(me.id) not in (None, me):
-            others = [m for m in replica.known_members.servers if m.id != me.id]
-            with contextlib.suppress(GrampusError):
-                if replica.is_leader:
+            if replica.is_leader:
+                with contextlib.suppress(GrampusError):
                     await self._controller.forward(ClusterRequest("admit", member=me))
-                else:
-                    await request_admission(identity, [(m.host, m.node_port) for m in others])
+            else:
+                others = [m for m in replica.known_members.servers if m.id != me.id]
+                addresses = {(x.host, x.node_port) for x in (*others, *self.more_addresses())}
+                # Even without a leader, each server that it reaches learns where to connect.
+                await asyncio.gather(*map(self._announce_to, addresses - {(me.host, me.node_port)}))
             await asyncio.sleep(1.0)
+
+    async def _announce_to(self, address: tuple[str, int]) -> None:
+        with contextlib.suppress(GrampusError):
+            await request_admission(self._identity, [address])
 
     async def keep_registered(
         self,

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from grampus.domain.cluster.copying import StillCopying
-from grampus.errors import GrampusError
+from grampus.errors import GrampusError, ServerUnreachable, first_error
 from grampus.protocol import HasBlob, Message, PutBlob
 from grampus.rpc.connection import Connection
 from grampus.storage.blob_store import DiskFull
@@ -27,6 +27,8 @@ _Request = Callable[[Message, float], Awaitable[Message]]
 AVOID_S = 300.0
 #: How long a follower may take for a piece in the middle of a blob, in seconds.
 PIECE_TIMEOUT_S = 15.0
+#: How long a follower may take to answer a probe during a read, and the pause between two probes.
+FROZEN_S, PROBE_S = 4.0, 1.0
 
 
 class Followers:
@@ -41,7 +43,11 @@ class Followers:
         self._avoided: dict[Address, float] = {}
 
     async def transfer(
-        self, hash: str, work: Callable[[_Request, Address], Awaitable[None]]
+        self,
+        hash: str,
+        work: Callable[[_Request, Address], Awaitable[None]],
+        *,
+        reads: bool = False,
     ) -> bool:
         """Runs `work` against a follower. Returns False if there is none, or if it fails.
 
@@ -55,17 +61,37 @@ class Followers:
         try:
             connection = await self._connect(address)
             try:
-                await work(partial(_request, connection), address)
+                working = work(partial(_request, connection), address)
+                await (_while_alive(connection, working) if reads else working)
             finally:
                 connection.close("the transfer has ended")
         except (StillCopying, DiskFull):
             raise
         except GrampusError as error:
             self._avoided[address] = loop.time() + AVOID_S
+            if reads and len(usable) > 1 and isinstance(error, ServerUnreachable):
+                return await self.transfer(hash, work, reads=True)
             log.info("blob %s goes through the leader instead of a follower: %s", hash[:12], error)
             return False
         log.info("blob %s went through the follower at %s:%d", hash[:12], *address)
         return True
+
+
+async def _while_alive(connection: Connection[Message], work: Awaitable[None]) -> None:
+    """Gives up as soon as the follower is frozen. A stream would only notice much later."""
+
+    async def probe() -> None:
+        while not connection.closed:
+            await asyncio.sleep(PROBE_S)
+            await connection.request(HasBlob("0" * 64), FROZEN_S)
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            probing = group.create_task(probe())
+            await work
+            probing.cancel()
+    except ExceptionGroup as errors:
+        raise first_error(errors) from None
 
 
 async def _request(connection: Connection[Message], message: Message, timeout_s: float) -> Message:

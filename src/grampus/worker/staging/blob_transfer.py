@@ -113,7 +113,7 @@ class BlobTransfer:
         first = await self._fetch_piece(hash, self._request, self.direct.request(), streams=True)
         fetch_rest = partial(self._fetch_rest, hash, first.size)
         if first.use_followers and self.followers is not None and self._blobs.size(hash) < 0:
-            await self.followers.transfer(hash, fetch_rest)
+            await self.followers.transfer(hash, fetch_rest, reads=True)
         await fetch_rest(*self._to_leader())
 
     def _to_leader(self) -> tuple[SendRequest, Address | None]:
