@@ -9,14 +9,16 @@ import pytest
 
 from grampus.cli.doctor.backup_checks import judge_backups
 from grampus.config import load_config
+from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.versions import Content, pack_hashes
+from grampus.domain.health.audience import visible_conditions
 from grampus.errors import InvalidInput, NoQuorum, Refused
 from grampus.ledger.backup import read_contents
 from grampus.ledger.bucket.commands import SetBucket
 from grampus.ledger.datasets.commands import StoreRecords
 from grampus.server.backups.advice import restore_advice
 from grampus.server.backups.folder import require_backup
-from grampus.server.backups.shelf import leaves_machine
+from grampus.server.backups.shelf import Shelf, leaves_machine
 from grampus.server.bucket.restoring import download_snapshot
 from grampus.server.upkeep.backups import writer
 from grampus.storage import damage_notes
@@ -86,13 +88,31 @@ def test_a_copy_that_fails_its_check_replaces_nothing(server, monkeypatch):
         server.back_up()
     assert list(server.data.glob("backups/*")) == [good.path]
     assert (server.conditions(), "damaged" in problem(server)) == (FAILED, True)
-    assert server.after(10 * MINUTE) == [1]
-    assert (server.after(30 * MINUTE), server.conditions()) == ([2], [])
+    assert server.after(MINUTE - 1) == [1]
+    assert (server.after(1), server.conditions()) == ([2], [])
 
 
-def test_a_server_that_may_be_behind_skips_it(server):
-    server.prepare.side_effect = NoQuorum("no leader")
+@pytest.mark.parametrize("error", [NoQuorum("s3://private"), KeyError("s3://private")])
+def test_a_skipped_backup_is_a_condition_and_is_retried_ever_less_often(server, error):
+    server.prepare.side_effect = error
     assert (server.after(HOUR), server.conditions(), server.blobs.backups) == ([], FAILED, 0)
+    assert "private" not in str(
+        visible_conditions(server.upkeep.conditions(), Visible(patterns=()))
+    )
+    for _ in range(1 + 2 + 4):
+        server.after(MINUTE)
+    assert server.prepare.await_count == 4
+
+
+def test_a_folder_that_hangs_is_a_condition(server, monkeypatch):
+    def hang(shelf):
+        server.uptime += 2 * MINUTE
+        assert server.conditions() == FAILED
+        return []
+
+    monkeypatch.setattr(Shelf, "backups", hang)
+    server.after(0)
+    assert (server.uptime, server.conditions()) == (2 * MINUTE, [])
 
 
 def test_it_shares_blobs_and_has_neither_records_nor_keys(server):

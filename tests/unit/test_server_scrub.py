@@ -130,6 +130,19 @@ def test_damage_of_the_log_and_of_copies_of_logs_reaches_their_owners(server):
     server.drop_logs.assert_awaited_once()
 
 
+@pytest.mark.parametrize("job", ["scrub", "back_up"])
+def test_a_damaged_page_reaches_the_server_and_no_backup(server, monkeypatch, job):
+    hash, reports = server.store(b"note"), []
+    server.back_up()
+    assert server.ledger.database.checkpoint()
+    harm_file(server.file, "flip", hash.encode())
+    # What the child process reports by itself reaches nobody.
+    monkeypatch.setattr("grampus.storage.sqlite.database.report", lambda error: error)
+    with receiving(server.file.parent, reports.append):
+        getattr(server, job)()
+    assert ([each.path for each in reports], server.after(0)) == ([str(server.file)], [1])
+
+
 def test_repaired_damage_is_listed_for_a_week_and_never_hides_lost_data(server):
     def listed(days):
         notes = read_damage(server.data)

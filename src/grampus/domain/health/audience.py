@@ -41,6 +41,6 @@ def _as_alarm(condition: Condition) -> str:
 
 def _without_details(condition: Condition) -> Condition:
     """Leaves out the bucket's address, and the task that may be another team's."""
-    if condition.kind == "bucket":
+    if condition.kind in ("bucket", "backup_failed"):
         return replace(condition, cause=condition.cause.partition(": ")[0])
     return replace(condition, remedy=re.sub(r" \(grampus run logs [^)]*\)", "", condition.remedy))

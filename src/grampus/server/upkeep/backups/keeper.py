@@ -24,14 +24,17 @@ from grampus.server.bucket.transfers import Transfers
 from grampus.server.upkeep import process
 from grampus.server.upkeep.backups.rotation import Disk
 from grampus.server.upkeep.jobs import BucketTarget, Notice, TakeBackup, TrimBackups, Usage
+from grampus.system.side_work import log_failure
 
 log = logging.getLogger("grampus.backups")
 
 #: Seconds between two looks at what is due.
 CHECK_S = 30.0
-#: In ms: how long a server runs before it takes a backup, how long it waits after a failure, and
-#: how often it measures what the backups take.
-SETTLE_MS, RETRY_MS, TRIM_MS = 300_000, 1_800_000, 1_800_000
+#: In ms: how long a server runs before it takes a backup, how often it measures what the backups
+#: take, and how long their folder may take to respond.
+SETTLE_MS, TRIM_MS, HANGING_MS = 300_000, 1_800_000, 120_000
+#: The pause after a failure doubles between these, in ms.
+FIRST_RETRY_MS, MAX_RETRY_MS = 60_000, 3_600_000
 
 
 class BackupKeeper:
@@ -52,13 +55,22 @@ class BackupKeeper:
         self._blobs.reclaim = self._delete_older
         self._wake, self._deleting = WakeSignal(), threading.Lock()
         self.report = BackupReport(str(shelf.destination) if config.backups else "")
-        self._is_requested = self._has_failed = False
+        self._is_requested = False
+        #: The present pause after a failure; 0 after a success.
+        self._retry_ms = 0
         self._bucket: BucketTarget | None = None
         #: The backups on the data folder's disk, other than the newest.
         self._older: list[str] = []
         #: In ms since boot.
         self._not_before = self._clock.ticks() + min(SETTLE_MS, config.backup_interval)
         self._trim_at = 0
+        self._looking_since: int | None = None
+
+    def problem(self) -> str:
+        since = self._looking_since
+        if since is not None and self._clock.ticks() - since >= HANGING_MS:
+            return f"{self._shelf.destination} doesn't respond"
+        return self.report.problem
 
     def request(self) -> None:
         """Takes a backup as soon as possible, unless backups are off."""
@@ -89,7 +101,7 @@ class BackupKeeper:
     def _is_due(self) -> bool:
         if not self._config.backups or self._clock.ticks() < self._not_before:
             return False
-        if self._has_failed or not self.report.kept:
+        if self._retry_ms or not self.report.kept:
             return True
         newest = self.report.kept[-1]
         is_recent = abs(self._clock.now() - newest.taken) < self._config.backup_interval
@@ -107,14 +119,18 @@ class BackupKeeper:
         except (GrampusError, OSError) as error:
             problem = str(error)
             log.warning("the backup didn't succeed: %s", problem)
+        except Exception as error:
+            problem = log_failure("taking a backup", error)
         finally:
             self._blobs.backups -= 1
         await self._look()
         # An incomplete backup isn't repeated early, or it would soon push out the complete ones.
-        self._has_failed = set(self.report.kept) <= set(before)
-        if self._has_failed:
-            self._not_before = self._clock.ticks() + min(RETRY_MS, self._config.backup_interval)
+        if set(self.report.kept) <= set(before):
+            longest = min(MAX_RETRY_MS, self._config.backup_interval)
+            self._retry_ms = min(2 * self._retry_ms or FIRST_RETRY_MS, longest)
+            self._not_before = self._clock.ticks() + self._retry_ms
         else:
+            self._retry_ms = 0
             log.info("wrote the backup %s", self.report.kept[-1].location)
         self._trim_at = self._clock.ticks() + TRIM_MS
         self.report = replace(self.report, is_running=self._is_requested, problem=problem)
@@ -136,11 +152,13 @@ class BackupKeeper:
             prefix = f"{self._transfers.history}/{FOLDER}"
             self._bucket = BucketTarget(setting.url, str(config.bucket_file), prefix, self._node)
             destination = f"{setting.url}/{prefix}"
+        self._looking_since = self._clock.ticks()
         kept = await asyncio.to_thread(shelf.backups)
         older = [each.location for each in kept[:-1]]
         self._older = await asyncio.to_thread(lambda: list(filter(shelf.shares_disk, older)))
         is_elsewhere = config.backups and bool(shelf.named or self._bucket)
         leaves = is_elsewhere and await asyncio.to_thread(leaves_machine, destination)
+        self._looking_since = None
         self.report = replace(
             self.report,
             destination=destination if config.backups else "",
