@@ -7,10 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from grampus.clock import SystemClock
 from grampus.consensus.health import cluster_clock
 from grampus.consensus.health.cluster_clock import FRESH_MS, ClusterClock
 from grampus.consensus.health.peer_vitals import PeerVitals
 from grampus.domain.health.disks import DiskSpace
+from grampus.domain.health.upkeep import UpkeepReport
 from grampus.protocol import HELLO_FRAME, Message, Stamp, Vitals, Welcome
 from grampus.rpc.wire.codec import Codec, OneWay
 from grampus.scheduler.trusted_clock import TrustedClock
@@ -121,3 +123,9 @@ def test_the_largest_welcome_fits_its_frame():
     stamp = Stamp(LARGE, LARGE)
     welcome = Welcome(1, "n" * 255, "c" * 64, 11, True, stamp, "", 0, LARGE, LARGE, vitals)
     assert len(Codec(Message).encode(OneWay(0, welcome))) <= HELLO_FRAME
+
+
+def test_the_vitals_of_a_welcome_leave_out_the_list_of_backups():
+    vitals = PeerVitals(1, SystemClock())
+    vitals.upkeep = lambda start: UpkeepReport()
+    assert (vitals.own().upkeep, vitals.upkeep_of(1)) == (None, UpkeepReport())

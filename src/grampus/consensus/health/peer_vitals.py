@@ -53,14 +53,14 @@ class PeerVitals:
         self._commits: dict[int, deque[int]] = {}
         self._stops: dict[int, tuple[int, Stopping]] = {}
 
-    def own(self, start: str = "") -> Vitals:
+    def own(self, start: str | None = None) -> Vitals:
+        """Without `start` it leaves out `upkeep`, which wouldn't fit into a `Welcome`."""
+        upkeep = None if start is None else self.upkeep(start)
         now, clocks = self.clock.share()
         replica = self.replica
         applied, sync_ms = (replica.applied_index, replica.sync_ms) if replica else (0, None)
         is_outvoted, vouches = self.clock.is_outvoted, self.clock.vouches()
-        return Vitals(
-            now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, self.upkeep(start)
-        )
+        return Vitals(now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, upkeep)
 
     def set_peers(self, peers: Collection[int]) -> None:
         self.clock.set_peers(peers)
@@ -109,8 +109,11 @@ class PeerVitals:
             stopped_ms=now - stopped_at,
         )
 
+    def is_heard(self, id: int) -> bool:
+        return self._fresh(id) is not None
+
     def upkeep_of(self, id: int) -> UpkeepReport | None:
-        vitals = self.own() if id == self._id else self._fresh(id)
+        vitals = self.own("") if id == self._id else self._fresh(id)
         return None if vitals is None else vitals.upkeep
 
     def _fresh(self, peer: int) -> Vitals | None:

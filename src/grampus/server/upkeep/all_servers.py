@@ -38,7 +38,7 @@ class AllServers:
         vitals = self._peers.vitals
         if id == self._replica.id:
             return vitals.upkeep(start)
-        if vitals.upkeep_of(id) is None:
+        if not vitals.is_heard(id):
             return None
         try:
             answer = await self._peers.request(id, GetVitals(start), TIMEOUT_S)
