@@ -111,6 +111,8 @@ class SimServer:
         #: The newest apply version that the running program supports.
         self.program_version = machine.program_version
         self.replica: RaftReplica | None = None
+        #: It outlasts `replica`, because a server that is stopping still connects to its peers.
+        self._last_replica: RaftReplica | None = None
         self.ledger: Ledger | None = None
         #: Highest index that was seen as applied. It must never decrease.
         self.newest_applied = 0
@@ -275,7 +277,7 @@ class SimServer:
         keys: ClusterServer,
         duplicate_detector: DuplicateDetector,
     ) -> None:
-        self.replica = replica
+        self.replica = self._last_replica = replica
         self.membership = MembershipController(
             replica, peers, self.machine.member, CLUSTER, HISTORY,
             apply_version=lambda: ledger.apply_version, newest=self.program_version,
@@ -330,7 +332,7 @@ class SimServer:
                     task.cancel()
 
     def _hello(self, lane: str) -> Hello:
-        member, replica = self.machine.member, self.replica
+        member, replica = self.machine.member, self._last_replica
         return Hello(
             PROTOCOL_VERSION, lane, "server", member.name, CLUSTER, "secret", HISTORY, member.id,
             member, self.program_version, stamp=self._rollback_detector.newest_stamp,
