@@ -1,5 +1,5 @@
 """A process that writes to a file while it holds a lock of the cluster, as a user's program would:
-`python -m tests.acceptance.lock_holder FOLDER NAME TOKEN_FILE SERVERS FILE`.
+`python -m tests.acceptance.lock_holder FOLDER NAME TOKEN_FILE SERVERS FILE TTL_MS`.
 
 Rule: right before each write it asks whether its session lives. A line of the file is the name and
 the fencing token; a line of stdout is what became of it. A lost session is followed by a new one.
@@ -42,7 +42,7 @@ async def hold(session: HeldSession, name: str, file: int) -> None:
     print("over", session.session, flush=True)
 
 
-async def main(path: Path, name: str, shown: str, servers: str, store: Path) -> None:
+async def main(path: Path, name: str, shown: str, servers: str, store: Path, ttl: int) -> None:
     addresses = [host_and_port(server) for server in servers.split(",")]
     file = os.open(store, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
     place = DataFolder.open(path, machine="", entropy=os.urandom(ENTROPY), parts=WORKER_PARTS)
@@ -54,12 +54,13 @@ async def main(path: Path, name: str, shown: str, servers: str, store: Path) -> 
             )
             while True:
                 try:
-                    await hold(await client.open_session(name, TTL), name, file)
+                    await hold(await client.open_session(name, ttl), name, file)
                 except GrampusError as error:
                     print("error", error, flush=True)
                     await asyncio.sleep(PACE)
 
 
 if __name__ == "__main__":
-    folder, name, token, servers, store = sys.argv[1:]
-    asyncio.run(main(Path(folder), name, Path(token).read_text().strip(), servers, Path(store)))
+    folder, name, token, servers, store, ttl = sys.argv[1:]
+    shown = Path(token).read_text().strip()
+    asyncio.run(main(Path(folder), name, shown, servers, Path(store), int(ttl)))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.domain.run import RunState
 from grampus.errors import NoQuorum
 from grampus.processes.exit_timer import STOP_TIMEOUT_S
@@ -118,7 +119,7 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another(ward: Ward) -> None:
             _says_itself(ward, old, others)
         time.sleep(max(0.0, begun + HANG - time.monotonic()))
         gap = written.gap(begun)
-        assert gap < SOON, f"nothing was written for {gap:.1f} s"
+        assert gap < MAX_BUSY_S + SOON, f"nothing was written for {gap:.1f} s"
         ward.heal(old)
         healed = time.monotonic()
         ward.settled(3)

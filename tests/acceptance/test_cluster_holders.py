@@ -28,7 +28,8 @@ BOOT = Path("/proc/sys/kernel/random/boot_id")
 class Holders:
     """Processes of `lock_holder`, and the file to which they write."""
 
-    def __init__(self, ground: Ground, addresses: list[str]) -> None:
+    def __init__(self, ground: Ground, addresses: list[str], ttl: int) -> None:
+        self._ttl = ttl
         self._ground = ground
         self._addresses = ",".join(addresses)
         self.store = ground.folder / "store"
@@ -41,7 +42,7 @@ class Holders:
         folder = self._ground.folder / name
         command = [
             sys.executable, "-m", "tests.acceptance.lock_holder", str(folder), name, str(token),
-            self._addresses, str(self.store),
+            self._addresses, str(self.store), str(self._ttl),
         ]  # fmt: skip
         self.running[name] = Node(self._ground, command, log=f"{name}.log")
         self.running[name].ready(pattern=r"session \d+\n")
@@ -80,9 +81,9 @@ class Holders:
 
 @contextmanager
 def two_holders(
-    ground: Ground, addresses: list[str], tokens: list[Path | str]
+    ground: Ground, addresses: list[str], tokens: list[Path | str], ttl: int = TTL
 ) -> Iterator[Holders]:
-    holders = Holders(ground, addresses)
+    holders = Holders(ground, addresses, ttl)
     try:
         for name, token in zip(("h1", "h2"), tokens, strict=True):
             holders.start(name, token)
@@ -117,13 +118,14 @@ def test_a_lock_goes_on_to_the_next_when_its_holder_stands_still_and_not_with_th
         ground.grow()
         addresses = [node_address("127.0.0.1", port) for port in ground.ports.values()]
         tokens: list[Path | str] = [ground.token("worker"), ground.token("worker")]
-        with two_holders(ground, addresses, tokens) as holders:
+        ttl = 10_000  # The default, which has to outlast the wait for a frozen leader.
+        with two_holders(ground, addresses, tokens, ttl) as holders:
             before = holders.holder()
             old = ground.leader()
             ground.hold(old)
             new = ground.leader(among=ground.others(old))
             # So long that every session that only the old leader knew to live would be over.
-            _after(holders, 2 * TTL / 1000)
+            _after(holders, (ttl + TTL) / 1000)
             ground.go_on(old)
             _after(holders, TTL / 1000)
             assert new != old

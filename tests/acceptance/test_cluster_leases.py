@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.domain.run import AttemptState, RunState
 from grampus.sdk.answers import Attempt
 from grampus.sdk.client import Client
@@ -131,7 +132,8 @@ def test_an_attempt_that_is_dead_is_lost_in_bounded_time_under_the_next_leader(
             assert second.worker == "w2"
             # The next leader begins to count anew: it does not know what the old one has heard.
             assert LEASE < lost - dead
-            assert lost - changed < LEASE + CHANGE, f"it took {lost - changed:.1f} s"
+            waited = MAX_BUSY_S if how == "hold" else 0
+            assert lost - changed < LEASE + CHANGE + waited, f"it took {lost - changed:.1f} s"
             assert others.wait(town.run, timeout=30).state is RunState.SUCCEEDED
         if how == "hold":
             # It wakes with the belief that it leads, and that it may give the attempt up.

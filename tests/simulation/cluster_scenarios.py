@@ -59,6 +59,12 @@ class ReadFromALateFollower(ScriptedCluster):
         self.wait(1)
 
 
+class FrozenLeader(ScriptedCluster):
+    def script(self, leader, *_):
+        leader.loop.stopped_until = self.world.time + 60
+        self.wait(10)
+
+
 class RestartsBetweenChangesOfMembers(ScriptedCluster):
     """raft-rs keeps ids in hash sets, whose order depends on how large they once were."""
 

@@ -62,10 +62,9 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another_and_comes_back(tmp_pat
         world.run(world.time + 1.0)
         begun = world.time
         old.loop.threads_hang_until = begun + 30.0
-        within(cluster, 2.0, lambda: cluster.leader() in (one, other))
+        within(cluster, HANGING_S + 2.0, lambda: cluster.leader() in (one, other))
         later = calm_writer(cluster, one, b"later")
         within(cluster, 1.0, lambda: Written in map(type, later.since(begun)))
-        world.run(begun + HANGING_S + 0.5)
         assert old.replica is not None
         assert not old.replica.is_leader, "it still says that it leads"
         # A request to this server is now refused at once.
@@ -117,7 +116,7 @@ def test_a_disk_that_never_answers_costs_nothing_that_was_acknowledged(tmp_path:
         world.run(world.time + 1.0)
         old.loop.threads_hang_until = world.time + 1e6
         first = calm_writer(cluster, old, b"old")
-        within(cluster, 2.0, lambda: cluster.leader() in (one, other))
+        within(cluster, HANGING_S + 2.0, lambda: cluster.leader() in (one, other))
         writer = calm_writer(cluster, one, b"one")
         world.run(world.time + 60.0, lambda: cluster.check_invariants())
         assert isinstance(writer.outcomes[-1][2], Written)

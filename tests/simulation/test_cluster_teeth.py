@@ -172,6 +172,11 @@ def reads_before_it_has_applied(patch: Patch) -> None:
     patch.setattr("grampus.consensus.raft.read_index.ReadIndexRounds.wait_until_applied", at_once)
 
 
+@bug(scenarios.FrozenLeader)
+def waits_for_a_busy_peer_without_a_limit(patch: Patch) -> None:
+    patch.setattr("grampus.consensus.raft.busy_peers.MAX_BUSY_S", float("inf"))
+
+
 # -- what must be the same everywhere -----------------------------------------------------------
 
 

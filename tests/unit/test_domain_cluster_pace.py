@@ -2,14 +2,14 @@
 
 import pytest
 
-from grampus.consensus.raft.tick_divider import TickDivider
+from grampus.consensus.raft.busy_peers import SILENT_S
 from grampus.domain.cluster.lease import DEFAULT_LEASE_MS, MIN_LEASE_MS, fence_of
-from grampus.domain.cluster.pace import SMALL_CLUSTER, WorkerPace, barrier_gap_s, patience
+from grampus.domain.cluster.pace import MAX_BUSY_S, SMALL_CLUSTER, WorkerPace, barrier_gap_s
 from grampus.scheduler.core.leases import UNREACHABLE_AFTER_MS
 from grampus.scheduler.workers.unreachable_workers import SILENCE_TIMEOUT_MS
 
 SIZES = [21, 60, 100, 300, 1_000, 10_000]
-#: The longest election timeout of a small cluster.
+#: The longest election timeout.
 ELECTION_S = 1.0
 
 
@@ -40,8 +40,8 @@ def test_a_worker_replaces_a_leader_that_hangs_before_its_attempts_end(workers, 
     pace = pace_of(workers, failures=20)
     waits = pace.ping_interval(lease) + pace.response_timeout(lease) + pace.spread(lease)
     assert waits + ELECTION_S < fence_of(lease).term / 1000
-    # The longer election of a large cluster runs while the worker waits for its response.
-    waits = pace.ping_interval(lease) + patience(workers) * ELECTION_S + pace.spread(lease)
+    # The servers wait for a frozen leader while the worker waits for its response.
+    waits = pace.ping_interval(lease) + MAX_BUSY_S - SILENT_S + ELECTION_S + pace.spread(lease)
     assert waits < fence_of(lease).term / 1000
 
 
@@ -76,10 +76,6 @@ def test_workers_with_attempts_return_before_the_others():
     assert pace_of(SMALL_CLUSTER).return_window(None) == (0, 0)
 
 
-def test_only_servers_with_many_workers_wait_longer_for_each_other():
-    assert [patience(n) for n in (0, 100, 101, 201, 10_000)] == [1, 1, 2, 3, 3]
-
-
 @pytest.mark.parametrize("workers", [2, 30])
 def test_a_worker_waits_longer_while_responses_are_slow(workers):
     pace = pace_of(workers)
@@ -108,19 +104,6 @@ def test_a_quick_connection_ends_the_longer_waits():
     assert pace.response_timeout(None) == 4.5
     pace.on_connected(0.02)
     assert pace.response_timeout(None) == 1.5
-
-
-def test_a_server_is_patient_only_while_many_of_its_ticks_are_late():
-    divider = TickDivider()
-    divider.on_woken(late_s=60)
-    assert divider.patience() == 1
-    for late_s in [0.05, 0] * 50:
-        divider.on_woken(late_s)
-    assert [divider.on_tick() for _ in range(3)] == [False, False, True]
-    assert divider.needs_heartbeat(0)
-    for _ in range(50):
-        divider.on_woken(0.01)
-    assert divider.patience() == 1
 
 
 def test_each_failure_doubles_the_timeout_in_a_large_cluster():

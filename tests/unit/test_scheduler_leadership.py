@@ -359,3 +359,14 @@ def test_keep_alives_wait_for_apply_only_until_the_leadership_has_begun(tmp_path
         assert not await stage.leadership.confirm_leadership()
 
     play(tmp_path, scenario)
+
+
+def test_a_registration_waits_for_the_successor_of_a_silent_leader(tmp_path: Path) -> None:
+    async def scenario(stage: Stage) -> None:
+        async def win_the_election() -> None:
+            stage.replica.lead()
+
+        stage.leadership.wait_out_doubt = win_the_election
+        assert await stage.leadership.wait_open()
+
+    play(tmp_path, scenario)

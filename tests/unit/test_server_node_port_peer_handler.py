@@ -81,7 +81,7 @@ class Replica:
     def step(self, messages: list[bytes]) -> None:
         self.stepped += messages
 
-    def on_peer_heard(self, peer: int, keen: bool) -> None:
+    def on_peer_heard(self, peer: int, messages: list[bytes], keen: bool) -> None:
         return
 
     def add_contact(self, member: Member) -> None:

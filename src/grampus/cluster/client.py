@@ -215,6 +215,10 @@ class ClusterClient:
     #: Its name in the first release.
     ask_in_session = request_in_session
 
+    def set_leader(self, leader: Address) -> None:
+        """Names the leader, if the caller knows it before this client does."""
+        self._transport.route.set_leader(leader)
+
     async def keep_alive(self, session: int, within: float) -> None:
         """Sends a keep-alive for a session. See `ServerTransport.keep_alive`."""
         await self._transport.keep_alive(session, within)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 
-#: Seconds after which a sync counts as hanging. The others have elected another leader by then.
+#: Seconds after which a sync counts as hanging. The others then stop waiting for this server.
 HANGING_S = 2.0
 #: Seconds after which a sync counts as slow.
 SLOW_SYNC_S = 0.5

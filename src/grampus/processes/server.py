@@ -216,8 +216,7 @@ class ClusterNode:
         peers.vitals.upkeep = self._upkeep.report
         services.health.sources.append(self._all_upkeep.conditions)
         self._node_port = self._make_node_port()
-        replica.set_patience(self._node_port.patience)
-        services.leadership.is_starved = lambda: replica.is_starved
+        services.leadership.wait_out_doubt = replica.wait_out_doubt
         self._keep_alives = KeepAliveForwarder(
             keys, replica, identity, group, None if encryption is None else encryption.nodes
         )

@@ -18,6 +18,7 @@ import asyncio
 import logging
 import ssl
 from collections.abc import Callable
+from math import inf
 from typing import Generic, Protocol, TypeVar
 
 from grampus.errors import (
@@ -25,7 +26,7 @@ from grampus.errors import (
     ProtocolError,
 )
 from grampus.rpc.address import address
-from grampus.rpc.limits import Limits, retransmissions, set_socket_options
+from grampus.rpc.limits import Limits, retransmissions, set_socket_options, since_ack_s
 from grampus.rpc.subject import Subject
 from grampus.rpc.tls_errors import tls_fault
 from grampus.rpc.wire.calls import Calls, ConnectionLost
@@ -162,6 +163,12 @@ class Connection(asyncio.Protocol, Generic[M]):
         """See `limits.retransmissions`."""
         sock = None if self._transport is None else self._transport.get_extra_info("socket")
         return 0 if sock is None else retransmissions(sock)
+
+    @property
+    def since_ack_s(self) -> float:
+        """See `limits.since_ack_s`. It is infinite once the socket is closed."""
+        sock = None if self._transport is None else self._transport.get_extra_info("socket")
+        return inf if sock is None else since_ack_s(sock)
 
     def send(self, message: M, *, at_once: bool = False) -> None:
         """Sends a one-way message, without any guarantee. Does nothing on a closed connection: the

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import socket
+import struct
 
 from msgspec import Struct
 
 from grampus.system.dead_peers import NODE_SILENCE_S, probe_when_idle
+
+#: `struct tcp_info` up to its field `last_ack_recv`, which is in ms.
+LAST_ACK = struct.Struct("=56xI")
 
 
 class Limits(Struct, frozen=True):
@@ -38,3 +42,13 @@ def retransmissions(sock: socket.socket) -> int:
         return sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 3)[2]  # tcpi_retransmits
     except OSError:
         return 0
+
+
+def since_ack_s(sock: socket.socket) -> float:
+    """Returns the seconds since the other machine last acknowledged anything. If the kernel doesn't
+    say, it returns 0, so the machine counts as alive."""
+    try:
+        info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, LAST_ACK.size)
+        return float(LAST_ACK.unpack(info)[0]) / 1000
+    except (OSError, struct.error):
+        return 0.0

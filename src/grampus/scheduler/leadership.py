@@ -14,12 +14,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from typing import Any, Protocol
 
 from grampus.clock import Clock
 from grampus.consensus.interfaces import Replica, Stopped
-from grampus.domain.cluster.pace import MAX_PATIENCE, barrier_gap_s, patience
+from grampus.domain.cluster.pace import barrier_gap_s
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded, first_error
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import BeginLeadership, Command, Refusal
@@ -82,12 +82,10 @@ class Leadership:
         self._background_tasks = background_tasks
         self._driver: SchedulerDriver | None = None
         self._services: Sequence[LeaderService] = ()
-        #: Set by the owner in a cluster. Returns True while this server lacks processor time.
-        self.is_starved: Callable[[], bool] = lambda: False
+        #: Set by the owner in a cluster: see `RaftReplica.wait_out_doubt`.
+        self.wait_out_doubt: Callable[[], Awaitable[None]] | None = None
         self._barrier = SharedBarrier(
-            self._ask_majority,
-            lambda: barrier_gap_s(self._count_workers()),
-            lambda: MAX_PATIENCE if self.is_starved() else patience(self._count_workers()),
+            self._ask_majority, lambda: barrier_gap_s(self._count_workers())
         )
         #: Set while the scheduler accepts inputs, and so while workers can register.
         self._open = asyncio.Event()
@@ -114,6 +112,9 @@ class Leadership:
     async def wait_open(self) -> bool:
         """Returns `is_open`, but waits for the end of an election, and for a leadership that is
         about to begin here."""
+        if self.wait_out_doubt is not None:
+            # A worker that is sent back to a frozen leader would use up its leases there.
+            await self.wait_out_doubt()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(ELECTION_TIMEOUT_S):
                 await self._replica.wait_for_leader()

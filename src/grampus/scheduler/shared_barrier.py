@@ -12,10 +12,11 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable
 
+from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.errors import GrampusError, NoQuorum
 
-#: How long one barrier may take, in seconds.
-BARRIER_TIMEOUT_S = 1.0
+#: How long one barrier may take, in seconds. It fails sooner if this server stops leading.
+BARRIER_TIMEOUT_S = MAX_BUSY_S
 
 
 class SharedBarrier:
@@ -23,11 +24,8 @@ class SharedBarrier:
         self,
         barrier: Callable[[], Awaitable[None]],
         gap_s: Callable[[], float] = float,
-        patience: Callable[[], int] = lambda: 1,
     ) -> None:
-        """`gap_s` returns the least time between the starts of two barriers, in seconds, and
-        `patience` the factor for BARRIER_TIMEOUT_S."""
-        self._patience = patience
+        """`gap_s` returns the least time between the starts of two barriers, in seconds."""
         self._barrier = barrier
         self._gap_s = gap_s
         #: Set at the end of the barrier that runs or is about to; None if there is none.
@@ -62,7 +60,7 @@ class SharedBarrier:
         self._started, self._started_at = self._started + 1, loop.time()
         passed = False
         try:
-            async with asyncio.timeout(BARRIER_TIMEOUT_S * self._patience()):
+            async with asyncio.timeout(BARRIER_TIMEOUT_S):
                 await self._barrier()
             passed = True
         except (GrampusError, TimeoutError):

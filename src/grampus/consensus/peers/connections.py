@@ -10,6 +10,7 @@ import asyncio
 import os
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from math import inf
 from pathlib import Path
 
 from grampus.clock import Clock, SystemClock
@@ -164,6 +165,10 @@ class Peers:
             # If two processes run under one id, messages of the refused one must not arrive.
             return False
         return link.send(messages, expects_commits)
+
+    def probe(self, to: int, expects_commits: bool) -> float:
+        link = self._links.get(to)
+        return inf if link is None else link.probe(expects_commits)
 
     def send_disk_report(self, report_ms: int, expects_commits: bool) -> None:
         for link in self._links.values():

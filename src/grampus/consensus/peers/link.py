@@ -11,6 +11,7 @@ import contextlib
 import logging
 import random
 from collections.abc import Callable, Sequence
+from math import inf
 
 from msgspec.structs import replace
 
@@ -154,6 +155,17 @@ class PeerLink:
         # The event loop may wait for a sync next, and could not write the messages meanwhile.
         connection.flush()
         return left >= 0 or len(messages) == 1
+
+    def probe(self, expects_commits: bool) -> float:
+        """See `PeerTransport.probe`. It uses both lanes, because a peer that doesn't read stops
+        acknowledging a lane once its buffer is full."""
+        since_ack_s = inf
+        for lane in (self.control, self.bulk):
+            if lane is not None and not lane.closed:
+                if lane.writable:
+                    lane.send(RaftMessages([], expects_commits), at_once=True)
+                since_ack_s = min(since_ack_s, lane.since_ack_s)
+        return since_ack_s
 
     def send_disk_report(self, report_ms: int, expects_commits: bool) -> None:
         control = self.control

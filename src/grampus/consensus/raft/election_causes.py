@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.consensus.raft.state import ROLE_CANDIDATE, ROLE_FOLLOWER, ROLE_LEADER
+from grampus.domain.cluster.pace import MAX_BUSY_S
 
 
 class Before(NamedTuple):
@@ -15,6 +16,10 @@ class Before(NamedTuple):
     leader: str
     #: Whether no process listens at the leader's address.
     is_leader_gone: bool
+    #: Whether the leader has itself asked for votes.
+    has_resigned: bool
+    #: Whether it has reported that its disk hangs or is slow.
+    has_bad_disk: bool
     #: Seconds since the leader's last message.
     silence_s: float
 
@@ -33,6 +38,12 @@ def explain_change(before: Before, role: int, has_new_term: bool) -> str:
         cause = f"the process of server {before.leader} has ended"
     elif role == ROLE_CANDIDATE:  # Only a handover skips the pre-vote.
         cause = f"server {before.leader} is handing over to it"
+    elif before.has_resigned:
+        cause = f"server {before.leader} has stopped leading"
     else:
         cause = f"server {before.leader} has been silent for {before.silence_s:.1f} s"
+        if before.has_bad_disk:
+            cause += ", and is waiting for its disk"
+        elif before.silence_s >= MAX_BUSY_S:
+            cause += ", which is too long even for a busy server"
     return f"this server asks for votes: {cause}"

@@ -17,6 +17,7 @@ from grampus.consensus.raft.read_index import ReadIndexRounds
 from grampus.consensus.raft.ready_loop import TICK_MS, ReadyLoop
 from grampus.consensus.raft.state import ReplicaState
 from grampus.consensus.raft.transport import PeerTransport
+from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.errors import NoQuorum, NotLeader, OutcomeUnknown, Overloaded
 
 #: Maximum seconds for a proposal or a read barrier.
@@ -24,7 +25,7 @@ TIMEOUT_S = 10.0
 #: Seconds that requests wait for an election, counted from the moment when the leader was lost.
 #: After that time, a server without a majority refuses requests immediately.
 NO_LEADER_TIMEOUT_S = 2.0
-#: Seconds after which a read index request is repeated.
+#: Seconds after which a read index request is first repeated. Later tries get longer.
 READ_ROUND_TIMEOUT_S = 1.0
 #: Maximum bytes of commands in one message to the leader.
 MAX_MESSAGE_BYTES = 4 * 1024 * 1024
@@ -125,11 +126,12 @@ class ProposalForwarder:
 
     async def read_barrier(self) -> None:
         """See `Replica.read_barrier`."""
-        deadline = self._loop.time() + TIMEOUT_S
+        began = self._loop.time()
+        deadline = began + TIMEOUT_S
         while True:
             leader = await self._wait_for_leader(deadline)
             try:
-                within = READ_ROUND_TIMEOUT_S * self._ready_loop.divider.patience()
+                within = min(READ_ROUND_TIMEOUT_S + self._loop.time() - began, MAX_BUSY_S)
                 round_deadline = min(deadline, self._loop.time() + within)
                 async with asyncio.timeout_at(round_deadline):
                     if leader == self._state.id:
@@ -177,11 +179,15 @@ class ProposalForwarder:
             if reason := state.removal_reason():
                 # No server accepts requests from a removed one.
                 raise NoQuorum(f"{reason}; until then, ask another server")
-            if leader := state.leader_id:
+            if state.doubts_leader:
+                # If it never came back, the outcome of a proposal would be unknown.
+                if self._loop.time() >= deadline:
+                    raise NoQuorum("the leader does not respond: try again")
+            elif leader := state.leader_id:
                 return leader
-            if state.log_hangs:
+            elif state.log_hangs:
                 raise NoQuorum("the disk of this server does not respond: ask another server")
-            if self._loop.time() >= min(deadline, state.leader_since + NO_LEADER_TIMEOUT_S):
+            elif self._loop.time() >= min(deadline, state.leader_since + NO_LEADER_TIMEOUT_S):
                 voters = len(state.members.voters)
                 raise NoQuorum(f"there is no leader: a majority of {voters} servers is needed")
             await self._wait_before_retry()

@@ -35,16 +35,15 @@ class ReadIndexRounds:
         self._waiting.append(future)
         return future
 
-    def start_round(self, read_index: Callable[[bytes], bool]) -> bool:
+    def start_round(self, read_index: Callable[[bytes], bool]) -> None:
         """Starts a round for all waiting requests. They continue to wait if `read_index` returns
-        False, or `MAX_ROUNDS` is reached. Returns True if a round has started."""
+        False, or `MAX_ROUNDS` is reached."""
         self._waiting = [future for future in self._waiting if not future.done()]
         if not self._waiting or len(self._rounds) >= MAX_ROUNDS:
-            return False
+            return
         context = self.new_context()
-        if started := read_index(context):
+        if read_index(context):
             self._rounds[context], self._waiting = self._waiting, []
-        return started
 
     def new_context(self) -> bytes:
         """Returns the context for a round. None may be used twice: a late answer to the first round

@@ -25,6 +25,7 @@ from grampus.consensus.log_limits import IsLight, LogLimits
 from grampus.consensus.members import Conf, Members
 from grampus.consensus.raft.applier import Applier, Committed
 from grampus.consensus.raft.async_log import AsyncLog
+from grampus.consensus.raft.busy_peers import BusyPeers, asks_for_pre_votes
 from grampus.consensus.raft.commit_notifier import CommitNotifier
 from grampus.consensus.raft.election_causes import Before, explain_change
 from grampus.consensus.raft.log_disk_monitor import LogDiskMonitor
@@ -34,10 +35,11 @@ from grampus.consensus.raft.peer_activity import PeerActivity, PeerProgress
 from grampus.consensus.raft.proposals import Proposals
 from grampus.consensus.raft.read_index import ReadIndexRounds
 from grampus.consensus.raft.snapshots import SnapshotInstalled, SnapshotReceiver, SnapshotSender
-from grampus.consensus.raft.state import ROLE_LEADER, ReplicaState
-from grampus.consensus.raft.tick_divider import TickDivider
+from grampus.consensus.raft.stalls import Stalls
+from grampus.consensus.raft.state import ROLE_CANDIDATE, ROLE_LEADER, ReplicaState
 from grampus.consensus.raft.transport import PeerTransport
-from grampus.consensus.slow_disk import PeerDisks
+from grampus.consensus.slow_disk import SLOW_SYNC_S, PeerDisks
+from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.errors import GrampusError, NoQuorum, NotLeader, Overloaded, Refused
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import Entry, HardState
@@ -51,6 +53,8 @@ TICK_MS = 50
 #: Milliseconds of a tick while there is certainly no leader, and number of such ticks, which is
 #: enough for one election. If the votes take longer than that, the normal ticks follow.
 HURRIED_TICK_MS, HURRIED_TICKS = 10, 2 * MAX_ELECTION_TICKS
+#: A leader whose ticks are skipped or late sends a heartbeat after this many seconds.
+HEARTBEAT_GAP_S = 0.12
 #: Type of a message that carries a snapshot, as raft-rs numbers it.
 MESSAGE_SNAPSHOT = 7
 #: Maximum bytes of received messages that wait for the node. Further ones are dropped; Raft repeats
@@ -125,7 +129,12 @@ class ReadyLoop:
         self._ticks = 0
         self._next_tick = inf
         self._ticks_since_peer_check = 0
-        self.divider = TickDivider()
+        self.stalls = Stalls()
+        self._busy_peers = BusyPeers(state.id, self._probe)
+        #: Loop time of the last tick that raft-rs got, or of the last heartbeat in place of one.
+        self._paced_at = -inf
+        #: Whether the leader's last message has asked for pre-votes.
+        self._has_leader_resigned = False
         #: Number of ticks that will still be short.
         self._hurried_ticks = 0
         self._inbox: list[bytes] = []
@@ -178,7 +187,7 @@ class ReadyLoop:
             self._ticks += 1
             self._wake.set()
             now = self._loop.time()
-            self.divider.on_woken(now - due)
+            self.stalls.on_tick(now - due)
             if now - due > TICK_MS / 1000:
                 self._state.log_disk.on_delay(due, now)
             if self._ledger_progress.has_advanced():
@@ -198,12 +207,20 @@ class ReadyLoop:
             state.notify_changed()
         elif not reachable or state.raft_leader:
             return
-        self._hurried_ticks = HURRIED_TICKS * self.divider.patience()
+        self._hurried_ticks = HURRIED_TICKS
 
-    def on_leader_back(self) -> None:
-        """Handles a message of the leader after no process had listened at its address."""
-        self._state.leader_gone = False
-        self._state.notify_changed()
+    def on_heard(self, peer: int, message: bytes) -> None:
+        """Handles the arrival of a peer's newest Raft message."""
+        state, now = self._state, self._loop.time()
+        if asks_for_pre_votes(message):
+            self._busy_peers.forget(peer)
+            if peer == state.raft_leader:
+                self._has_leader_resigned = True
+            return
+        self._busy_peers.on_heard(peer, now)
+        if peer == state.raft_leader:
+            self._has_leader_resigned = False
+            state.on_leader_heard()
 
     # --- the loop
 
@@ -239,12 +256,7 @@ class ReadyLoop:
         node = self.node
         if self._ticks:
             self._ticks = 0
-            if self.divider.on_tick():
-                node.tick()
-            if self._state.role == ROLE_LEADER and self.divider.needs_heartbeat(self._loop.time()):
-                # A round that serves no barrier is only a heartbeat.
-                node.read_index(self._read_rounds.new_context())
-                self.divider.on_heartbeat(self._loop.time())
+            self._tick()
             self._ticks_since_peer_check += 1
             if self._ticks_since_peer_check >= PEER_CHECK_TICKS:
                 self._check_peers()
@@ -257,8 +269,39 @@ class ReadyLoop:
                 self._call_node(call)
         if self._state.role == ROLE_LEADER:
             self._propose_waiting()
-            if self._read_rounds.start_round(node.read_index):
-                self.divider.on_heartbeat(self._loop.time())
+            self._read_rounds.start_round(node.read_index)
+
+    def _tick(self) -> None:
+        """Gives raft-rs a tick, unless this server waits for a busy peer."""
+        now = self._loop.time()
+        waits = self._waits_for_busy_peers(now)
+        if self._state.role == ROLE_LEADER and now - self._paced_at >= HEARTBEAT_GAP_S:
+            self._paced_at = now
+            # A round that serves no barrier is only a heartbeat. Before its first commit, a leader
+            # can't start one, and needs the tick.
+            if not self.node.read_index(self._read_rounds.new_context()):
+                waits = False
+        if not waits:
+            self._paced_at = now
+            self.node.tick()
+
+    def _waits_for_busy_peers(self, now: float) -> bool:
+        state, peers = self._state, self._busy_peers
+        peers.on_tick(now)
+        if state.role == ROLE_LEADER:
+            return peers.leader_waits(state.members)
+        if state.role == ROLE_CANDIDATE:
+            return peers.candidate_waits(state.members)
+        return peers.follower_waits(state.leader_id)
+
+    def _probe(self, peer: int) -> float:
+        """Like `PeerTransport.probe`, but a peer that reports a bad disk isn't worth the wait."""
+        if self._has_bad_disk(peer):
+            return inf
+        return self._transport.probe(peer, self._expects_commits())
+
+    def _has_bad_disk(self, peer: int) -> bool:
+        return self.peer_disks.current(self._loop.time()).get(peer, 0) >= 1000 * SLOW_SYNC_S
 
     def _call_node(self, call: Callable[[], None]) -> None:
         """Runs a queued call. raft-rs may refuse it if the state has changed since it was
@@ -400,7 +443,14 @@ class ReadyLoop:
     def _on_role_change(self, leader: int, role: int) -> None:
         state = self._state
         was_leader = state.role == ROLE_LEADER
+        if was_leader and state.hard_state.term == state.led_term:
+            # Its early pre-vote tells the followers that it has given up, and isn't just busy.
+            self._hurried_ticks = MAX_ELECTION_TICKS
+        elif not was_leader and state.raft_leader and state.leader_silence_s >= MAX_BUSY_S:
+            # After so long a wait, leases have no time for a slow retry of a split vote.
+            self._hurried_ticks = HURRIED_TICKS
         self._note_election(leader, role)
+        self._busy_peers.on_role_change()
         if leader != state.raft_leader:
             state.leader_changes += bool(leader)
             state.leader_since = self._loop.time()
@@ -421,7 +471,15 @@ class ReadyLoop:
     def _note_election(self, leader: int, role: int) -> None:
         state, now = self._state, self._loop.time()
         name = self._name(state.raft_leader) if state.raft_leader else ""
-        before = Before(state.role, name, state.leader_gone, now - state.leader_heard_at)
+        before = Before(
+            role=state.role,
+            leader=name,
+            is_leader_gone=state.leader_gone,
+            has_resigned=self._has_leader_resigned,
+            has_bad_disk=self._has_bad_disk(state.raft_leader),
+            silence_s=state.leader_silence_s,
+        )
+        self._has_leader_resigned = False
         has_new_term = state.hard_state.term > state.led_term
         if explanation := explain_change(before, role, has_new_term):
             log.info("%s", explanation)
@@ -464,7 +522,8 @@ class ReadyLoop:
             self.snapshots.check_peers(False, {}, applied, now)
             return
         status = self.node.status()
-        self.peers = self._peer_activity.update(now, status["peers"])
+        # Peers have nothing to answer while this server is held up, so that time doesn't count.
+        self.peers = self._peer_activity.update(now - self.stalls.total_s, status["peers"])
         wanted = status["snapshot_wanted_by"] != 0
         for peer in self.snapshots.check_peers(wanted, self.peers, applied, now):
             self.node.report_snapshot(peer, False)

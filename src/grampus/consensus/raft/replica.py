@@ -182,14 +182,14 @@ class RaftReplica:
     async def confirm_leadership(self) -> None:
         await self._forwarder.read_index()
 
-    def set_patience(self, patience: Callable[[], int]) -> None:
-        """`patience` returns the factor by which timeouts are longer: see `tick_divider`."""
-        self._ready_loop.divider.patience_for_workers = patience
+    async def wait_out_doubt(self) -> None:
+        """If the leader is silent, waits a few seconds until it is back or an election begins."""
+        await self._state.wait_out_doubt()
 
     @property
     def is_starved(self) -> bool:
         """Whether this server lacks processor time."""
-        return self._ready_loop.divider.is_starved
+        return self._ready_loop.stalls.is_starved
 
     def subscribe(self, listener: Listener) -> None:
         self._ready_loop.listeners.append(listener)
@@ -352,13 +352,11 @@ class RaftReplica:
         many."""
         self._ready_loop.step(messages)
 
-    def on_peer_heard(self, peer: int, expects_commits: bool) -> None:
-        """Handles a message of a peer. `expects_commits` is sent beside the Raft messages, and is
-        True while a client of the peer waits for the next commit."""
-        if peer == self._state.leader_id:
-            self._state.leader_heard_at = self._loop.time()
-        elif self._state.leader_gone and peer == self._state.raft_leader:
-            self._ready_loop.on_leader_back()
+    def on_peer_heard(self, peer: int, messages: list[bytes], expects_commits: bool) -> None:
+        """Handles a frame of a peer, which has no messages if it is a probe or a disk report.
+        `expects_commits` is True while a client of the peer waits for the next commit."""
+        if messages:
+            self._ready_loop.on_heard(peer, messages[-1])
         self._ready_loop.commit_notifier.on_peer_heard(peer, expects_commits)
 
     def on_disk_report(self, peer: int, report_ms: int) -> None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections import deque
 
 from grampus.consensus.interfaces import Stopped, error_text
 from grampus.consensus.members import Members
 from grampus.consensus.slow_disk import SlowDiskDetector
+from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.storage.wal.record import HardState
 
 #: Roles, as raft-rs numbers them. The fourth is that of a server during its pre-vote.
@@ -15,6 +17,9 @@ ROLE_FOLLOWER, ROLE_CANDIDATE, ROLE_LEADER = 0, 1, 2
 _MAX_ELECTIONS = 100
 #: A call of the ledger counts as hanging once it has used no processor time for so many seconds.
 LEDGER_HANGING_S = 10.0
+#: Seconds of silence between which a leader is in doubt: the shortest and the longest time until an
+#: election begins.
+MIN_DOUBT_S, MAX_DOUBT_S = 0.5, MAX_BUSY_S + 1.0
 
 
 class ReplicaState:
@@ -82,6 +87,34 @@ class ReplicaState:
         """Id of the leader; 0 when none is known or its process has ended, and while the log's disk
         hangs."""
         return 0 if self.log_hangs or self.leader_gone else self.raft_leader
+
+    @property
+    def leader_silence_s(self) -> float:
+        """Seconds since the present leader's last message."""
+        return self._loop.time() - max(self.leader_heard_at, self.leader_since)
+
+    @property
+    def doubts_leader(self) -> bool:
+        """Whether the leader is so silent that it will soon either be back or be replaced."""
+        is_following = self.leader_id not in (0, self.id)
+        return is_following and MIN_DOUBT_S <= self.leader_silence_s < MAX_DOUBT_S
+
+    async def wait_out_doubt(self) -> None:
+        """Waits while `doubts_leader` is true."""
+        if not self.doubts_leader:
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(MAX_DOUBT_S - self.leader_silence_s):
+                while self.doubts_leader and self.failure is None:
+                    await self.changed.wait()
+
+    def on_leader_heard(self) -> None:
+        is_back = self.leader_gone or self.doubts_leader
+        self.leader_gone = False
+        if not self.log_hangs:
+            self.leader_heard_at = self._loop.time()
+        if is_back:
+            self.notify_changed()
 
     @property
     def disk_report_ms(self) -> int:

@@ -35,6 +35,11 @@ class PeerTransport(Protocol):
         `expects_commits` tells the peer that a client of this server waits for the next commit."""
         ...
 
+    def probe(self, to: int, expects_commits: bool) -> float:
+        """Sends a peer something for its machine to acknowledge. Returns the seconds since that
+        machine last acknowledged anything, or infinity if it isn't connected."""
+        ...
+
     def send_disk_report(self, report_ms: int, expects_commits: bool) -> None:
         """Sends the state of this server's disk to all peers: see `SlowDiskDetector.report_ms`."""
         ...

@@ -11,8 +11,6 @@ and each of its additional waits are at most a tenth of its shortest lease.
 
 from __future__ import annotations
 
-import math
-
 from grampus.domain.cluster.lease import DEFAULT_LEASE_MS
 
 SMALL_CLUSTER = 20
@@ -31,8 +29,9 @@ STANDBY_SPREAD_PER_WORKER_S, MIN_STANDBY_SPREAD_S = 0.03, 5.0
 #: Time between the starts of two read barriers, for each client that needs them, and its
 #: limit, in seconds.
 BARRIER_GAP_PER_CLIENT_S, MAX_BARRIER_GAP_S = 0.0005, 0.25
-#: Limit of the factor by which the timeouts between servers are longer.
-MAX_PATIENCE = 3
+#: How long a server waits for a silent peer whose machine still responds, in seconds. With a ping
+#: interval and an election, it has to fit into the 6 s after which the shortest lease fences.
+MAX_BUSY_S = 3.0
 #: Part of the spread after a change of the leader that belongs to workers with attempts.
 URGENT_PART = 0.25
 #: Limit of the factor by which failures lengthen the spread and the timeout.
@@ -49,12 +48,6 @@ SLOW_RESPONSE_DECAY = 0.95
 def slowdown(workers: int) -> float:
     """Returns the factor by which the intervals of regular messages are longer."""
     return max(1.0, workers / FULL_RATE_WORKERS)
-
-
-def patience(workers: int) -> int:
-    """Returns the factor by which a server waits longer for other servers, before it starts an
-    election, steps down or gives up a read barrier. They may be busy with as many workers."""
-    return min(math.ceil(slowdown(workers)), MAX_PATIENCE)
 
 
 def barrier_gap_s(clients: int) -> float:

@@ -17,7 +17,6 @@ from grampus.api.topic_listeners import TopicListeners
 from grampus.cluster.admission import JOIN, Admission
 from grampus.cluster.join_handler import JOIN_FRAME, JoinHandler
 from grampus.cluster.server_side.key_handler import KEYS, KeyHandler
-from grampus.domain.cluster.pace import patience
 from grampus.errors import ProtocolError, Refused
 from grampus.protocol import (
     KEYS_FRAME,
@@ -122,7 +121,6 @@ class NodePort:
         #: Number of open connections by role and name.
         self._connection_counts: Counter[tuple[str, str]] = Counter()
         self._worker_connections = 0
-        self._connected_workers: set[tuple[str, str]] = set()
         #: Time of the last check of a connection, in seconds on the clock of the event loop.
         self._checked_at: dict[Peer, float] = {}
         self._handlers: dict[str, _ClientHandler] = {
@@ -133,10 +131,6 @@ class NodePort:
             ),
             KEYS: keys,
         }
-
-    def patience(self) -> int:
-        """Returns `pace.patience` for the workers that have a connection, if only on standby."""
-        return patience(len(self._connected_workers))
 
     def greet(
         self, hello: Message, peer: str, subject: Subject | None
@@ -188,7 +182,6 @@ class NodePort:
             self._connection_counts[hello.role, hello.node] += 1
             if hello.role == WORKER:
                 self._worker_connections += 1
-                self._connected_workers.add((hello.role, hello.node))
         match _client_kind(connection):
             case "worker":
                 self._workers.on_opened(connection)
@@ -236,7 +229,6 @@ class NodePort:
             self._worker_connections -= hello.role == WORKER
             if self._connection_counts[who] <= 0:
                 del self._connection_counts[who]
-                self._connected_workers.discard(who)
         self._handlers[_client_kind(connection)].on_closed(connection, reason)
 
     # -- checks of open connections

@@ -183,7 +183,7 @@ class PeerHandler:
                 case RaftMessages():
                     self._check_sender(hello, message.messages)
                     if detector is None or detector.accepts_messages(hello):
-                        self._replica.on_peer_heard(hello.id, message.keen)
+                        self._replica.on_peer_heard(hello.id, message.messages, message.keen)
                         if message.disk is not None:
                             self._replica.on_disk_report(hello.id, message.disk)
                         self._replica.step(message.messages)

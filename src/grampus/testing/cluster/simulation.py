@@ -33,6 +33,7 @@ from grampus.server.maintenance import ledger_audit
 from grampus.testing.cluster import next_version
 from grampus.testing.cluster.clients import Clients
 from grampus.testing.cluster.faults import FAULT_PERIOD_S, Faults
+from grampus.testing.cluster.frozen_leaders import FrozenLeaders
 from grampus.testing.cluster.invariants import ClusterInvariants
 from grampus.testing.cluster.machine import Settings, SimMachine
 from grampus.testing.cluster.operator import Operator
@@ -51,6 +52,8 @@ MODULE = "grampus.testing.cluster.simulation"
 #: Seeds up to this one begin with the first apply version, which takes a third of the time. Half of
 #: them are upgraded midway.
 LAST_CHEAP_SEED = 100
+#: In one seed of this many, a cut link looks like a busy peer.
+PROXY_SEED_INTERVAL = 7
 NAMES = "abcdefghijklmnopqrstuvwxyz"
 
 
@@ -110,6 +113,7 @@ class SimCluster:
 
     def __init__(self, seed: int, folder: Path) -> None:
         self.world = World(seed)
+        self.world.has_proxies = seed % PROXY_SEED_INTERVAL == 0
         self.invariants = ClusterInvariants(self.world)
         self.folder = folder
         self.machines: dict[int, SimMachine] = {}
@@ -124,6 +128,7 @@ class SimCluster:
         self.upgrade = Upgrade(self)
         self._ids = 0
         self._faults = Faults(self)
+        self._frozen_leaders = FrozenLeaders(self.world, self.servers)
         self._probes = 0
 
     def run(self) -> None:
@@ -173,6 +178,7 @@ class SimCluster:
                 server.newest_applied = replica.applied_index
         assert not (late := self.users.find_overdue()), f"no answer to {late}"
         self.clients.check_invariants()
+        self._frozen_leaders.check()
         return False
 
     # -- servers ----------------------------------------------------------------------------------

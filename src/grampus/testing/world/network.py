@@ -1,6 +1,7 @@
 """Simulates connections between processes.
 
-They deliver bytes in order, after a delay, until they are reset or closed.
+They deliver bytes in order, after a delay, until they are reset or closed. A suspended process
+still acknowledges them, as its kernel would, but a link that is cut in either direction doesn't.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ import asyncio
 import random
 from collections.abc import Callable
 from typing import Any, Protocol
+
+from grampus.rpc.limits import LAST_ACK
 
 
 class Process(Protocol):
@@ -30,6 +33,7 @@ class Network(Protocol):
     #: Open listeners by port.
     listeners: dict[int, Listener]
     connections: list[SimConnection]
+    has_proxies: bool
 
     def call_after(self, delay: float, do: Callable[[], None]) -> None:
         """Calls `do` after `delay` virtual seconds."""
@@ -81,6 +85,9 @@ class Listener:
 class SimConnection(asyncio.Transport):
     """One end of a connection. `attach` sets the protocol that receives the data."""
 
+    #: The rest of the data is up to 0.3 s late.
+    punctual_share = 0.9
+
     def __init__(self, world: Network, loop: Process) -> None:
         super().__init__()
         self.world = world
@@ -95,6 +102,7 @@ class SimConnection(asyncio.Transport):
         self._newest_arrival = 0.0
         #: Deliveries that wait for the end of a partition, in order.
         self._blocked: list[Callable[[], None]] = []
+        self._acked_at = world.time
 
     @classmethod
     def pair(
@@ -143,9 +151,19 @@ class SimConnection(asyncio.Transport):
             self._blocked.append(arrive)
             return
         rng = self.world.rng
-        delay = rng.uniform(0.00005, 0.0005) if rng.random() < 0.9 else rng.uniform(0, 0.3)
+        is_punctual = rng.random() < self.punctual_share
+        delay = rng.uniform(0.00005, 0.0005) if is_punctual else rng.uniform(0, 0.3)
         self._newest_arrival = max(self._newest_arrival, self.world.time + delay)
         self.world.call_after(self._newest_arrival - self.world.time, arrive)
+
+    def _is_acknowledged_by(self, peer: SimConnection) -> bool:
+        world, here, there = self.world, self.loop.name, peer.loop.name
+        is_cut = world.is_blocked(here, there) or world.is_blocked(there, here)
+        return world.has_proxies or (peer.loop.alive and not is_cut)
+
+    def getsockopt(self, level: int, option: int, size: int) -> bytes:
+        """Returns `TCP_INFO`, in place of a socket."""
+        return LAST_ACK.pack(int(1000 * (self.world.time - self._acked_at)))[:size]
 
     def _retry_blocked(self) -> None:
         blocked, self._blocked = self._blocked, []
@@ -187,6 +205,8 @@ class SimConnection(asyncio.Transport):
         if not self._is_over and not self._closing and self._peer is not None and self.loop.alive:
             peer, sent = self._peer, bytes(data)
             self._send(lambda: peer._on_arrived(sent))
+            if self._is_acknowledged_by(peer):
+                self._acked_at = self.world.time
 
     def close(self) -> None:
         if self._closing or self._is_over:
@@ -215,7 +235,7 @@ class SimConnection(asyncio.Transport):
         return self._reading
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return default
+        return self if name == "socket" else default
 
     def get_write_buffer_size(self) -> int:
         return 0

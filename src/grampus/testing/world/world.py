@@ -50,6 +50,8 @@ class World:
         #: (from, to): names of processes between which the network delivers nothing in this
         #: direction.
         self.one_way_partition: set[tuple[str, str]] = set()
+        #: Whether proxies acknowledge all data, even if it never arrives.
+        self.has_proxies = False
         self.trace: list[str] = []
         self.listeners: dict[int, Listener] = {}
         self.connections: list[SimConnection] = []
