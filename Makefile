@@ -34,7 +34,7 @@ DOCS_VENV := $(VENV)/docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all test-slow test-peers test-platforms test-older-airflows costs lowest raft generate console console-dev docs picture dist lint style format bench bench-readme soak fuzz clean
-.PHONY: test-release release-plan release-report is-root can-boot-guests soak-node soak-cluster soak-illnesses soak-healthy
+.PHONY: test-release release-plan release-report is-root can-boot-guests soak-node soak-cluster soak-illnesses soak-healthy soak-heavy
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
@@ -414,9 +414,11 @@ soak-illnesses: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.health
 soak-healthy: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.health --healthy $(or $(SOAK),10)
+soak-heavy: $(VENV)/dev.stamp $(VENV)/workbench.stamp $(RAFT)
+	@$(BIN)/python -m tests.soak.cluster.heavy --minutes $(or $(SOAK),30)
 
 soak: $(VENV)/dev.stamp $(RAFT)
-	@$(SUBMAKE) --jobs 1 soak-node soak-cluster soak-illnesses soak-healthy
+	@$(SUBMAKE) --jobs 1 soak-node soak-cluster soak-illnesses soak-healthy soak-heavy
 	@SOAK=$(or $(SOAK),10) $(BIN)/python -m pytest --tier soak --hypothesis-profile=soak --timeout=0
 
 fuzz: $(VENV)/dev.stamp $(VENV)/serving.stamp

@@ -106,6 +106,7 @@ def _targets():
     yield Suite("make-soak-node", (*MAKE, "soak-node"), minutes=12)
     for target in ("soak-cluster", "soak-illnesses", "soak-healthy"):
         yield Suite(f"make-{target}", (*MAKE, target), requires=(*MAKE, "is-root"), minutes=15)
+    yield Suite("make-soak-heavy", (*MAKE, "soak-heavy"), requires=(*MAKE, "is-root"), minutes=35)
 
 
 def all_suites(root):
