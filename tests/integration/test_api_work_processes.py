@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import threading
 from pathlib import Path
 
 import psutil
@@ -34,23 +33,6 @@ def test_size_decides_where_a_response_is_built_but_not_what_it_is(tmp_path, mon
         await node.start("b")
         reads.work.close()
         assert child.process.returncode is not None
-
-    play(tmp_path, scenario)
-
-
-def test_the_event_loop_does_not_walk_a_large_definition(tmp_path, monkeypatch):
-    threads = []
-
-    def walking(workflow):
-        threads.append(threading.current_thread())
-        return 1
-
-    monkeypatch.setattr("grampus.api.routes.workflows.workflows.required_apply_version", walking)
-
-    async def scenario(node):
-        await node.apply(shell("large", *(f"t{n}" for n in range(50))))
-        (thread,) = threads
-        assert thread is not threading.current_thread()
 
     play(tmp_path, scenario)
 

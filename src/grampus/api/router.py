@@ -32,8 +32,15 @@ class Body(NamedTuple):
     """Marks the parameter that is a route's body. See `requests.bodies.json_body`."""
 
     #: Return the dependency that reads a model, and its description for OpenAPI.
-    reader_of: Callable[[Any], Callable[..., object]]
+    #: With True, the dependency returns an `Unparsed`.
+    reader_of: Callable[[Any, bool], Callable[..., object]]
     document_of: Callable[[Any], dict[str, Any]]
+
+
+class Unparsed(NamedTuple):
+    """The body of a heavy route. It is parsed where the route runs."""
+
+    parse: Callable[[], object]
 
 
 def may_be_heavy(endpoint: Endpoint) -> Endpoint:
@@ -52,14 +59,17 @@ class Router(APIRouter):
     def add_api_route(self, path: str, endpoint: Callable[..., Any], **options: Any) -> None:
         signature = inspect.signature(endpoint, eval_str=True)
         options["responses"] = options.get("responses") or responses()
-        parameters = [self._with_body(each, options) for each in signature.parameters.values()]
+        is_heavy = hasattr(endpoint, "may_be_heavy")
+        parameters = [
+            self._with_body(each, options, is_heavy) for each in signature.parameters.values()
+        ]
         returned = signature.return_annotation
         if returned is None:
             options.update(status_code=204, response_class=Response)
         elif issubclass(returned, Answer):
             options["response_model"] = returned
         status = options.get("status_code") or 200
-        if hasattr(endpoint, "may_be_heavy"):
+        if is_heavy:
             takes_request = "request" in signature.parameters
             handler = _offloading(endpoint, status, takes_request)
             if not takes_request:
@@ -71,7 +81,9 @@ class Router(APIRouter):
         vars(handler)["body_model"] = options.pop("body_model", None)
         super().add_api_route(path, handler, **options)
 
-    def _with_body(self, parameter: inspect.Parameter, route: dict[str, Any]) -> inspect.Parameter:
+    def _with_body(
+        self, parameter: inspect.Parameter, route: dict[str, Any], is_heavy: bool
+    ) -> inspect.Parameter:
         """Returns the parameter for FastAPI. If it is the body, documents it in `route`."""
         match get_args(parameter.annotation):
             case (model, Body(reader_of, document_of)):
@@ -80,7 +92,7 @@ class Router(APIRouter):
                 route["openapi_extra"] = document_of(model) | (route["openapi_extra"] or {})
                 route["responses"] = dict(sorted((_BODY_PROBLEMS | route["responses"]).items()))
                 route["body_model"] = model
-                reader = Depends(reader_of(model))
+                reader = Depends(reader_of(model, is_heavy))
                 return parameter.replace(annotation=Annotated[model, reader])
         return parameter
 
@@ -101,9 +113,14 @@ def _offloading(
     @functools.wraps(endpoint)
     async def handler(**given: Any) -> Response:
         request = given["request"] if takes_request else given.pop("request")
-        return await offload_response(request, functools.partial(endpoint, **given), status)
+        return await offload_response(request, functools.partial(_call, endpoint, given), status)
 
     return handler
+
+
+async def _call(endpoint: Callable[..., Any], given: dict[str, Any]) -> Any:
+    bodies = {name: each.parse() for name, each in given.items() if isinstance(each, Unparsed)}
+    return await endpoint(**given | bodies)
 
 
 async def offload_response(request: Request, build: Build, status: int = 200) -> Response:

@@ -78,6 +78,11 @@ async def changing_workflows(api):
 
 async def publishing(api):
     await api.check("applyWorkflow", {"definition": samples.large("new_large")})
+    for count in 30, 200, 1000:
+        definition = shell("sized", *(f"t{n}" for n in range(count)))
+        await api.check("applyWorkflow", {"definition": definition})
+    for name in "tasks1000", "wide":  # A small request, with a long difference.
+        await api.check("planDeployment", {"items": [{"definition": shell(name)}]})
     await api.check("startTrial", {"definition": samples.wide("tried")})
     items = [{"definition": shell(f"new{n}")} for n in range(5000)]
     await api.check("applyWorkflows", {"items": items})
@@ -87,7 +92,7 @@ async def deployments(api):
     def project(task):
         return {
             "source": "repo",
-            "items": [{"definition": shell(f"d{n}", task)} for n in range(500)],
+            "items": [{"definition": shell(f"d{n}", task)} for n in range(5000)],
         }
 
     await api.check("planDeployment", project("a"))

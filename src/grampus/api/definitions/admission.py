@@ -40,10 +40,13 @@ from grampus.ledger.runs.commands import (
     COMMAND_LIMIT,
     pack_definition,
 )
+from grampus.system.allowance import spend
 
 #: Maximum size of a packed definition in bytes. The other fields of its command need the remaining
 #: 1024 bytes.
 DEFINITION_LIMIT = COMMAND_LIMIT - 1024
+#: The microseconds that checking takes. Routes that admit definitions must be `may_be_heavy`.
+_DEFINITION_COST, _TASK_COST = 300, 100
 _STRUCTS = (
     *(model.Workflow, model.Task, model.Param, model.Schema, model.Retry, model.Schedule),
     *(model.Shell, model.Python, model.Http, model.Sql, model.Sleep, model.Notebook, model.Score),
@@ -92,6 +95,8 @@ async def receive_definition(
     if isinstance(name := definition.get("name"), str):
         uploads.rights.require(name, Role.AUTHOR)
     _count_entries(definition)
+    tasks = definition.get("tasks")
+    spend(_DEFINITION_COST + _TASK_COST * (len(tasks) if isinstance(tasks, list) else 0))
     workflow = await asyncio.to_thread(read_definition, await with_passwords(backend, definition))
     await check_rights(backend, uploads, workflow, purpose)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
@@ -150,14 +155,15 @@ async def packed_for_log(
     bundle is not stored, and InvalidInput if the bundle lacks a file or a database URL is wrong."""
     await check_databases(backend, workflow)
     await check_served_model(backend, workflow)
-    packed = await asyncio.to_thread(lambda: pack_definition(workflow.content()))
+    packed = pack_definition(workflow.content())
     if len(packed) > DEFINITION_LIMIT:
         raise HttpProblem(
             "too-large",
             f"the definition has {len(packed)} bytes when compressed, and the limit is "
             f"{DEFINITION_LIMIT}: use fewer tasks, or move text into files of the bundle",
         )
-    if workflow.bundle is not None and not await backend.blobs.has(workflow.bundle):
+    files = files or BundleFiles(backend)
+    if workflow.bundle is not None and not await files.is_stored(workflow.bundle):
         raise _missing_bundle(workflow.bundle)
-    await (files or BundleFiles(backend)).check(workflow)
+    await files.check(workflow)
     return packed

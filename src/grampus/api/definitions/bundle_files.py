@@ -19,6 +19,12 @@ class BundleFiles:
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._last: tuple[str, frozenset[str]] | None = None
+        self._stored: set[str] = set()
+
+    async def is_stored(self, hash: str) -> bool:
+        if hash not in self._stored and await self._backend.blobs.has(hash):
+            self._stored.add(hash)
+        return hash in self._stored
 
     async def names(self, hash: str) -> frozenset[str]:
         """Returns the names; none if the bundle is not a zip. Raises NotFound."""

@@ -11,7 +11,7 @@ from grampus.api.definitions.secrets import describe_secrets
 from grampus.api.definitions.started_workflows import describe_started
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.groups import describe_groups
-from grampus.domain.workflow import DEFAULT_GROUP, Workflow
+from grampus.domain.workflow import DEFAULT_GROUP, Wait, Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.rollbacks import explain_unchanged
 
@@ -28,9 +28,9 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
     if tasks := [(t.name, t.group) for t in workflow.tasks if t.group != DEFAULT_GROUP]:
         workers = await backend.reads.query(RunQueries.workers)
         notes += describe_groups(tasks, {each.group for each in workers if each.state == "LIVE"})
-    notes += await backend.reads.query(
-        describe_partial_waits, workflow, visible, backend.clock.now()
-    )
+    if any(isinstance(task.action, Wait) for task in workflow.tasks):
+        now = backend.clock.now()
+        notes += await backend.reads.query(describe_partial_waits, workflow, visible, now)
     notes += await describe_resources(backend, workflow)
     notes += await describe_datasets(backend, workflow)
     return "\n".join(filter(None, notes))

@@ -3,7 +3,6 @@ names missing secrets in a note."""
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -11,7 +10,6 @@ from typing import Any
 import msgspec
 
 from grampus.api.backend import Backend
-from grampus.api.definitions.walking import walk
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.workflow_pattern import FOR_NOTES, best_pattern
 from grampus.domain.graph import templated_fields
@@ -48,12 +46,12 @@ RECENT_RUNS = 20
 async def with_passwords(backend: Backend, definition: dict[str, Any]) -> dict[str, Any]:
     """Returns a definition that was read from this cluster, with the passwords that answers hide.
     A password that the newest version does not contain stays hidden."""
-    if not await asyncio.to_thread(hidden_problems, definition):
+    if not hidden_problems(definition):
         return definition
     view = await backend.reads.query(RunQueries.workflow, str(definition.get("name")))
     if view is None:
         return definition
-    return await asyncio.to_thread(_restore, definition, view.definition)
+    return _restore(definition, view.definition)
 
 
 def _restore(definition: dict[str, Any], newest: Workflow) -> dict[str, Any]:
@@ -105,7 +103,7 @@ async def describe_secrets(
     They name secrets that do not exist yet, because these are often stored after the workflow. For
     a new version they also name passwords in URLs and other secrets in clear text."""
     remarks: list[str] = []
-    used = await walk(lambda whole: list(map(secret_names, whole.tasks)), workflow)
+    used = list(map(secret_names, workflow.tasks))
     names = {name for each in used for name in each.names}
     for_notes = {item for each in used for item in each.for_notes}
     if names or _channels(workflow):
@@ -121,7 +119,7 @@ async def describe_secrets(
         remarks += _wrong_kinds(workflow, items)
         remarks += _missing_channels(workflow, stored)
     if created:
-        remarks += await walk(lambda whole: [*_passwords(whole), *_secret_values(whole)], workflow)
+        remarks += [*_passwords(workflow), *_secret_values(workflow)]
     more = len(remarks) - MAX_REMARKS
     return "\n".join([*remarks[:MAX_REMARKS], *([f"and {more} more such remarks"] * (more > 0))])
 

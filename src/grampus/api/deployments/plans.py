@@ -27,6 +27,13 @@ def describe_other(changed: Changed) -> DeploymentChange:
     )
 
 
+def spend_on_plan(queries: RunQueries, names: list[str]) -> None:
+    """Raises TooHeavy if the versions that a deployment replaces are large."""
+    if queries.database.meter is not None:
+        for name in names:
+            queries.workflow(name)
+
+
 class Plan:
     def __init__(self, backend: Backend, visible: Visible, source: str, dry_run: bool) -> None:
         self._backend = backend

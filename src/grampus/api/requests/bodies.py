@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 from typing import Any, TypeVar
 
 import msgspec
@@ -17,14 +18,17 @@ from starlette.types import Message
 
 from grampus.api.headers import header_of
 from grampus.api.problems import HttpProblem, convert_pydantic_error, refuse_many_unknown
-from grampus.api.router import Body
+from grampus.api.router import Body, Unparsed
 from grampus.domain.scalars.strict_json import decode_json
+from grampus.system.allowance import spend
 
 JSON_LIMIT = 1024 * 1024
 WORKFLOW_LIMIT = 8 * 1024 * 1024
 BUNDLE_LIMIT = 256 * 1024 * 1024
 #: Maximum number of values in a body. Each takes up to about 100 bytes of memory.
 PARTS_LIMIT = 1_000_000
+#: The microseconds that a route takes for each byte of its body, which it checks in several passes.
+BODY_BYTE = 0.25
 #: Maximum time in seconds between two pieces of a body.
 BODY_TIMEOUT_S = 30.0
 #: Key in the ASGI scope. If it is True, reading the body needs no timer.
@@ -70,7 +74,14 @@ def _too_large(what: str, limit: int) -> HttpProblem:
 
 def json_body(limit: int = JSON_LIMIT) -> Body:
     """Marks a route's JSON body: `asked: Annotated[PoolRequest, json_body()]`."""
-    return Body(lambda model: json_reader(model, limit), json_body_doc)
+
+    def reader_of(model: type[BaseModel], is_heavy: bool) -> Callable[[Request], object]:
+        async def read_unparsed(request: Request) -> Unparsed:
+            return Unparsed(partial(_parse, await read_json(request, limit), model))
+
+        return read_unparsed if is_heavy else json_reader(model, limit)
+
+    return Body(reader_of, json_body_doc)
 
 
 def json_reader(model: type[Model], limit: int) -> Callable[[Request], Awaitable[Model]]:
@@ -79,16 +90,21 @@ def json_reader(model: type[Model], limit: int) -> Callable[[Request], Awaitable
     async def read(request: Request) -> Model:
         data = await read_json(request, limit)
         if len(data) <= JSON_LIMIT:
-            value = decode_body(data)
-        else:
-            value = await asyncio.to_thread(decode_body, data)
-            refuse_many_unknown(value, model)
-        try:
-            return model.model_validate(value)
-        except ValidationError as error:
-            raise convert_pydantic_error(error, model) from None
+            return _parse(data, model)
+        return await asyncio.to_thread(_parse, data, model)
 
     return read
+
+
+def _parse(data: bytes, model: type[Model]) -> Model:
+    spend(BODY_BYTE * len(data))
+    value = decode_body(data)
+    if len(data) > JSON_LIMIT:
+        refuse_many_unknown(value, model)
+    try:
+        return model.model_validate(value)
+    except ValidationError as error:
+        raise convert_pydantic_error(error, model) from None
 
 
 async def read_json(request: Request, limit: int) -> bytes:

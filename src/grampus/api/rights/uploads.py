@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated
 
 from fastapi import Depends, Request
@@ -33,6 +33,8 @@ class Uploads:
     directory: Directory
     #: The key from which receipts are derived.
     key: bytes
+    #: What `foreign` has allowed in this request. The members of a batch share their bundle.
+    _allowed: set[str] = field(default_factory=set)
 
     async def record(self, *hashes: str) -> None:
         """Records that the caller has sent these blobs."""
@@ -43,7 +45,7 @@ class Uploads:
     async def foreign(self, hashes: Sequence[str]) -> list[str]:
         """Returns those of the blobs that the caller may not use. Treat them as missing, so that
         a client that has the file uploads it."""
-        if self.rights.caller.is_admin:
+        if self.rights.caller.is_admin or self._allowed.issuperset(hashes):
             return []
         backend, names = self.backend, Visible.to(self.rights.caller, self.rights.role)
         own = await backend.reads.query(find_own_files, hashes, names)
@@ -52,6 +54,7 @@ class Uploads:
             # `grampus model update` uploads a file for the task that it starts.
             scope = await backend.reads.query(read_scope, self.rights.caller.run)
             left = await self._without_receipt(left, scope.user)
+        self._allowed.update(set(hashes).difference(left))
         return left
 
     async def has(self, hash: str) -> bool:

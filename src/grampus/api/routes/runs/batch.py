@@ -21,6 +21,7 @@ from grampus.api.problems import WRITES, document_of, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.dag_runs import with_claim
 from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.routes.runs.starts import find_taken, request_hash, taken
 from grampus.api.schemas.runs.runs import BATCH, BatchAccepted, BatchItem, BatchRequest, RunRequest
@@ -65,6 +66,7 @@ Views = dict[tuple[str, int | None], WorkflowView | None]
     status_code=202,
     responses=responses(*WRITES),
 )
+@may_be_heavy
 async def start_runs(
     backend: TheBackend, rights: TheRights, body: Annotated[BatchRequest, json_body(WORKFLOW_LIMIT)]
 ) -> BatchAccepted:

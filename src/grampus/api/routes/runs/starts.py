@@ -17,7 +17,8 @@ from grampus.api.backend import Backend
 from grampus.api.definitions.approvers import check_version
 from grampus.api.definitions.followed_workflows import find_tick_sources
 from grampus.api.definitions.secrets import with_param_passwords
-from grampus.api.dependencies import AppState, TheState, new_router, wait_until_current
+from grampus.api.dependencies import TheState, new_router, wait_until_current
+from grampus.api.directory import Directory
 from grampus.api.offloading.offload import offload
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
@@ -73,23 +74,28 @@ IdempotencyKey = Annotated[
 
 
 async def chosen_id(
-    state: AppState, rights: Rights, workflow: str, id: str | None, key: str | None
+    backend: Backend,
+    access: Directory,
+    rights: Rights,
+    workflow: str,
+    id: str | None,
+    key: str | None,
 ) -> str | None:
     """Returns the ID that the client has chosen, directly or by its idempotency key, or None.
 
     Once there are users, each workflow has its own keys, so that nobody can find out or take those
     of others. Raises InvalidInput if both are given, and Refused if a hidden run has the ID."""
     if key is None:
-        if id is not None and await find_taken(state.backend, rights.visible, [id]):
+        if id is not None and await find_taken(backend, rights.visible, [id]):
             raise taken(id)
         return id
     if id is not None:
         message = "is not allowed together with the header Idempotency-Key"
         raise InvalidInput([Problem(message, field="id", found=id)])
     plain = str(run_id_of_key(key))
-    if not await state.access.has_users():
+    if not await access.has_users():
         return plain
-    earlier = await state.backend.reads.query(RunQueries.workflows_of, [plain])
+    earlier = await backend.reads.query(RunQueries.workflows_of, [plain])
     return plain if earlier.get(plain) == workflow else str(run_id_of_key(f"{workflow}\0{key}"))
 
 
@@ -304,7 +310,7 @@ async def start_run(
     await check_version(backend, rights, body.workflow, body.version)
     if body.like is not None and await find_taken(backend, rights.visible, [body.like]):
         raise NotFound(f"there is no run {body.like}")
-    id = await chosen_id(state, rights, body.workflow, body.id, idempotency_key)
+    id = await chosen_id(backend, state.access, rights, body.workflow, body.id, idempotency_key)
     command: AnyCommand | None = None
     if id is not None:
         if existing := await backend.reads.query(RunQueries.run, id):

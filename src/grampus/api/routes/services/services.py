@@ -178,6 +178,7 @@ async def list_all(
     " version, no replica is replaced. If it has a bundle, store the bundle first.",
     responses=responses(*WRITES, "conflict", "missing-bundle"),
 )
+@may_be_heavy
 async def apply_service(
     backend: TheBackend,
     uploads: TheUploads,

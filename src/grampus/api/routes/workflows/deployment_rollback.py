@@ -8,7 +8,7 @@ from fastapi import Path
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import check_rights, packed_for_log
-from grampus.api.definitions.walking import walk
+from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.plans import Plan, describe_other
 from grampus.api.problems import WRITES, responses
@@ -16,6 +16,7 @@ from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.deployments import propose_deployment
 from grampus.api.schemas.workflows.deployments import (
     DeploymentRollbackAnswer,
@@ -49,6 +50,7 @@ _FROM_GIT = "revert the commit in git, and deploy that"
     " has added. Pools and alert rules stay as they are.",
     responses=responses(*WRITES, "conflict", "version-mismatch"),
 )
+@may_be_heavy
 async def roll_back_deployment(
     backend: TheBackend,
     uploads: TheUploads,
@@ -63,14 +65,19 @@ async def roll_back_deployment(
         raise Refused(f"no earlier deployment of {name} is recorded: {_FROM_GIT}")
     if not all(caller.may(Role.AUTHOR, each) for each in earlier.members):
         raise Refused(f"the source {name} has workflows on which you lack the role author")
+    at, files = backend.clock.now(), BundleFiles(backend)
     restored = [
-        (await _read_version(backend, uploads, member, each.version), each)
+        (await _read_version(backend, uploads, files, member, each.version), each)
         for member, each in earlier.members.items()
+    ]
+    members = [
+        _member(at, workflow, await packed_for_log(backend, workflow, files), each, author)
+        for workflow, each in restored
     ]
     deployment = Deployment(
         source=name,
         checkout=Checkout(commit=earlier.commit, committed_at=earlier.committed_at),
-        members=[await _member(backend, workflow, each, author) for workflow, each in restored],
+        members=members,
         files=[each.file for _, each in restored],
         restores=tuple(each.version for _, each in restored),
         after=asked.after, prune=True, confirmed=True, take_over=asked.take_over, by=author,
@@ -92,17 +99,18 @@ async def roll_back_deployment(
     )  # fmt: skip
 
 
-async def _read_version(backend: Backend, uploads: Uploads, name: str, version: int) -> Workflow:
+async def _read_version(
+    backend: Backend, uploads: Uploads, files: BundleFiles, name: str, version: int
+) -> Workflow:
     view = await backend.reads.query(RunQueries.workflow, name, version)
-    if view is None or ((code := view.definition.bundle) and not await backend.blobs.has(code)):
+    if view is None or ((code := view.definition.bundle) and not await files.is_stored(code)):
         raise Refused(f"version {version} of {name} is no longer stored: {_FROM_GIT}")
     await check_rights(backend, uploads, view.definition)
     return view.definition
 
 
-async def _member(backend: Backend, workflow: Workflow, each: EarlierMember, by: str) -> Member:
-    packed = await packed_for_log(backend, workflow)
-    at, needs = backend.clock.now(), await walk(required_apply_version, workflow)
+def _member(at: int, workflow: Workflow, packed: bytes, each: EarlierMember, by: str) -> Member:
+    needs = required_apply_version(workflow)
     if workflow.service is None:
         return apply_workflow_command(at, workflow.name, needs, packed)
     return ApplyService(at, workflow.name, needs, packed, each.replicas, by)

@@ -6,6 +6,9 @@ operation of its own, so that a token can be limited to plans.
 
 from __future__ import annotations
 
+import math
+from contextlib import nullcontext
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
@@ -15,7 +18,7 @@ from pydantic import ValidationError
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.deployments.plans import Plan, describe_other
+from grampus.api.deployments.plans import Plan, describe_other, spend_on_plan
 from grampus.api.problems import (
     WRITES,
     HttpProblem,
@@ -29,7 +32,7 @@ from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads, Uploads
-from grampus.api.router import may_be_heavy
+from grampus.api.router import may_be_heavy, offload_response
 from grampus.api.routes.alerts import rule_command
 from grampus.api.routes.workflows.publishing import (
     BATCH_LIMIT,
@@ -57,6 +60,7 @@ from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_comm
 from grampus.ledger.deployments.queries import read_source
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.system.allowance import allowing
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
@@ -89,7 +93,9 @@ class _Items(msgspec.Struct):
 async def deploy(
     backend: TheBackend, uploads: TheUploads, author: TheAuthor, request: Request
 ) -> Response:
-    return await _deploy(backend, uploads, author, request, dry_run=False)
+    data = await read_json(request, BATCH_LIMIT)
+    work = partial(_deploy, backend, uploads, author, request, data, dry_run=False)
+    return await offload_response(request, work)
 
 
 @router.post(
@@ -102,7 +108,9 @@ async def deploy(
 async def plan(
     backend: TheBackend, uploads: TheUploads, author: TheAuthor, request: Request
 ) -> Response:
-    return await _deploy(backend, uploads, author, request, dry_run=True)
+    data = await read_json(request, BATCH_LIMIT)
+    work = partial(_deploy, backend, uploads, author, request, data, dry_run=True)
+    return await offload_response(request, work)
 
 
 @router.get(
@@ -126,9 +134,9 @@ async def get_source(
 
 
 async def _deploy(
-    backend: Backend, uploads: Uploads, author: str, request: Request, *, dry_run: bool
+    backend: Backend, uploads: Uploads, author: str, request: Request, data: bytes, *, dry_run: bool
 ) -> Response:
-    items, asked = _read(await read_json(request, BATCH_LIMIT))
+    items, asked = _read(data)
     if asked.source is None and not dry_run:
         raise InvalidInput([Problem("a deployment needs the name of its project", field="source")])
     await require_version(backend, DEPLOYMENT_VERSION, "deploying a project")
@@ -235,8 +243,11 @@ async def _rules(
 
 
 async def propose_deployment(backend: Backend, deployment: Deployment, dry_run: bool) -> Outcome:
+    # After the proposal, the request can no longer move to a work process.
+    await backend.reads.query(spend_on_plan, [each.name for each in deployment.members])
     at, id = backend.clock.now(), backend.entropy(8).hex()
-    answers = await backend.propose(*deploy_commands(at, id, deployment, dry_run=dry_run))
+    with allowing(math.inf) if dry_run else nullcontext():  # A plan can still start again.
+        answers = await backend.propose(*deploy_commands(at, id, deployment, dry_run=dry_run))
     if isinstance(answers[-1], Refusal):
         first = next(answer for answer in answers if isinstance(answer, Refusal))
         raise Overloaded(f"{first.reason}; nothing was published: try again")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -20,8 +21,7 @@ from grampus.api.definitions.admission import packed_for_log, receive_definition
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.remarks import remarks_on
-from grampus.api.definitions.walking import walk
-from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.dependencies import new_router, wait_until_current
 from grampus.api.problems import (
     WRITES,
     HttpProblem,
@@ -32,6 +32,7 @@ from grampus.api.problems import (
 )
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import (
+    BODY_BYTE,
     JSON_LIMIT,
     WORKFLOW_LIMIT,
     decode_body,
@@ -41,6 +42,7 @@ from grampus.api.requests.bodies import (
 from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.router import offload_response
 from grampus.api.schemas.workflows.workflows import (
     MAX_DEFINITIONS,
     WorkflowApplied,
@@ -56,6 +58,7 @@ from grampus.ledger.publishing.commands import Member, publish_commands
 from grampus.ledger.runs.commands import Refusal, apply_workflow_command
 from grampus.ledger.services.apply import MAX_REPLICAS
 from grampus.ledger.services.commands import ApplyService
+from grampus.system.allowance import spend
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
@@ -121,10 +124,13 @@ class Problems:
     ),
     openapi_extra=json_body_doc(WorkflowBatchRequest),
 )
-async def apply_workflows(
-    backend: TheBackend, uploads: TheUploads, author: TheAuthor, request: Request
-) -> Response:
-    batch = _read_batch(await read_json(request, BATCH_LIMIT))
+async def apply_workflows(uploads: TheUploads, author: TheAuthor, request: Request) -> Response:
+    data = await read_json(request, BATCH_LIMIT)
+    return await offload_response(request, partial(_publish, uploads, author, request, data))
+
+
+async def _publish(uploads: Uploads, author: str, request: Request, data: bytes) -> Response:
+    backend, batch = uploads.backend, _read_batch(data)
     await require_version(backend, PUBLISHING_VERSION, "publishing several definitions at once")
     problems = Problems()
     workflows, members = await read_members(backend, uploads, batch.items, author, problems)
@@ -156,18 +162,19 @@ async def read_members(
     with few_suggestions():
         workflows = await _read_items(backend, uploads, items, problems)
     by_name = await with_zones_together(backend, workflows.values())
-    members, files = dict[int, Member](), BundleFiles(backend)
+    members, files, at = dict[int, Member](), BundleFiles(backend), backend.clock.now()
     for index, workflow in workflows.items():
         try:
             workflows[index] = complete = by_name[workflow.name]
-            members[index] = await _member(backend, complete, items[index], author, files)
+            members[index] = await _member(backend, complete, items[index], author, files, at)
         except (InvalidInput, HttpProblem) as error:
             problems.add(index, error)
     return workflows, members
 
 
 def check_count(data: bytes) -> None:
-    """Raises HttpProblem if a body has far too many definitions."""
+    """Raises HttpProblem if a body has far too many definitions, and TooHeavy."""
+    spend(BODY_BYTE * len(data))
     # msgspec decodes all items before it counts them. Arguments of tasks can have this name too.
     if data.count(b'"definition"') > 100 * MAX_DEFINITIONS:
         raise HttpProblem("too-large", f"a request has at most {MAX_DEFINITIONS} definitions")
@@ -217,11 +224,11 @@ async def _read_item(backend: Backend, uploads: Uploads, item: Item) -> Workflow
 
 
 async def _member(
-    backend: Backend, workflow: Workflow, item: Item, author: str, files: BundleFiles
+    backend: Backend, workflow: Workflow, item: Item, author: str, files: BundleFiles, at: int
 ) -> Member:
     """Returns the command that would publish the definition alone."""
     packed = await packed_for_log(backend, workflow, files)
-    at, needs = backend.clock.now(), await walk(required_apply_version, workflow)
+    needs = required_apply_version(workflow)
     if workflow.service is None:
         return apply_workflow_command(at, workflow.name, needs, packed)
     return ApplyService(at, workflow.name, needs, packed, item.replicas, author)

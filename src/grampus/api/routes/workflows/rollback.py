@@ -9,12 +9,12 @@ from fastapi import Path
 
 from grampus.api.definitions.admission import check_rights, packed_for_log
 from grampus.api.definitions.remarks import remarks_on
-from grampus.api.definitions.walking import walk
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.source_code import find_version
 from grampus.api.routes.workflows.workflows import Name
 from grampus.api.schemas.workflows.deployments import (
@@ -43,6 +43,7 @@ _CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
     " stored. Runs that have begun keep their version.",
     responses=_CHANGES,
 )
+@may_be_heavy
 async def roll_back(
     backend: TheBackend,
     uploads: TheUploads,
@@ -62,7 +63,7 @@ async def roll_back(
         )
     await check_rights(backend, uploads, workflow)
     at, packed = backend.clock.now(), await packed_for_log(backend, workflow)
-    member = apply_workflow_command(at, name, await walk(required_apply_version, workflow), packed)
+    member = apply_workflow_command(at, name, required_apply_version(workflow), packed)
     command = RollBackWorkflow(at, name, view.version, member)
     answer = await propose_newer(backend, command, lambda _: "rollbacks need a newer version")
     version, created = msgspec.convert(answer, tuple[int, bool])

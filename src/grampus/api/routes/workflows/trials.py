@@ -5,7 +5,6 @@ Rule: one command creates the definition and its run, so that neither can exist 
 
 from __future__ import annotations
 
-import asyncio
 import json
 import logging
 from typing import Annotated, Any
@@ -15,13 +14,13 @@ from fastapi import Response
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import Purpose, admit
-from grampus.api.definitions.walking import walk
-from grampus.api.dependencies import TheState, new_router, wait_until_current
+from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.starts import (
     IdempotencyKey,
     chosen_id,
@@ -76,15 +75,17 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
     response_model=RunAccepted,
     responses=responses(*WRITES, "not-found", "conflict", "missing-bundle"),
 )
+@may_be_heavy
 async def start_trial(
-    state: TheState,
+    backend: TheBackend,
     uploads: TheUploads,
     body: Annotated[TrialRequest, json_body(WORKFLOW_LIMIT)],
     idempotency_key: IdempotencyKey = None,
 ) -> Response:
-    backend = state.backend
     workflow, packed = await admit(backend, uploads, body.definition, "try")
-    id = await chosen_id(state, uploads.rights, workflow.name, body.id, idempotency_key)
+    id = await chosen_id(
+        backend, uploads.directory, uploads.rights, workflow.name, body.id, idempotency_key
+    )
     id = id or str(run_id(backend.entropy(8)))
     at = backend.clock.now()
     if body.like is not None and await find_taken(backend, uploads.rights.visible, [body.like]):
@@ -95,10 +96,10 @@ async def start_trial(
         at=at,
         run=id,
         workflow=workflow.name,
-        needs=max(await walk(required_apply_version, workflow), 2),
+        needs=max(required_apply_version(workflow), 2),
         packed=packed,
         params=msgspec.json.encode(params),
-        request=await asyncio.to_thread(request_hash, workflow, body),
+        request=request_hash(workflow, body),
         priority=body.priority,
         tick=window.end,
     )
@@ -151,7 +152,7 @@ async def _submit_with_callees(
             why = f'the trial would run your copy of {name}, which start("{name}") avoids'
             uploads.rights.require(name, Role.AUTHOR, why=why)
         workflow, packed = await admit(backend, uploads, definition, purpose)
-        needs = max(await walk(required_apply_version, workflow), 2)
+        needs = max(required_apply_version(workflow), 2)
         callees.append(
             StoreCallee(trial.at, trial.run, workflow.name, needs, packed, b"{}", "", 0, trial.tick)
         )

@@ -11,7 +11,6 @@ from fastapi import Path, Query, Request, Response
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.remarks import remarks_on
-from grampus.api.definitions.walking import walk
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import (
     WRITES,
@@ -82,6 +81,7 @@ Hash = Annotated[
     "version, nothing changes. If it has a bundle, store the bundle first.",
     responses=responses(*WRITES, "conflict", "missing-bundle"),
 )
+@may_be_heavy
 async def apply_workflow(
     backend: TheBackend,
     uploads: TheUploads,
@@ -91,7 +91,7 @@ async def apply_workflow(
     if workflow.service is not None:
         raise Refused(f"{workflow.name} is a service: POST it to /api/v1/services")
     command = apply_workflow_command(
-        backend.clock.now(), workflow.name, await walk(required_apply_version, workflow), packed
+        backend.clock.now(), workflow.name, required_apply_version(workflow), packed
     )
     answer = await propose_newer(backend, command, partial(describe_new_features, workflow))
     version, created = msgspec.convert(answer, tuple[int, bool])
