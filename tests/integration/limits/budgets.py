@@ -25,16 +25,6 @@ ATOMIC = {
 }
 #: Their threads work in a library that releases the interpreter's lock: scrypt, or SQLite's copy.
 WITHOUT_LOCK = {"login", "changePassword", "getSnapshot"}
-#: What is still over its budget. Don't add to it: make the work cheaper, or use `may_be_heavy`.
-EXCEPTIONS = {
-    "applyWorkflow": {"loop", "threads"},
-    "applyWorkflows": {"apply", "threads"},
-    "deploy": {"threads"},
-    "planDeployment": {"threads"},
-    "rollBackDeployment": {"threads"},
-    "rollBackWorkflow": {"threads"},
-    "startTrial": {"threads"},
-}
 
 
 def exceeded(measured, tolerance=1):
@@ -50,4 +40,4 @@ def exceeded(measured, tolerance=1):
         for name, budget in budgets.items()
         if getattr(measured.cost, name) > tolerance * budget
     }
-    return sorted(over - EXCEPTIONS.get(operation, set()))
+    return sorted(over)

@@ -22,11 +22,19 @@ ORDER BY version
 """
 
 
+def _without_bundle(tx: RunTransaction, name: str, version: int) -> bytes:
+    """Comparing these bytes settles the usual case without encoding two definitions."""
+    sql = "SELECT content, bundle FROM workflow_version WHERE name = ? AND version = ?"
+    content, bundle = tx.db.one(sql, (name, version))
+    return bytes(content).replace(f'"bundle":"{bundle}"'.encode(), b"", 1 if bundle else 0)
+
+
 def on_new_version(tx: RunTransaction, name: str, before: int, version: int) -> None:
     workflow = tx.definition(name, version)
     if workflow.service is not None:
         return  # See `services.old_versions`.
-    if not differs_beyond_files(tx.definition(name, before), workflow):
+    is_same = _without_bundle(tx, name, before) == _without_bundle(tx, name, version)
+    if is_same or not differs_beyond_files(tx.definition(name, before), workflow):
         tx.db.execute(
             "INSERT INTO files_version (workflow, version, run_seq)"
             " SELECT ?, ?, value FROM meta WHERE key = 'run_seq'",

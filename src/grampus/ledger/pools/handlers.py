@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from grampus.domain.workflow import Workflow, read_workflow
+from grampus.domain.workflow import Workflow
 from grampus.ledger.apply_versions import MISSING_POOLS_VERSION, POOL_VERSION
 from grampus.ledger.pools.commands import DeletePool, SetPool
 from grampus.ledger.pools.events import PoolChanged
@@ -21,6 +21,7 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     unpack_definition,
 )
+from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.runs.story import listed
 from grampus.ledger.subject import Handler, Subject, after, around
 
@@ -76,7 +77,7 @@ def check_pools(
     """Refuses a definition with an unknown pool, and records which pools it names."""
     if command.needs < POOL_VERSION or check_needed_version(tx, command.needs) is not None:
         return handler(tx, command)
-    workflow = read_workflow(unpack_definition(command.packed))
+    workflow = read_definition(unpack_definition(command.packed))
     pools = dict.fromkeys(claim.pool for task in workflow.tasks for claim in task.claims)
     if refusal := _refuse_unknown(tx, workflow, pools):
         return refusal

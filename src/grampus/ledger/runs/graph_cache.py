@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from functools import lru_cache
 from weakref import WeakValueDictionary
 
 from grampus.domain.graph import references_of
@@ -48,7 +49,7 @@ class GraphCache:
         if (graph := self._known.get(key)) is not None:
             return graph.workflow
         if key not in self._definition and (content := db.value(_CONTENT, key)) is not None:
-            self._definition = {key: read_workflow(content)}
+            self._definition = {key: read_definition(content)}
         return self._definition.get(key)
 
     def peek(self, name: str, version: int) -> Graph | None:
@@ -64,6 +65,12 @@ class GraphCache:
     def clear(self) -> None:
         self._known.clear()
         self._definition.clear()
+
+
+@lru_cache(maxsize=1)
+def read_definition(content: bytes) -> Workflow:
+    """Several handlers of a command look at its definition, one after another."""
+    return read_workflow(content)
 
 
 def _decode(content: bytes, version: int) -> Graph:

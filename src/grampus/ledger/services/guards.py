@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState, TaskState
-from grampus.domain.workflow import read_workflow
 from grampus.ledger.apply_versions import MODEL_VERSION, SERVICE_VERSION
 from grampus.ledger.runs.apply import control, parts, runs, task_control, worker_sessions
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -28,6 +27,7 @@ from grampus.ledger.runs.commands import (
     unpack_definition,
 )
 from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, SubmitPart
+from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.services.health import update_interpreter_keys
 from grampus.ledger.services.reconcile import end_endpoint_run, lose_unreachable
 
@@ -221,7 +221,7 @@ def _refuse_definition(
         return None
     if refusal := workflows.check_needed_version(tx, command.needs):
         return refusal
-    workflow = read_workflow(unpack_definition(command.packed))
+    workflow = read_definition(unpack_definition(command.packed))
     if workflow.service is None:
         return None
     text = f"{workflow.name} is the definition of a service: use grampus service apply instead"

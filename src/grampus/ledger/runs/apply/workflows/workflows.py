@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.domain.workflow import read_workflow
 from grampus.ledger.apply_versions import LABEL_VERSION
 from grampus.ledger.labels.rows import store_labels
 from grampus.ledger.runs.apply.progress import start_queued_runs
@@ -18,6 +17,7 @@ from grampus.ledger.runs.commands import (
     unpack_definition,
 )
 from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, WorkflowPaused
+from grampus.ledger.runs.graph_cache import read_definition
 
 
 def apply_workflow(tx: RunTransaction, command: ApplyWorkflow) -> tuple[int, bool] | Refusal:
@@ -55,7 +55,7 @@ def _apply(
     """Publishes a definition. `highest` is the SQL expression for the highest version number in
     use."""
     content = unpack_definition(command.packed)
-    workflow = read_workflow(content)
+    workflow = read_definition(content)
     if workflow.name != command.name:
         return Refusal("conflict", f"the definition is not of {command.name!r}")
     if refusal := check_starts(tx, workflow):
