@@ -6,6 +6,7 @@ In format 2, every edit gives each workflow a version, which would keep its bund
 from __future__ import annotations
 
 from grampus.domain.definition.file_changes import differs_beyond_files
+from grampus.ledger.apply_versions import SAME_BYTES_VERSION
 from grampus.ledger.runs.apply.rows.callee_rows import is_callee
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -23,18 +24,23 @@ ORDER BY version
 
 
 def _without_bundle(tx: RunTransaction, name: str, version: int) -> bytes:
-    """Comparing these bytes settles the usual case without encoding two definitions."""
     sql = "SELECT content, bundle FROM workflow_version WHERE name = ? AND version = ?"
     content, bundle = tx.db.one(sql, (name, version))
     return bytes(content).replace(f'"bundle":"{bundle}"'.encode(), b"", 1 if bundle else 0)
 
 
+def _differs(tx: RunTransaction, name: str, before: int, version: int) -> bool:
+    """Avoids decoding the two, unless a line in `requires` may have a hash of the files."""
+    old, new = _without_bundle(tx, name, before), _without_bundle(tx, name, version)
+    if old == new or (tx.version >= SAME_BYTES_VERSION and b'"requires"' not in new):
+        return old != new
+    return differs_beyond_files(tx.definition(name, before), tx.definition(name, version))
+
+
 def on_new_version(tx: RunTransaction, name: str, before: int, version: int) -> None:
-    workflow = tx.definition(name, version)
-    if workflow.service is not None:
+    if tx.db.one("SELECT 1 FROM service WHERE name = ?", (name,)):
         return  # See `services.old_versions`.
-    is_same = _without_bundle(tx, name, before) == _without_bundle(tx, name, version)
-    if is_same or not differs_beyond_files(tx.definition(name, before), workflow):
+    if not _differs(tx, name, before, version):
         tx.db.execute(
             "INSERT INTO files_version (workflow, version, run_seq)"
             " SELECT ?, ?, value FROM meta WHERE key = 'run_seq'",
