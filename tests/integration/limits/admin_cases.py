@@ -13,7 +13,7 @@ async def cluster(api):
     for operation in (
         "isAlive", "isReady", "getOpenAPI", "getHealth", "getCluster", "beginCheck", "listTokens",
         "getSnapshot", "getDiagnostics", "getExpiry", "renewAuthority", "getStorage",
-        "saveSnapshotToBucket",
+        "saveSnapshotToBucket", "getUpkeep", "beginBackup", "beginScrub",
     ):  # fmt: skip
         await api.check(operation)
     await api.check("changeMember", name="n1", action="transfer")

@@ -14,6 +14,7 @@ from grampus.sdk.answers.backfills import (
     PlannedDate,
     RepairGroup,
 )
+from grampus.sdk.answers.backups import BackupsInfo, KeptBackup, ScrubInfo, ServerUpkeep, UpkeepInfo
 from grampus.sdk.answers.cluster import (
     ClusterInfo,
     ClusterMember,
@@ -137,16 +138,11 @@ from grampus.sdk.answers.tasks import (
 )
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFile, TaskFiles
 from grampus.sdk.answers.upkeep import (
-    BackupsInfo,
     DiagnosedNode,
     ExpiryInfo,
     ExpiryItem,
     HeldWork,
-    KeptBackup,
     RenewedAuthority,
-    ScrubInfo,
-    ServerUpkeep,
-    UpkeepInfo,
 )
 from grampus.sdk.answers.workflows import Applied, Origin, WorkflowInfo, WorkflowVersion
 

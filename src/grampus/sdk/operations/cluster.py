@@ -29,9 +29,9 @@ from grampus.sdk.answers import (
     ResourceQueue,
     StorageInfo,
     TokenLine,
-    UpkeepInfo,
     Worker,
 )
+from grampus.sdk.answers.backups import UpkeepInfo
 from grampus.sdk.answers.upkeep import DIAGNOSTICS_FOLDER, DIAGNOSTICS_SUMMARY
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import segment
