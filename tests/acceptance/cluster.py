@@ -22,6 +22,8 @@ class Site(Ground):
     def __init__(self, folder: Path, names: str = "abc", tls: bool = False) -> None:
         super().__init__(folder)
         self.tls = tls
+        #: Where clients find the token and the CA, if not at the first server that has them.
+        self.client_folder: Path | None = None
         # Its default port can be one that another test has taken.
         self.env["GRAMPUS_WORKBENCH"] = "0"
         self.ports = dict(zip(names, free_ports(len(names)), strict=True))
@@ -39,9 +41,8 @@ class Site(Ground):
         """For the servers that are named by their letters, or for all."""
         names = servers or "".join(self.ports)
         urls = ",".join(f"http://{self.address(name)}" for name in names)
-        token = next(
-            path for name in self.ports if (path := self.folder_of(name) / "token").exists()
-        )
+        folders = [self.client_folder] if self.client_folder else map(self.folder_of, self.ports)
+        token = next(path for folder in folders if (path := folder / "token").exists())
         flags = {"server": urls, "token_file": str(token)}
         if self.tls:
             flags |= {"server": urls.replace("http:", "https:"), "ca": f"{token.parent}/tls/ca.pem"}

@@ -57,6 +57,7 @@ from grampus.errors import (
     name_of,
 )
 from grampus.ledger.runs.commands import Refusal
+from grampus.storage.sqlite.errors import Damaged, without_advice
 
 MEDIA = "application/problem+json"
 URN = "urn:grampus:problem:"
@@ -353,6 +354,8 @@ def _http_problem(request: Request, error: Exception) -> Response:
 
 def _grampus_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, GrampusError)
+    if isinstance(error, Damaged):  # Clients then go on at another server.
+        error = (Stopped if request.method == "GET" else OutcomeUnknown)(without_advice(error))
     problems = error.problems if isinstance(error, InvalidInput) else None
     headers = more = None
     if isinstance(error, Overloaded):

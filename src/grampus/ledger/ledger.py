@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext
 from functools import cache, partial, reduce
 from operator import or_
 from pathlib import Path
@@ -36,6 +36,8 @@ from grampus.ledger.runs.commands import SubmitRun, is_attempt_command, is_submi
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.schema_check import schema_differences
 from grampus.storage.sqlite import Database, migrate
+from grampus.storage.sqlite.database import damaged
+from grampus.storage.sqlite.migrations import schema_version
 
 log = logging.getLogger("grampus.ledger")
 
@@ -44,6 +46,7 @@ log = logging.getLogger("grampus.ledger")
 MAX_LIGHT_COMMANDS, SMALL_CHANGES_PER_COMMAND = 64, 4
 #: Size of the WAL in bytes above which a read transaction that does not end is reported.
 WAL_ALARM_BYTES = 256 * 1024 * 1024
+_APPLIED = "SELECT value FROM meta WHERE key = 'applied_index'"
 _OUTDATED = (
     "this server is older than its cluster: entry {index} cannot be applied here ({why});"
     " install the Grampus version of the other servers and start again; no data is lost"
@@ -67,15 +70,17 @@ class Ledger:
     """Applies the log to a SQLite file. `apply`, `apply_members` and `begin_history` are the only
     methods that change it."""
 
-    def __init__(self, path: Path | None, *, newest: int | None = None) -> None:
+    def __init__(
+        self, path: Path | None, *, newest: int | None = None, checksums: bool = False
+    ) -> None:
         """Opens the ledger file at `path`, and creates it if it does not exist. None opens a ledger
-        in memory.
+        in memory. For `checksums`, see `Database.open`.
 
         `newest` limits the apply versions that this ledger knows, as in an older program. None
         means all of them. Raises FolderError when the file was written by a newer program, and
         Diverged when an audit found that its content is wrong."""
         self._path = ":memory:" if path is None else str(path)
-        self._db = Database.open(self._path)
+        self._db = Database.open(self._path, checksums=checksums)
         self._graphs = GraphCache()
         self._has_reported_wal = False
         #: Several entries share one transaction: see `one_transaction`.
@@ -85,6 +90,16 @@ class Ledger:
         self._decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(reduce(or_, kinds))
         #: Set on a server of a cluster. None on a single node.
         self.auditor: Auditor | None = None
+        #: Is called after an entry has changed the members or the apply version.
+        self.on_reconfigured: Callable[[], None] = lambda: None
+        try:
+            self._load(path)
+        except BaseException:
+            self._db.abandon()
+            raise
+
+    def _load(self, path: Path | None) -> None:
+        self._check_wal()
         if self._db.value("SELECT count(*) FROM sqlite_schema WHERE name = 'meta'") == 0:
             self._create()
         meta = dict(self._db.query("SELECT key, value FROM meta ORDER BY key"))
@@ -100,7 +115,6 @@ class Ledger:
                 " downgraded; install that version, or restore a snapshot from before the upgrade"
             )
         if self._version > versions.RELEASED and (differing := schema_differences(self._db)):
-            self._db.close()
             raise FolderError(
                 f"the ledger in {path} was written by another development build of Grampus: apply"
                 f" version {self._version} is not released yet, and its tables have changed"
@@ -109,6 +123,13 @@ class Ledger:
             )
         if why := meta.get("diverged"):
             raise Diverged(why)
+
+    def _check_wal(self) -> None:
+        """After a crash, SQLite keeps the WAL up to its first damaged frame. If a checkpoint has
+        already moved later frames, that would mix old pages with new ones."""
+        if self._db.wal_size() and (moved := self._db.value_without_wal(_APPLIED)) is not None:
+            if schema_version(self._db) == 0 or moved > self._db.value(_APPLIED):
+                raise damaged(self._path, "its WAL has lost its end")
 
     def _create(self) -> None:
         """Creates the tables and counters of an empty ledger, at the first apply version."""
@@ -182,7 +203,9 @@ class Ledger:
             )
         self._applied = index
         self._revision = batch.revision
-        self._version = version
+        if version != self._version:
+            self._version = version
+            self.on_reconfigured()
         for command in checksum_commands:
             self._audit(index, command)
         return answers, batch.events
@@ -262,7 +285,7 @@ class Ledger:
         # The transaction of the reader begins here, so that it sees the ledger as of this entry.
         reader = Database.open(self._path, readonly=True)
         reader.execute("BEGIN")
-        reader.value("SELECT value FROM meta WHERE key = 'applied_index'")
+        reader.value(_APPLIED)
         self.auditor.on_checksum_requested(index, reader)
 
     @property
@@ -280,6 +303,7 @@ class Ledger:
             self._set("members", members)
         self._applied = index
         self._members = members
+        self.on_reconfigured()
 
     def begin_history(self, members: bytes, history: str, skip: int = 0) -> tuple[int, int]:
         """Makes this ledger the start of a new cluster history. Call it only while no log continues
@@ -333,6 +357,16 @@ class Ledger:
         finally:
             copy.close()
         return meta["applied_index"], meta["applied_term"], meta.get("members", b"")
+
+    def copy_with_checksums(self, path: Path) -> int:
+        """Like `snapshot`, but returns only the index. Raises Damaged if an index of the ledger
+        disagrees with its table, which a comparison of rows wouldn't find."""
+        with closing(Database.open(self._path, readonly=True)) as reader:
+            reader.copy_to(path, checksums=True)
+            reader.check(indexes=True)
+        with closing(Database.open(path, readonly=True)) as copy:
+            copy.check()
+            return int(copy.value(_APPLIED))
 
     def is_light(self, commands: Sequence[bytes]) -> bool:
         """Returns True if applying `commands` takes a few milliseconds at most: few enough starts

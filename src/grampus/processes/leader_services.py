@@ -28,7 +28,7 @@ from grampus.consensus.interfaces import Listener, Replica
 from grampus.domain.datasets.records import SPOOL_FOLDER
 from grampus.errors import Refused
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
-from grampus.ledger.apply_versions import PARTIAL_VERSION, WARNING_VERSION
+from grampus.ledger.apply_versions import CHECKSUM_VERSION, PARTIAL_VERSION, WARNING_VERSION
 from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
@@ -204,7 +204,12 @@ class LeaderServices:
         self.log_copies: LogCopies | None = None
         receiver: LogReceiver | None = None
         if log_peers is not None:
-            store = self._log_store = AsyncLogStore(self._log_folder, SystemClock())
+            store = self._log_store = AsyncLogStore(
+                self._log_folder,
+                SystemClock(),
+                data=config.data,
+                checksums=lambda: queries.has_version(CHECKSUM_VERSION),
+            )
             replica.subscribe(_contained("deleting logs", store.on_commit))
             self._log_repair = LogRepair(store, log_peers, SystemClock())
             self.log_copies = LogCopies(store, log_peers, attempts)

@@ -87,6 +87,10 @@ from grampus.server.node_port.leader_client import MemberDirectory, PeerLeaderCl
 from grampus.server.node_port.leader_handler import LeaderHandler
 from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.node_port.peer_listeners import ask_peers
+from grampus.server.repair.ledger_care import LedgerCare
+from grampus.server.repair.lending import LedgerLender
+from grampus.server.repair.migration import ChecksumMigration
+from grampus.server.repair.watch import stop_at_report, watch_folder
 from grampus.server.task_logs.peers import ServerLogPeers
 from grampus.server.upkeep.all_servers import AllServers
 from grampus.server.upkeep.service import Upkeep
@@ -117,6 +121,7 @@ class ClusterNode:
         replica: RaftReplica,
         peers: Peers,
         peer_options: PeerOptions | None,
+        generation: Generation,
     ) -> None:
         clock = peers.vitals.clock
         self._peer_options = peer_options
@@ -205,7 +210,7 @@ class ClusterNode:
         replica.has_watchers = lambda: keys.watch_hub.has_waiters or streams.has_waiters
         self._audit = ledger.auditor = Audit(
             replica, identity.me.id, identity.me.name, lambda: replica.members.voters,
-            services.clock,
+            services.clock, generation.copy_mark,
         )  # fmt: skip
         self._all_upkeep = AllServers(replica, peers, self._audit)
         self._upkeep = Upkeep(
@@ -215,6 +220,11 @@ class ClusterNode:
         )  # fmt: skip
         peers.vitals.upkeep = self._upkeep.report
         services.health.sources.append(self._all_upkeep.conditions)
+        self._generation = generation
+        self._lender = LedgerLender(config.data, ledger, lambda: replica.applied_index)
+        self._migration = ChecksumMigration(
+            generation, ledger, replica, peers, self._audit, self._controller
+        )
         self._node_port = self._make_node_port()
         services.leadership.wait_out_doubt = replica.wait_out_doubt
         self._keep_alives = KeepAliveForwarder(
@@ -230,6 +240,7 @@ class ClusterNode:
         rollback_detector: RollbackDetector,
         group: asyncio.TaskGroup,
         stack: contextlib.AsyncExitStack,
+        care: LedgerCare,
         peer_options: PeerOptions | None = None,
     ) -> ClusterNode:
         """Opens the ledger and the log of the current generation. `stack` closes the ledger, and
@@ -238,7 +249,7 @@ class ClusterNode:
         generation.remove_others()
         for folder in (generation.ledger, generation.log):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        ledger = Ledger(generation.ledger / LEDGER_FILE)
+        ledger = care.open(generation, Ledger)
         stack.callback(ledger.close)
         connections = LedgerConnections.open(generation.ledger / LEDGER_FILE, stack)
         tls, age = None if encryption is None else encryption.nodes, ledger.earlier_histories
@@ -256,7 +267,7 @@ class ClusterNode:
         )
         return cls(
             config, identity, encryption, rollback_detector, group, ledger, connections, replica,
-            peers, peer_options,
+            peers, peer_options, generation,
         )  # fmt: skip
 
     def _enable_streams(self, movers: Movers) -> None:
@@ -279,7 +290,9 @@ class ClusterNode:
         return [
             self._controller,
             VersionUpgrade(replica, clock, lambda: ledger.apply_version, common),
-            AuditRounds(replica, clock, lambda: replica.members.voters),
+            AuditRounds(
+                replica, clock, lambda: replica.members.voters, self._audit.seconds_since_round()
+            ),
         ]
 
     def _make_node_port(self) -> NodePort:
@@ -300,6 +313,7 @@ class ClusterNode:
                 on_left_behind=peers.on_refused,
                 duplicate_detector=DuplicateDetector(self._group),
                 vitals=peers.vitals,
+                lender=self._lender,
             ),
             self._peer_blobs,
             LeaderHandler(
@@ -316,6 +330,7 @@ class ClusterNode:
         ready: Callable[[str], None],
         waits: Callable[[str], None],
         on_stop: Callable[[str], None],
+        check_keys: Callable[[], None],
     ) -> None:
         """Runs the server until it is cancelled or a component fails. `ready` is called once with
         the URL of the API, and before that `waits` with the reason for each delay. `on_stop` is
@@ -339,6 +354,7 @@ class ClusterNode:
             self._replica.run(),
             self._rollback_detector.run(self._peers.send_stamp),
             self._keys.run(),
+            stop_at_report(self._generation),
             in_background("writing reports", services.report_writer.run),
             in_background("the scheduler", services.leadership.run),
             in_background("reporting workers that are cut off", self._handover.run),
@@ -362,6 +378,10 @@ class ClusterNode:
             services.run_experiments(),
             in_background("fetching missing blobs", self._blob_repair.run),
             self._audit.run(),
+            self._audit.compare_copy(self._peers.is_connected),
+            self._lender.run(),
+            self._migration.run(),
+            watch_folder(self._generation, check_keys),
             lifecycle.report_ready(api.url, ready, waits),
             lifecycle.stop_when_removed(self._replica.wait_until_removed()),
             lifecycle.stop_when_removed(self._peers.removed),

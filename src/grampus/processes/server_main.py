@@ -2,7 +2,8 @@
 
 The process locks the data folder, and founds or joins a cluster if the folder is empty. Then it
 runs the server (`processes/server.py`). After a snapshot of the ledger was installed, it closes
-everything except the folder, and opens it again in the same way as at every start.
+everything except the folder, and opens it again in the same way as at every start. So it does
+after a repair (`server/repair/DESIGN.md`).
 """
 
 from __future__ import annotations
@@ -21,11 +22,11 @@ from grampus.clock import SystemClock
 from grampus.config import Config
 from grampus.consensus.members import NotMember
 from grampus.consensus.peers.rollback_detector import RollbackDetector
-from grampus.consensus.raft.snapshots import SnapshotInstalled
 from grampus.consensus.single_node.log_writer import SWITCH_INTERVAL_S
 from grampus.errors import GrampusError
+from grampus.processes.damaged_server import run_without_ledger
 from grampus.processes.exit_reason import exit_error
-from grampus.processes.exit_timer import ExitTimer
+from grampus.processes.folder_guard import FolderGuard
 from grampus.processes.server import ClusterNode
 from grampus.rpc import file_limits
 from grampus.server.bootstrap.assembly import Assembly
@@ -39,6 +40,7 @@ from grampus.server.bootstrap.startup import (
 )
 from grampus.server.maintenance.lifecycle import with_advice
 from grampus.server.maintenance.tls import ServerTls
+from grampus.storage.generation import Generation
 from grampus.storage.wal.disk import Disk
 
 log = logging.getLogger("grampus.server")
@@ -56,7 +58,26 @@ async def run_server(
     Raises GrampusError when the server cannot start or continue."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     file_limits.raise_file_limit()
+    ready_once = _Once(ready)
+    while True:
+        guard = FolderGuard(config)
+        try:
+            await _run_member(config, options, guard, ready_once, waits)
+        except* (GrampusError, OSError) as errors:
+            failure = exit_error(errors)
+        await guard.rejoin_after(failure)
+
+
+async def _run_member(
+    config: Config,
+    options: StartOptions,
+    guard: FolderGuard,
+    ready: _Once,
+    waits: Callable[[str], None],
+) -> None:
+    """Runs the server for as long as it keeps its Raft id."""
     with contextlib.ExitStack() as stack:
+        guard.check_keys()
         folder = open_folder(config.data)
         stack.callback(folder.close)
         config = with_known_address(config, folder)
@@ -73,35 +94,36 @@ async def run_server(
             )
         except NotMember as error:
             raise NotMember(with_advice(str(error), config.name)) from error
-        ready_once, encryption = _Once(ready), None
+        encryption = None
         if identity.encrypted:
             clock, host = SystemClock(), config.listen.host
             encryption = ServerTls(
                 config.data, identity.cluster, config.name, host, clock,
                 config.tls_certificate, config.tls_key, config.certificate_names, config.advertise,
             )  # fmt: skip
+        guard.keys.remember(folder.identity, identity.me)
+
+        async def serve() -> None:
+            async with asyncio.TaskGroup() as group, contextlib.AsyncExitStack() as opened:
+                server = await ClusterNode.open(
+                    config, identity, encryption, rollback_detector, group, opened, guard.ledger,
+                    options.peers,
+                )  # fmt: skip
+                if options.peers is not None:
+                    assembly = Assembly(identity.me, options.peers, waits)
+                    group.create_task(assembly.watch(identity.cluster, ready.was_called))
+                await server.run(ready, waits, guard.exit_timer.start, guard.check_keys)
+
+        tls = None if encryption is None else encryption.nodes
         while True:
-            exit_timer = ExitTimer(log.error)
+            facts = guard.ledger.facts_for_voting(Generation.current(config.data))
             try:
-                async with asyncio.TaskGroup() as group, contextlib.AsyncExitStack() as opened:
-                    server = await ClusterNode.open(
-                        config,
-                        identity,
-                        encryption,
-                        rollback_detector,
-                        group,
-                        opened,
-                        options.peers,
-                    )
-                    if options.peers is not None:
-                        assembly = Assembly(identity.me, options.peers, waits)
-                        group.create_task(assembly.watch(identity.cluster, ready_once.was_called))
-                    await server.run(ready_once, waits, exit_timer.start)
-            except* SnapshotInstalled as snapshots:
-                exit_timer.cancel()
-                log.info("%s: this server opens its ledger and log again", snapshots.exceptions[0])
+                if facts is None:
+                    await serve()
+                else:
+                    await run_without_ledger(config, identity, tls, rollback_detector, facts)
             except* (GrampusError, OSError) as errors:
-                raise exit_error(errors) from errors
+                guard.reopen_after(errors)
 
 
 class _Once:

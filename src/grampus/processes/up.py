@@ -73,11 +73,15 @@ from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.standalone_listing import StandaloneListing
 from grampus.server.upkeep.service import Upkeep
+from grampus.server.repair.ledger_care import read_facts
+from grampus.server.repair.single_node import open_ledger, without_other_copy
+from grampus.server.repair.watch import stop_at_report, watch_folder
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder
 from grampus.storage.generation import Generation
 from grampus.storage.machine_id import machine_id
+from grampus.storage.sqlite.errors import Damaged
 from grampus.system import garbage_collector
 from grampus.system.disk_space import free_and_reserve
 from grampus.system.side_work import contained
@@ -110,6 +114,16 @@ async def run_up(config: Config, ready: Callable[[str], None], *, detach: bool =
     over. Raises FolderError, Refused or another GrampusError when the node cannot start or
     continue. If the disk hangs during the stop, an `ExitTimer` ends the process."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
+    try:
+        await _run_node(config, ready, detach)
+    except* Damaged as errors:
+        error = exit_error(errors)
+        assert isinstance(error, Damaged)
+        is_alone = read_facts(config.data) is None  # It may be the folder of a cluster's server.
+        raise (without_other_copy(config, error) if is_alone else error) from errors
+
+
+async def _run_node(config: Config, ready: Callable[[str], None], detach: bool) -> None:
     async with contextlib.AsyncExitStack() as stack:
         node = await StandaloneNode.open(config, stack)
         try:
@@ -212,7 +226,7 @@ class StandaloneNode:
             )
         path = config.data / "ledger" / "ledger.db"
         path.parent.mkdir(mode=0o700, exist_ok=True)
-        ledger = Ledger(path)
+        ledger = await open_ledger(config.data, path)
         stack.callback(ledger.close)
         replica = await SingleNodeReplica.open(
             config.data / "log", ledger, is_light=ledger.is_light
@@ -250,6 +264,8 @@ class StandaloneNode:
         tasks = SupervisedTasks(group)
         running = tasks.start(
             self._replica.wait_failed(),
+            stop_at_report(Generation(self._config.data, 0)),
+            watch_folder(Generation(self._config.data, 0)),
             in_background("writing reports", services.report_writer.run),
             in_background("the scheduler", services.leadership.run),
             self._keys.run(),

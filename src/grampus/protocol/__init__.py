@@ -65,6 +65,8 @@ from grampus.protocol.logs import (
 )
 from grampus.protocol.packages import PackagesPinned, PinPackages, PinScope
 from grampus.protocol.peers import (
+    GetLedger,
+    LedgerPiece,
     Propose,
     Proposed,
     PutSnapshot,
@@ -159,6 +161,7 @@ __all__ = [
     "GetConnectedWorkers",
     "GetDiagnostics",
     "GetExplanation",
+    "GetLedger",
     "GetListeners",
     "GetStanding",
     "GetToken",
@@ -177,6 +180,7 @@ __all__ = [
     "KeysResponse",
     "Kill",
     "Leave",
+    "LedgerPiece",
     "Left",
     "Listeners",
     "Load",
@@ -289,6 +293,8 @@ Message = (
     | ReadIndexed
     | PutSnapshot
     | PutSnapshotResponse
+    | GetLedger
+    | LedgerPiece
     | GetStanding
     | SignedStanding
     | GetToken

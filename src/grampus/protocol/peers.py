@@ -78,3 +78,20 @@ class PutSnapshotResponse(Struct, frozen=True, array_like=True, tag="took-snapsh
 
     #: False if the complete snapshot does not have the size and hash in its manifest.
     ok: bool
+
+
+class GetLedger(Struct, frozen=True, array_like=True, tag="get-ledger"):
+    """Requests part of a copy of the ledger that has at least the entry `index`. Answered by
+    LedgerPiece. It is only sent to a server whose vitals describe its ledger."""
+
+    index: int
+    offset: int
+
+
+class LedgerPiece(Struct, frozen=True, array_like=True, tag="ledger-piece"):
+    """The answer to a GetLedger. It is empty while the copy is being made."""
+
+    index: int = 0
+    manifest: bytes = b""
+    data: bytes = b""
+    last: bool = False

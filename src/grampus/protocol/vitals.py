@@ -16,6 +16,8 @@ from grampus.domain.health.upkeep import UpkeepReport
 MAX_REASON = 280
 #: Values of `Stopping.kind`: by a signal, because of damaged data, or after any other error.
 PLANNED, DAMAGED, FAILED = "planned", "damaged", "failed"
+#: Values of `Vitals.ledger`, besides DAMAGED: its pages have checksums, get them soon, or not now.
+CHECKED, MIGRATING, UNCHECKED = "checked", "migrating", "unchecked"
 
 
 class GetVitals(Struct, frozen=True, array_like=True, tag="get-vitals"):
@@ -42,6 +44,8 @@ class Vitals(Struct, frozen=True, array_like=True, tag="vitals"):
     #: True if it has checked `now` against an earlier trusted time, and has no doubt about it.
     vouches: bool = False
     upkeep: UpkeepReport | None = None
+    #: The state of its ledger; "" from earlier releases.
+    ledger: str = ""
 
 
 class Stopping(Struct, frozen=True, array_like=True, tag="stopping"):

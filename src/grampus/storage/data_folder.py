@@ -16,7 +16,8 @@ import shutil
 import stat
 import sys
 import tomllib
-from collections.abc import Sequence
+import zlib
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from msgspec import Struct
@@ -24,6 +25,7 @@ from msgspec.structs import replace
 
 from grampus.errors import FolderCopied, FolderError
 from grampus.storage.generation import Generation
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, FolderDamaged
 from grampus.storage.wal.log import DurableLog
 
 log = logging.getLogger("grampus.storage")
@@ -69,11 +71,16 @@ class Identity(Struct, frozen=True):
         """Returns where a single node keeps its objects. A copy must not delete the original's."""
         return f"{history}-{self.copy}" if self.copy else history
 
+    @property
+    def checksum(self) -> int:
+        return zlib.crc32(f"{self.cluster} {self.history} {self.node}".encode())
+
     def toml(self) -> str:
         return (
             "# The identity of this node, made by Grampus. A copy is not this node.\n"
             f"format = {FORMAT_VERSION}\n"
             f'cluster = "{self.cluster}"\nhistory = "{self.history}"\nnode = "{self.node}"\n'
+            f"checksum = {self.checksum}\n"
             f'machine = "{self.machine}"\nplace = "{self.place}"\n'
         ) + (f'copy = "{self.copy}"\n' if self.copy else "")
 
@@ -184,6 +191,38 @@ def read_node_id(path: Path) -> str:
     return _read(path / _IDENTITY).node
 
 
+def read_folder_identity(path: Path) -> Identity:
+    """Raises FolderError and OSError."""
+    return _read(path / _IDENTITY)
+
+
+def is_bound_to(path: Path, identity: Identity) -> bool:
+    return identity.place == _place(path, path / _IDENTITY)
+
+
+@contextlib.contextmanager
+def locked(path: Path) -> Iterator[None]:
+    """Locks a folder in any state, and makes it if it is missing."""
+    _make(path)
+    lock = _lock(path)
+    try:
+        yield
+    finally:
+        os.close(lock)
+
+
+def renew_folder(path: Path, identity: Identity) -> None:
+    """Gives a locked folder another identity, an empty log and no ledger. May be repeated."""
+    _make_private(path)
+    _settle(path, replace(identity, machine="", place=""), identity.machine)
+    (path / "generation").unlink(missing_ok=True)
+    for name in ("ledger", _LOG):
+        with contextlib.suppress(FileNotFoundError):
+            shutil.rmtree(path / name)
+    _begin_log(path)
+    _check_log(path)
+
+
 def restore_privacy(path: Path) -> None:
     """Takes back the group rights that were added to all files of a data folder, as Kubernetes does
     for `fsGroup` at each mount. A secret that everybody can read stays so, and is refused later."""
@@ -259,11 +298,8 @@ def _check_log(path: Path) -> None:
     if temporary.exists():  # the identity is new, or a crash happened before this rename
         os.rename(temporary, path / _LOG)
     if not Generation.current(path).has_log:
-        raise FolderError(
-            f"the log in {path / _LOG} is missing: nothing was changed; restore this node's folder"
-            " as"
-            " a whole from a backup, or replace the node"
-        )
+        text = f"the log in {path / _LOG} is missing: nothing was changed; {AFTER_DAMAGE}"
+        raise FolderDamaged(text, path / _LOG)
 
 
 def _lock(path: Path) -> int:
@@ -293,10 +329,10 @@ def _read(path: Path) -> Identity:
     try:
         fields = tomllib.loads(path.read_text("utf-8"))
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise FolderError(f"{path} is damaged ({error}): restore it from a backup") from error
+        raise FolderDamaged(f"{path} is damaged ({error}); {AFTER_DAMAGE}", path) from error
     version = fields.get("format")
     if not isinstance(version, int):
-        raise FolderError(f"{path} is damaged (it has no format): restore it from a backup")
+        raise FolderDamaged(f"{path} is damaged (it has no format); {AFTER_DAMAGE}", path)
     if version > FORMAT_VERSION:
         raise FolderError(
             f"the data folder {path.parent} has format {version}, this Grampus knows"
@@ -304,8 +340,11 @@ def _read(path: Path) -> Identity:
         )
     values = [fields.get(name, "") for name in Identity.__struct_fields__]
     if not all(isinstance(value, str) for value in values) or not all(values[:3]):
-        raise FolderError(f"{path} is damaged (an id is missing): restore it from a backup")
-    return Identity(*values)
+        raise FolderDamaged(f"{path} is damaged (an id is missing); {AFTER_DAMAGE}", path)
+    identity = Identity(*values)
+    if fields.get("checksum", identity.checksum) != identity.checksum:
+        raise FolderDamaged(f"{path} is damaged (its checksum is wrong); {AFTER_DAMAGE}", path)
+    return identity
 
 
 def _settle(path: Path, identity: Identity, machine: str) -> Identity:

@@ -15,7 +15,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from grampus.errors import FolderError
-from grampus.storage.sqlite.errors import AFTER_DAMAGE, storage_failed
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, FolderDamaged, storage_failed
 from grampus.storage.wal.disk import Disk
 
 _POINTER = "generation"
@@ -57,22 +57,28 @@ class Generation(Struct, frozen=True):
         Every current generation has a log, even if there is no ledger yet."""
         file = folder / _POINTER
         try:
-            text = file.read_text("ascii").strip()
+            text = file.read_text("ascii", "replace").strip()
         except FileNotFoundError:
             text = "0"
-        except (OSError, UnicodeDecodeError) as error:
+        except OSError as error:
             raise FolderError(f"{file} cannot be read: {error}") from error
         found = cls(folder, int(text)) if text.isdecimal() else None
         if found is None or not (found.has_log or found._is_first):
-            raise FolderError(
+            raise FolderDamaged(
                 f"{file} is damaged or lost, or the log that it names is: nothing was changed;"
-                f" {AFTER_DAMAGE}"
+                f" {AFTER_DAMAGE}",
+                file,
             )
         return found
 
     @property
     def has_log(self) -> bool:
-        return any(self.log.glob("*.log"))
+        try:
+            return any(name.endswith(".log") for name in os.listdir(self.log))
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+        except OSError as error:
+            raise FolderError(f"{self.log} cannot be read: {error.strerror}") from error
 
     @property
     def _is_first(self) -> bool:

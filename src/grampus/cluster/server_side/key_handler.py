@@ -37,10 +37,12 @@ from grampus.cluster.client_side.messages import (
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.cluster.server_side.watch import PendingWatch
+from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, NotLeader, ProtocolError
 from grampus.ledger.keys.queries import HistoryPage
 from grampus.protocol import Hello, KeysRequest, KeysResponse, Message
 from grampus.rpc.connection import Connection
+from grampus.storage.sqlite.errors import Damaged, without_advice
 
 log = logging.getLogger("grampus.cluster")
 
@@ -157,6 +159,8 @@ class KeyHandler:
             return await self._answer(decode_request(body), owner)
         except NotLeader as error:
             return to_failed(NotLeader(str(error), self._directory.leader()))
+        except Damaged as error:  # It comes from a read, and ends this server's service.
+            return to_failed(Stopped(without_advice(error)))
         except GrampusError as error:
             return to_failed(error)
         except Exception:

@@ -21,3 +21,5 @@ class MemberHealth(Struct, frozen=True):
     #: Why it has stopped, and how long ago.
     stop: Stopping | None = None
     stopped_ms: int = 0
+    #: True while it only votes, because its ledger is damaged.
+    is_repairing: bool = False

@@ -17,7 +17,7 @@ from grampus.domain.health.upkeep import UpkeepReport
 from grampus.errors import Diverged
 from grampus.protocol import Stopping, Vitals
 from grampus.protocol.vitals import DAMAGED, FAILED, MAX_REASON, PLANNED
-from grampus.storage.sqlite.errors import AFTER_DAMAGE, Damaged
+from grampus.storage.sqlite.errors import Damaged, without_advice
 
 log = logging.getLogger("grampus.peers")
 
@@ -48,6 +48,8 @@ class PeerVitals:
         self.space: Callable[[], DiskSpace | None] = lambda: None
         #: Set by the owner. It starts the job in `GetVitals.start`, and returns `Vitals.upkeep`.
         self.upkeep: Callable[[str], UpkeepReport | None] = lambda start: None
+        #: See `Vitals.ledger`.
+        self.ledger = ""
         self._newest: dict[int, tuple[int, Vitals]] = {}
         #: This server's commit index at each of a peer's last responses.
         self._commits: dict[int, deque[int]] = {}
@@ -60,7 +62,7 @@ class PeerVitals:
         replica = self.replica
         applied, sync_ms = (replica.applied_index, replica.sync_ms) if replica else (0, None)
         is_outvoted, vouches = self.clock.is_outvoted, self.clock.vouches()
-        return Vitals(now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, upkeep)
+        return Vitals(now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, upkeep, self.ledger)
 
     def set_peers(self, peers: Collection[int]) -> None:
         self.clock.set_peers(peers)
@@ -93,6 +95,11 @@ class PeerVitals:
         vitals = self._fresh(id)
         return id in self.clock.verdict.outvoted or (vitals is not None and vitals.is_outvoted)
 
+    def ledger_of(self, id: int) -> str:
+        """Returns `Vitals.ledger` of a peer; "" if it is silent."""
+        vitals = self._fresh(id)
+        return "" if vitals is None else vitals.ledger
+
     def health_of(self, id: int) -> MemberHealth:
         vitals = self.own() if id == self._id else self._fresh(id)
         now = self.clock.ticks()
@@ -104,6 +111,7 @@ class PeerVitals:
             sync_ms=vitals.sync_ms,
             clock_offset=self.clock.offsets().get(id),
             is_outvoted=id in self.clock.verdict.outvoted,
+            is_repairing=vitals.ledger == DAMAGED,
             lags=id in self._commits and vitals.applied < self._commits[id][0],
             stop=notice,
             stopped_ms=now - stopped_at,
@@ -127,7 +135,7 @@ def stop_notice(failure: BaseException | None) -> Stopping | None:
         return Stopping(PLANNED)
     if isinstance(failure, SnapshotInstalled | NotMember):
         return None  # It only opens its ledger again, or it doesn't speak for a member.
-    reason = str(failure).removesuffix(f"; {AFTER_DAMAGE}") or type(failure).__name__
+    reason = without_advice(failure) or type(failure).__name__
     if len(reason) > MAX_REASON:  # The cause often follows a long path.
         reason = f"{reason[: MAX_REASON // 2 - 1]}…{reason[-MAX_REASON // 2 :]}"
     return Stopping(DAMAGED if isinstance(failure, Damaged | Diverged) else FAILED, reason)

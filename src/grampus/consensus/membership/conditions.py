@@ -129,6 +129,13 @@ def _member_conditions(view: ClusterView, row: MemberStatus) -> Iterator[Conditi
         return
     if row.state == "silent" and not row.disk:
         yield Condition("server_down", name, *_why_down(row, health, view.leader is not None))
+    elif health.is_repairing:
+        yield Condition(
+            "server_down",
+            name,
+            f"server {name} serves no clients, because its ledger is damaged",
+            "it is fetching another server's. Keep the others running, and check its disk and log",
+        )
     elif health.lags and not row.disk:
         why = f": {row.complaint}" if row.complaint else ""
         yield Condition(
@@ -171,7 +178,8 @@ def _why_down(row: MemberStatus, health: MemberHealth, has_leader: bool) -> tupl
     if stop.kind == DAMAGED:
         return (
             f"server {name} has stopped because its data is damaged: {stop.reason}",
-            f"check its disk, and let it join again with an empty folder after you run: {replace}",
+            "check its disk, and keep its folder. If it doesn't repair itself, let it join with a"
+            f" new one after you run: {replace}",
         )
     return (
         f"server {name} has stopped: {stop.reason}",

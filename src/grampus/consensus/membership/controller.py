@@ -54,6 +54,7 @@ from grampus.errors import (
     ServerUnreachable,
 )
 from grampus.protocol import ClusterRequest, ClusterResponse
+from grampus.protocol.vitals import DAMAGED
 
 log = logging.getLogger("grampus.cluster")
 
@@ -76,6 +77,8 @@ SLOW_CHECKS = 5
 #: Minimum seconds between two transfers because of a disk that is only somewhat slow. The leader's
 #: own load may be the cause, and then the next leader would hand the lead straight back.
 SLOW_TRANSFER_INTERVAL_S = 600.0
+#: A server that joins again recognizes this text.
+REPLACED_MEANWHILE = "was replaced or has moved meanwhile"
 _MAYBE = "it may still be done: see grampus cluster status"
 _JSON = msgspec.json.Encoder()
 
@@ -215,7 +218,7 @@ class MembershipController:
             case "replace":
                 member = self._find_member(request.name)
                 if request.member not in (None, member):
-                    raise Refused(f"{member.name} was replaced or has moved meanwhile")
+                    raise Refused(f"{member.name} {REPLACED_MEANWHILE}")
                 await self._replace(member)
             case "transfer":
                 await self._transfer(self._find_member(request.name))
@@ -390,7 +393,10 @@ class MembershipController:
         peers, disks = self._replica.peer_progress, self._replica.slow_disks
         others = [id for id in self._replica.members.conf[0] if id != self._replica.id]
         heard = [id for id in others if id in peers and peers[id][4]]
-        fit = [id for id in heard if not self._peers.vitals.has_wrong_clock(id)]
+        vitals = self._peers.vitals
+        fit = [
+            id for id in heard if not vitals.has_wrong_clock(id) and vitals.ledger_of(id) != DAMAGED
+        ]
         return sorted(fit, key=lambda id: (disks.get(id, 0), -peers[id][0]))
 
     @property

@@ -23,7 +23,7 @@ from grampus.consensus.members import (
 )
 from grampus.consensus.peers.link import MAX_CONTROL_BYTES, PeerLink
 from grampus.consensus.peers.rollback_detector import RollbackDetector
-from grampus.consensus.raft.snapshots import CHUNK_BYTES, SnapshotRefused
+from grampus.consensus.raft.snapshots import CHUNK_BYTES, SnapshotRefused, check_copy
 from grampus.domain.cluster.member import Member
 from grampus.errors import (
     GrampusError,
@@ -257,6 +257,10 @@ class Peers:
                         link.last_error = str(error)
                     raise SnapshotRefused(str(error)) from error
                 if not isinstance(answer, PutSnapshotResponse) or not answer.ok:
+                    if last:
+                        await loop.run_in_executor(
+                            self._snapshot_thread, check_copy, path, manifest
+                        )
                     raise Refused("the file arrived damaged")
                 offset += len(data)
 

@@ -22,6 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import zlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -33,7 +34,10 @@ import msgspec
 from grampus.consensus.members import ROLLED_BACK, NotMember
 from grampus.errors import FolderError
 from grampus.protocol import Hello, Stamp, Welcome
+from grampus.storage import secret_file
+from grampus.storage.damage_notes import record_damage
 from grampus.storage.sqlite import StorageFailed
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, FolderDamaged
 from grampus.storage.wal.disk import Disk
 
 log = logging.getLogger("grampus.peers")
@@ -88,8 +92,7 @@ class RollbackDetector:
         Raises NotMember if the folder was disabled before, FolderError, StorageFailed."""
         if (reason := _disabled_reason(folder)) is not None:
             raise NotMember(reason)
-        stamps = _read(folder / _TRAIL, list[Stamp], [])
-        seen = _read(folder / _SIGHTINGS, dict[int, Stamp], {})
+        stamps, seen = _read_trail(folder / _TRAIL), _read_sightings(folder / _SIGHTINGS)
         detector = cls(folder, disk, entropy, stamps, seen)
         detector._add_stamp()
         return detector
@@ -101,7 +104,7 @@ class RollbackDetector:
     def _add_stamp(self) -> None:
         number = self._stamps[-1].number + 1 if self._stamps else 1
         stamps = [*self._stamps, Stamp(number, self._entropy())][-MAX_OWN_STAMPS:]
-        self._write(_TRAIL, msgspec.msgpack.encode(stamps))
+        self._write(_TRAIL, msgspec.msgpack.encode([_stored(stamp) for stamp in stamps]))
         self._stamps = stamps
 
     async def run(self, send_stamp: Callable[[Stamp], None]) -> None:
@@ -142,7 +145,8 @@ class RollbackDetector:
         received = dict(self._unsaved)
         others = [(id, stamp) for id, stamp in self._seen.items() if id not in received]
         seen = dict([*others, *received.items()][-MAX_SEEN_SERVERS:])
-        await self._on_a_thread(partial(self._write, _SIGHTINGS, msgspec.msgpack.encode(seen)))
+        stored = msgspec.msgpack.encode({id: _stored(stamp) for id, stamp in seen.items()})
+        await self._on_a_thread(partial(self._write, _SIGHTINGS, stored))
         self._seen = seen
         self._confirmed.update(received)
         self._unsaved = {
@@ -262,6 +266,17 @@ def enable_folder(folder: Path, disk: Disk) -> None:
     disk.sync_folder(folder)
 
 
+def mark_disabled(folder: Path, reason: str) -> None:
+    """Keeps every release from starting a server in the folder. Raises FolderError."""
+    secret_file.write(folder / _DISABLED, reason.encode("utf-8", "replace"))
+
+
+def forget_stamps(folder: Path, disk: Disk) -> None:
+    """Enables a folder that has got a new Raft id."""
+    (folder / _TRAIL).unlink(missing_ok=True)
+    enable_folder(folder, disk)
+
+
 def _disabled_reason(folder: Path) -> str | None:
     """Returns why the folder was disabled; None if it was not."""
     try:
@@ -272,13 +287,38 @@ def _disabled_reason(folder: Path) -> str | None:
         raise FolderError(f"{folder / _DISABLED} cannot be read: {error}") from error
 
 
+def _stored(stamp: Stamp) -> list[int]:
+    """Adds a checksum, which earlier releases ignore."""
+    return [stamp.number, stamp.value, zlib.crc32(msgspec.msgpack.encode(stamp))]
+
+
+def _checked(stored: list[int]) -> Stamp:
+    number, value, *checksum = stored
+    if checksum and stored != _stored(Stamp(number, value)):
+        raise ValueError("a stamp doesn't match its checksum")
+    return Stamp(number, value)
+
+
+def _read_trail(path: Path) -> list[Stamp]:
+    try:
+        return [_checked(each) for each in _read(path, list[list[int]], [])]
+    except (ValueError, msgspec.DecodeError) as error:
+        raise FolderDamaged(f"{path} is damaged ({error}); {AFTER_DAMAGE}", path) from error
+
+
+def _read_sightings(path: Path) -> dict[int, Stamp]:
+    """Forgets damaged ones, because a wrong stamp would make a healthy peer disable itself."""
+    try:
+        return {id: _checked(each) for id, each in _read(path, dict[int, list[int]], {}).items()}
+    except (ValueError, msgspec.DecodeError):
+        record_damage(path, is_repaired=True)
+        return {}
+
+
 def _read(path: Path, kind: type[T], default: T) -> T:
     try:
         return msgspec.msgpack.decode(path.read_bytes(), type=kind)
     except FileNotFoundError:
         return default
-    except (OSError, msgspec.DecodeError) as error:
-        raise FolderError(
-            f"{path} cannot be used ({error}): restore the node's folder as a whole, or replace"
-            " the node"
-        ) from error
+    except OSError as error:
+        raise FolderError(f"{path} cannot be read: {error}") from error

@@ -146,9 +146,10 @@ class RaftReplica:
                 ),
             )
             await loop.run_in_executor(threads[0], receiver.clear)
+            initial = Members() if machine.members else read_initial_members(generation.folder)
             return cls(
                 id, machine, transport, durable_log, receiver,
-                read_initial_members(generation.folder), threads, limits or LogLimits(), is_light,
+                initial, threads, limits or LogLimits(), is_light,
                 retention, seed,
             )  # fmt: skip
         except BaseException:  # including cancellation: there is no owner yet to close these
@@ -230,6 +231,10 @@ class RaftReplica:
         """Returns a commit index after a majority has confirmed, since this call, that this server
         leads. Raises NotLeader."""
         return await self._forwarder.read_index()
+
+    def keep_log_after(self, index: int | None) -> None:
+        """Keeps the later entries, within the limit for a snapshot. None ends that."""
+        self._ready_loop.snapshots.own_index = index
 
     def removal_reason(self) -> str:
         """Returns why this server is no longer a member, as far as it knows; "" while it is one."""

@@ -30,6 +30,7 @@ from msgspec import Struct
 from grampus.consensus.members import Conf, Members
 from grampus.consensus.raft.peer_activity import PeerProgress
 from grampus.errors import GrampusError, ProtocolError, Refused
+from grampus.storage.damage_notes import record_damage
 from grampus.storage.generation import Generation
 from grampus.storage.sqlite.errors import storage_failed
 from grampus.storage.wal.disk import Disk
@@ -68,6 +69,10 @@ class SnapshotInstalled(GrampusError):
 
 class SnapshotRefused(Refused):
     """The receiver cannot store a snapshot, for example because its disk is too full."""
+
+
+class SnapshotDamaged(Refused):
+    """The file of a snapshot no longer matches its manifest."""
 
 
 class Manifest(Struct, frozen=True, array_like=True):
@@ -117,6 +122,21 @@ def digest(path: Path) -> bytes:
         return hashlib.file_digest(file, "sha256").digest()
 
 
+def make_copy(folder: Path, machine: SnapshotSource) -> LedgerCopy:
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path = folder / "making.db"
+        path.unlink(missing_ok=True)
+        index, term, members = machine.snapshot(path)
+        final = folder / f"{index}.db"
+        os.replace(path, final)
+        manifest = Manifest(index, final.stat().st_size, digest(final))
+    except OSError as error:
+        raise storage_failed("copy the ledger to", folder, error) from error
+    conf = Members.decode(members).conf
+    return LedgerCopy(final, index, term, conf, _ENCODER.encode(manifest))
+
+
 class SnapshotSender:
     """The sender of snapshots on the leader. `run` is its task; all other methods are called on the
     event loop."""
@@ -152,13 +172,15 @@ class SnapshotSender:
         #: first check after that; inf before that check.
         self._installing: dict[int, float] = {}
         self._unused_since = 0.0
+        #: The index of a copy that this server makes for itself.
+        self.own_index: int | None = None
 
     @property
     def oldest_index(self) -> int | None:
         """Lowest index of a copy that is made, kept or sent: the log must keep all later entries.
         None if there is no copy."""
         copies = [copy.index for copy in (self._copy, *self._deliveries.values()) if copy]
-        copying = [] if self._copying_index is None else [self._copying_index]
+        copying = [index for index in (self._copying_index, self.own_index) if index is not None]
         return min([*copies, *copying], default=None)
 
     def pop_new_copy(self) -> LedgerCopy | None:
@@ -221,7 +243,7 @@ class SnapshotSender:
 
     async def _replace_copy(self) -> None:
         try:
-            copy = await asyncio.to_thread(self._make_copy)
+            copy = await asyncio.to_thread(make_copy, self._folder, self._machine)
         except GrampusError as error:
             log.error("no snapshot could be made for a server that is behind: %s", error)
             self._copy_failed = True
@@ -231,20 +253,6 @@ class SnapshotSender:
             self._copy = copy
         finally:
             self._copying_index = None
-
-    def _make_copy(self) -> LedgerCopy:
-        try:
-            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-            path = self._folder / "making.db"
-            path.unlink(missing_ok=True)
-            index, term, members = self._machine.snapshot(path)
-            final = self._folder / f"{index}.db"
-            os.replace(path, final)
-            manifest = Manifest(index, final.stat().st_size, digest(final))
-        except OSError as error:
-            raise storage_failed("copy the ledger to", self._folder, error) from error
-        conf = Members.decode(members).conf
-        return LedgerCopy(final, index, term, conf, _ENCODER.encode(manifest))
 
     def _delete_copy(self, keep: LedgerCopy | None = None) -> None:
         """Removes the copy, and deletes its file unless `keep` has the same path."""
@@ -273,6 +281,8 @@ class SnapshotSender:
                 self._needs_new_copy = True
         except (GrampusError, OSError) as error:
             log.warning("a snapshot did not reach server %d: %s", to, error)
+            if isinstance(error, SnapshotDamaged) and copy is self._copy:
+                self._delete_copy()  # Otherwise the same bytes would be sent forever.
             if isinstance(error, SnapshotRefused):
                 # After the report, Raft sends the whole snapshot again.
                 await asyncio.sleep(REFUSED_RETRY_S)
@@ -398,6 +408,13 @@ class SnapshotReceiver:
             self.clear()
 
 
+def check_copy(path: Path, manifest: bytes) -> None:
+    """Raises SnapshotDamaged and OSError."""
+    if digest(path) != _decode(manifest).sha256:
+        record_damage(path, is_repaired=True)
+        raise SnapshotDamaged(f"{path} is damaged")
+
+
 def install_ledger(
     generation: Generation, ledger: Path, base: tuple[int, int], hard: HardState, disk: Disk
 ) -> None:
@@ -411,11 +428,7 @@ def install_ledger(
 def move_ledger(generation: Generation, ledger: Path, disk: Disk) -> None:
     """Begins a generation with the file of a ledger."""
     generation.prepare()
-    fd = disk.open(ledger)
-    try:
-        disk.sync(fd)
-    finally:
-        disk.close(fd)
+    disk.sync_file(ledger)
     disk.rename(ledger, generation.ledger / LEDGER_FILE)
     if ledger.name == RECEIVED_FILE:
         generation.copy_mark.touch(0o600)

@@ -21,9 +21,15 @@ from grampus.consensus.raft.snapshots import LEDGER_FILE, install_ledger
 from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.cluster.history import REVISIONS_PER_HISTORY
 from grampus.domain.cluster.member import Member
-from grampus.errors import Refused
+from grampus.errors import Diverged, Refused
+from grampus.ledger import versions
+from grampus.ledger.apply_versions import CHECKSUM_VERSION
+from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.ledger import Ledger
+from grampus.server.repair.files import FACTS_FILE, SPARE_FILE
+from grampus.server.repair.ledger_care import ledger_file, read_facts
 from grampus.storage.generation import Generation
+from grampus.storage.sqlite.errors import Damaged
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import NORMAL, HardState
@@ -76,10 +82,28 @@ def read_folder_state(folder: Path) -> FolderState | None:
         ledger.close()
 
 
+def read_member_state(folder: Path) -> FolderState | None:
+    """Like `read_folder_state`, but also for a server whose ledger is damaged."""
+    generation, facts = Generation.current(folder), read_facts(folder)
+    try:
+        ledger_file(generation)
+        return read_folder_state(folder)
+    except (Damaged, Diverged):
+        if facts is None:
+            raise
+        return FolderState(generation, facts.members, facts.history)
+
+
 async def found_cluster(
-    folder: Path, me: Member, history: str, *, disk: Disk | None = None
+    folder: Path,
+    me: Member,
+    history: str,
+    *,
+    disk: Disk | None = None,
+    version: int = versions.FIRST,
 ) -> FolderState:
     """Turns the folder into that of a cluster's first server. The content of its ledger is kept.
+    Without one, the cluster begins at the apply version `version`.
 
     Raises Refused if the folder belongs to a cluster. The caller has locked the folder."""
     if read_folder_state(folder) is not None:
@@ -88,7 +112,9 @@ async def found_cluster(
     path = generation.ledger / LEDGER_FILE
     if path.exists():
         await _apply_log_end(generation, path)
-    return _install_ledger(generation, path if path.exists() else None, me, history, 0, disk)
+    return _install_ledger(
+        generation, path if path.exists() else None, me, history, 0, disk, version=version
+    )
 
 
 async def _apply_log_end(generation: Generation, path: Path) -> None:
@@ -137,6 +163,8 @@ def recover(folder: Path, me: Member, history: str, *, disk: Disk | None = None)
     made = _install_ledger(
         before.generation, path, me, history, REVISIONS_PER_HISTORY, disk, rest=before.generation
     )
+    for name in (SPARE_FILE, FACTS_FILE):
+        (folder / name).unlink(missing_ok=True)
     enable_folder(folder, disk or Disk())
     return made
 
@@ -167,6 +195,7 @@ def _install_ledger(
     skip: int,
     disk: Disk | None,
     rest: Generation | None = None,
+    version: int = versions.FIRST,
 ) -> FolderState:
     """Copies the ledger `source`, applies the log of the generation `rest` to the copy, makes `me`
     the only member, and installs the copy as the next generation with an empty log. `skip` is added
@@ -184,13 +213,13 @@ def _install_ledger(
             before.snapshot(copy)
         finally:
             before.close()
-    ledger = Ledger(copy)
+    ledger = Ledger(copy, checksums=version >= CHECKSUM_VERSION)
     try:
         if rest is not None:
             _catch_up(ledger, rest)
         if ledger.applied_index == 0:
             # Raft starts after the entry of the snapshot, so there must be one.
-            ledger.apply(1, 1, [])
+            ledger.apply(1, 1, [encode_command(RaiseVersion(0, version))])
         members = Members() if me is None else _only_member(me, Members.decode(ledger.members))
         index, base_term = ledger.begin_history(members.encode(), history, skip)
         ledger.checkpoint()

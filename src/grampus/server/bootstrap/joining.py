@@ -38,6 +38,7 @@ from grampus.protocol import (
 from grampus.rpc.address import names_of
 from grampus.rpc.client import ResponsesOnly, connect
 from grampus.rpc.subject import SERVER
+from grampus.rpc.tls import Tls
 from grampus.rpc.wire.codec import Codec
 from grampus.server.bootstrap.identity import ServerIdentity, read_identity
 from grampus.storage.data_folder import DataFolder
@@ -95,35 +96,34 @@ async def request_admission(
     tried: list[str] = []
     for host, port in servers:
         try:
-            async with asyncio.TaskGroup() as tasks:
-                answer = await _send_admission_request(host, port, identity, tasks)
-            if not isinstance(answer, ClusterResponse):
-                raise ProtocolError(
-                    f"ClusterRequest got the unexpected response {type(answer).__name__}"
-                )
+            request = ClusterRequest("admit", member=identity.me)
+            answer = await ask_server((host, port), request, identity, identity.tls())
             return Members.decode(answer.members)
-        except ExceptionGroup as group:
-            error = first_error(group)  # the only one: no other task runs in the group
-            if not isinstance(error, ServerUnreachable):
-                raise error from None
+        except ServerUnreachable as error:
             tried.append(f"{Listen.of_nodes(host, port)}: {error}")
     raise ServerUnreachable("\n  ".join(["no server has admitted this one:", *tried]))
 
 
-async def _send_admission_request(
-    host: str, port: int, identity: ServerIdentity, tasks: asyncio.TaskGroup
-) -> Message:
-    connection, _ = await connect(
-        host, port, Codec[Message](Message), ResponsesOnly(), identity.hello("control"), _accept,
-        HELLO_TIMEOUT, tasks=tasks, tls=identity.tls(),
-    )  # fmt: skip
+async def ask_server(
+    at: tuple[str, int], request: ClusterRequest, identity: ServerIdentity, tls: Tls | None
+) -> ClusterResponse:
+    """Sends a request over a connection of its own."""
     try:
-        return await connection.request(
-            ClusterRequest("admit", member=identity.me), ADMISSION_TIMEOUT_S
-        )
-    finally:
-        connection.close("the request is finished")
-        await connection.wait_closed()
+        async with asyncio.TaskGroup() as tasks:
+            connection, _ = await connect(
+                *at, Codec[Message](Message), ResponsesOnly(), identity.hello("control"), _accept,
+                HELLO_TIMEOUT, tasks=tasks, tls=tls,
+            )  # fmt: skip
+            try:
+                answer = await connection.request(request, ADMISSION_TIMEOUT_S)
+            finally:
+                connection.close("the request is finished")
+                await connection.wait_closed()
+    except ExceptionGroup as group:
+        raise first_error(group) from None  # the only one: no other task runs in the group
+    if not isinstance(answer, ClusterResponse):
+        raise ProtocolError(f"ClusterRequest got the unexpected response {type(answer).__name__}")
+    return answer
 
 
 def _accept(answer: Message) -> int:

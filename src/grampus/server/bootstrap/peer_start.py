@@ -16,13 +16,14 @@ from grampus.consensus.initial_members import read_initial_members
 from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.domain.cluster.member import Member
 from grampus.errors import FolderError, UsageError
+from grampus.ledger import versions
 from grampus.rpc.address import CannotResolve, resolve
 from grampus.rpc.server import check_port_is_free
 from grampus.rpc.tls import NodeTls
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.bootstrap.assembly import WAIT_S, Assembly, PeerOptions
 from grampus.server.bootstrap.assembly_rules import founder
-from grampus.server.bootstrap.founding import found_cluster, read_folder_state
+from grampus.server.bootstrap.founding import found_cluster, read_member_state
 from grampus.server.bootstrap.identity import with_public_key
 from grampus.server.bootstrap.joining import join_cluster
 from grampus.server.bootstrap.restored_node import forget_founder
@@ -43,7 +44,7 @@ async def ensure_member(
             f" host among {','.join(peers.addresses)}"
         )
     await _wait_for_dns(listen.host, waits)
-    if read_folder_state(path) is not None or read_initial_members(path).servers:
+    if read_member_state(path) is not None or read_initial_members(path).servers:
         if not tls.ready:
             raise UsageError(f"--peers needs TLS, and the cluster of {path} was founded without it")
         return
@@ -63,7 +64,9 @@ async def ensure_member(
             cluster, history, _ = new_ids(os.urandom(ENTROPY))
             folder.adopt(cluster, history)
         tls.found(folder.cluster, me.name, [me.host], SystemClock().now())
-        await found_cluster(path, with_public_key(path, me), folder.identity.history)
+        await found_cluster(
+            path, with_public_key(path, me), folder.identity.history, version=versions.newest()
+        )
         forget_founder(path)
         log.info("server %s has founded cluster %s", me.name, folder.cluster)
 

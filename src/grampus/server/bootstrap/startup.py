@@ -29,11 +29,12 @@ from grampus.errors import (
     FolderError,
     UsageError,
 )
+from grampus.ledger import versions
 from grampus.rpc.address import is_everywhere, names_of
 from grampus.rpc.server import check_port_is_free
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.bootstrap.assembly import PeerOptions
-from grampus.server.bootstrap.founding import found_cluster, raft_id, read_folder_state
+from grampus.server.bootstrap.founding import found_cluster, raft_id, read_member_state
 from grampus.server.bootstrap.identity import ServerIdentity, read_identity, with_public_key
 from grampus.server.bootstrap.joining import join_cluster
 from grampus.server.bootstrap.restored_node import forget_founder, read_founder
@@ -97,7 +98,7 @@ def with_known_address(config: Config, folder: DataFolder) -> Config:
 
 def _members_in(path: Path) -> Members:
     """Returns the members that a data folder knows, or none."""
-    state = read_folder_state(path)
+    state = read_member_state(path)
     return read_initial_members(path) if state is None else state.members
 
 
@@ -137,7 +138,7 @@ async def open_or_join(
     ServerUnreachable."""
     path = folder.path
     me = own_member(folder, listen, name, advertise)
-    state = read_folder_state(path)
+    state = read_member_state(path)
     if state is not None:
         known = state.members.find(me.id)
         if known is not None and known.name != name:
@@ -165,7 +166,7 @@ async def open_or_join(
 async def _found(folder: DataFolder, me: Member, now: int) -> ServerIdentity:
     create_credentials(folder, me, now)
     me = with_public_key(folder.path, me)
-    made = await found_cluster(folder.path, me, folder.identity.history)
+    made = await found_cluster(folder.path, me, folder.identity.history, version=versions.newest())
     forget_founder(folder.path)
     log.info("server %s has founded cluster %s", me.name, folder.identity.cluster)
     return read_identity(folder, made.history, me)

@@ -23,6 +23,7 @@ from grampus.protocol import (
     CONTROL_FRAME,
     PROTOCOL_VERSION,
     ClusterRequest,
+    GetLedger,
     GetVitals,
     Goodbye,
     Hello,
@@ -41,6 +42,7 @@ from grampus.protocol import (
 from grampus.rpc.connection import Connection
 from grampus.rpc.subject import Subject
 from grampus.server.node_port.message_origin import is_between
+from grampus.server.repair.lending import LedgerLender
 
 _OTHER_HISTORY = (
     "the cluster was recovered and has a history of its own since then, and this server belongs to"
@@ -65,12 +67,14 @@ class PeerHandler:
         on_left_behind: Callable[[NotMember], None] = lambda error: None,
         duplicate_detector: DuplicateDetector | None = None,
         vitals: PeerVitals | None = None,
+        lender: LedgerLender | None = None,
     ) -> None:
         """`own_hello` is the Hello of this server, whose cluster history the peers must have too.
         `apply_version` returns the apply version of the ledger. `on_left_behind` is called when a
         peer has a newer history, so the cluster was recovered without this server."""
         self._replica = replica
         self._vitals = vitals
+        self._lender = lender
         self._encode = encode
         self._own_hello = own_hello
         self._controller = controller
@@ -217,6 +221,10 @@ class PeerHandler:
             case GetVitals() if self._vitals is not None:
                 may_start = message.start and not self.non_member_reason(hello)
                 return self._vitals.own(message.start if may_start else "")
+            case GetLedger() if self._lender is not None:
+                if reason := self.non_member_reason(hello):
+                    raise Refused(reason)
+                return await self._lender.answer(message)
             case PutSnapshot():
                 # No member check: the leader may have joined while this server was stopped.
                 return await self._snapshot(hello, message)
@@ -225,7 +233,7 @@ class PeerHandler:
                     raise Refused(reason)
                 # A joining server may ask any member, which forwards to the leader. Members send
                 # the other requests to the leader themselves.
-                relay = message.action == "admit"
+                relay = message.action == "admit" or _is_successor(hello, message)
                 return await (
                     self._controller.forward if relay else self._controller.handle_request
                 )(message)
@@ -259,7 +267,9 @@ class PeerHandler:
         """Returns why a membership request is refused, or "".
 
         A server that is not a member may only ask for its own admission, with the address of its
-        Hello. Members may also ask for a joining server."""
+        Hello, or for the place of its predecessor. Members may also ask for a joining server."""
+        if _is_successor(hello, asked):
+            return self._replica.members.removal_reason(hello.id)
         if asked.action == "admit" and asked.member is not None:
             for_itself = asked.member.id == hello.id
             if for_itself and asked.member != hello.listens:
@@ -285,3 +295,11 @@ class PeerHandler:
         if ok and piece.last:
             self._replica.step([piece.message])
         return PutSnapshotResponse(ok)
+
+
+def _is_successor(hello: Hello, asked: ClusterRequest) -> bool:
+    """Returns whether a server asks to replace a member that has its own name and address."""
+    old, new = asked.member, hello.listens
+    if asked.action != "replace" or old is None or new is None:
+        return False
+    return old.id != hello.id and (old.name, old.address) == (hello.node, new.address)

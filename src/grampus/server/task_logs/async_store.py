@@ -24,6 +24,7 @@ from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.protocol import LogChunk, NamedLogPart, ReadLogCopy
 from grampus.server.task_logs.disk_store import DiskLogStore
 from grampus.server.task_logs.limits import DiskSpace
+from grampus.storage.sqlite.errors import Damaged, without_advice
 
 log = logging.getLogger("grampus.logs")
 
@@ -46,8 +47,17 @@ class AsyncLogStore:
     """Copies of logs on this server, in `folder`."""
 
     def __init__(
-        self, folder: Path, clock: Clock, space: Callable[[Path], DiskSpace] = DiskSpace.of
+        self,
+        folder: Path,
+        clock: Clock,
+        space: Callable[[Path], DiskSpace] = DiskSpace.of,
+        *,
+        data: Path | None = None,
+        checksums: Callable[[], bool] = lambda: False,
     ) -> None:
+        """For `data` and `checksums`, see `DiskLogStore`."""
+        self._data = data
+        self._checksums = checksums
         self._folder = folder
         self._clock = clock
         self._space = space
@@ -70,9 +80,13 @@ class AsyncLogStore:
     async def add(self, parts: Sequence[NamedLogPart]) -> list[int] | None:
         """Stores output. Returns for each part the position from which its stream has to continue,
         or None if nothing can be stored now."""
-        return await self._run(lambda files: self._add(files, parts))
+        checksums = self._checksums()
+        return await self._run(lambda files: self._add(files, parts, checksums))
 
-    def _add(self, files: DiskLogStore, parts: Sequence[NamedLogPart]) -> list[int] | None:
+    def _add(
+        self, files: DiskLogStore, parts: Sequence[NamedLogPart], checksums: bool
+    ) -> list[int] | None:
+        files.checksums = checksums
         answer = files.add(parts)
         self.has_room = files.has_room
         return answer
@@ -114,12 +128,14 @@ class AsyncLogStore:
     def _call(self, call: Callable[[DiskLogStore], _T]) -> _T | None:
         try:
             if self._files is None:
-                self._files = DiskLogStore(self._folder, self._clock.now, self._space)
+                self._files = DiskLogStore(self._folder, self._clock.now, self._space, self._data)
             answer = call(self._files)
         except Exception as error:  # No error in copies of logs may stop a server.
-            self._on_failure(str(error) or type(error).__name__)
+            self._on_failure(without_advice(error) or type(error).__name__)
             if self._files is not None:
                 with suppress(Exception):
+                    if isinstance(error, Damaged):
+                        self._files.drop(Path(error.path), error)
                     self._drop_damaged(self._files)
                 # The next call opens the files again, so that their state in memory is right.
                 self._files.close()

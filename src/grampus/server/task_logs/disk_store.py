@@ -22,7 +22,9 @@ from grampus.protocol import LogChunk, NamedLogPart, ReadLogCopy
 from grampus.protocol.logs import HEAD_BYTES, TAIL_BYTES
 from grampus.server.task_logs.limits import DiskSpace
 from grampus.server.task_logs.log_file import LogFile, Piece, StreamName, remove_file
+from grampus.storage.damage_notes import record_damage
 from grampus.storage.sqlite import StorageFailed
+from grampus.storage.sqlite.errors import Damaged, without_advice
 
 log = logging.getLogger("grampus.logs")
 
@@ -68,11 +70,15 @@ class DiskLogStore:
         folder: Path,
         now: Callable[[], int],
         space: Callable[[Path], DiskSpace] = DiskSpace.of,
+        data: Path | None = None,
     ) -> None:
-        """`now` returns the wall time in ms."""
+        """`now` returns the wall time in ms. Damage is noted in the data folder `data`."""
+        self._data = data
         self._folder = folder
         self._now = now
         self._space = space
+        #: Whether new output goes into files with checksums.
+        self.checksums = False
         #: False if the newest output was not stored, because too little space was free.
         self.has_room = True
         self._files: dict[int, LogFile] = {}
@@ -85,7 +91,7 @@ class DiskLogStore:
                 try:
                     self._files[int(path.stem)] = LogFile(path)
                 except StorageFailed as error:
-                    log.warning("removing a damaged file with copies of logs: %s", error)
+                    self._note_removal(error)
                     remove_file(path)
 
     @property
@@ -118,7 +124,8 @@ class DiskLogStore:
         """Returns the file for new output, after old files were removed if necessary."""
         newest = self._files[max(self._files)] if self._files else None
         if newest is not None and newest.size < space.file_bytes:
-            return newest
+            if newest.db.has_checksums or not self.checksums:
+                return newest
         if newest is not None:
             newest.finish()
         while self._files and self.size + space.file_bytes > space.share:
@@ -127,7 +134,7 @@ class DiskLogStore:
             oldest.remove()
             self._forget()
         number = 1 if newest is None else newest.number + 1
-        file = self._files[number] = LogFile(self._folder / f"{number:08}.db")
+        file = self._files[number] = LogFile(self._folder / f"{number:08}.db", self.checksums)
         file.written_at = self._now()
         return file
 
@@ -315,6 +322,16 @@ class DiskLogStore:
         try:
             file.db.check()
         except StorageFailed as error:
-            log.warning("removing a damaged file with copies of logs: %s", error)
-            self._files.pop(file.number, None)
+            self.drop(file.path, error)
+
+    def drop(self, path: Path, error: StorageFailed) -> None:
+        """Removes a damaged file."""
+        if (file := self._files.pop(int(path.stem), None)) is not None:
+            self._note_removal(error)
             file.remove()
+            self._forget()
+
+    def _note_removal(self, error: StorageFailed) -> None:
+        log.warning("removing a damaged file with copies of logs: %s", without_advice(error))
+        if isinstance(error, Damaged):
+            record_damage(error.path, is_repaired=True, data=self._data)

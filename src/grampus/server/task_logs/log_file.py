@@ -44,12 +44,12 @@ class Piece(NamedTuple):
 class LogFile:
     """Open file with output of attempts, for use by one thread. All methods raise StorageFailed."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, checksums: bool = False) -> None:
         self.path = path
         self.number = int(path.stem)
         #: Wall time in ms of the last new output. Streams that began later are not in this file.
         self.written_at = _last_change(path)
-        self.db = Database.open(path, cache_kib=_CACHE_KIB)
+        self.db = Database.open(path, cache_kib=_CACHE_KIB, checksums=checksums)
         with self.db.transaction():
             # A process may have been killed before it had made the tables.
             self.db.script(
@@ -189,6 +189,8 @@ class LogFile:
         self.size = self._read_size()
         if self.db.wal_size() > min(_MAX_WAL_BYTES, max_bytes // 4):
             self.db.checkpoint()
+            # This restarts the WAL. Damage to its old frames could bring back outdated pages.
+            self.db.execute("PRAGMA user_version = 0")
 
     def finish(self) -> None:
         """Removes the WAL, because the next output goes into another file."""

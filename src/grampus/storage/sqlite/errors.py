@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import errno
 
-from grampus.errors import GrampusError
+from grampus.errors import FolderError, GrampusError
 
 #: Advice for the user, by error number.
 ADVICE = {
@@ -39,6 +39,14 @@ class Damaged(StorageFailed):
         super().__init__(message)
         #: The damaged file, if it is known.
         self.path = str(path)
+
+
+class FolderDamaged(Damaged, FolderError):
+    """The data folder has lost its identity, its keys or its log."""
+
+
+def without_advice(error: BaseException) -> str:
+    return str(error).removesuffix(f"; {AFTER_DAMAGE}")
 
 
 def storage_failed(doing: str, path: object, error: OSError) -> StorageFailed:

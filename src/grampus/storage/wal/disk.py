@@ -51,6 +51,13 @@ class Disk:
         except OSError as error:
             raise self._failed("sync", fd, error) from error
 
+    def sync_file(self, path: Path) -> None:
+        fd = self.open(path)
+        try:
+            self.sync(fd)
+        finally:
+            self.close(fd)
+
     def rename(self, old: Path, new: Path) -> None:
         try:
             os.rename(old, new)

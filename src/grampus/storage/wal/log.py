@@ -158,14 +158,12 @@ class DurableLog:
         if applied > self.last_index:
             raise LogCorrupt(
                 f"the ledger has applied entry {applied}, but the log in {self._folder} ends with"
-                f" {self.last_index}: part of the log was lost or replaced; restore this node's"
-                " folder as a whole"
+                f" {self.last_index}: part of the log was lost or replaced; {AFTER_DAMAGE}"
             )
         if applied + 1 < self.first_index:
             raise LogCorrupt(
                 f"the ledger has applied entry {applied}, but the log in {self._folder} begins"
-                f" with {self.first_index}: the ledger was lost or replaced; restore this node's"
-                " folder as a whole"
+                f" with {self.first_index}: the ledger was lost or replaced; {AFTER_DAMAGE}"
             )
 
     # --- reading

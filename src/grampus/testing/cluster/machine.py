@@ -19,7 +19,6 @@ from grampus.consensus.members import Members
 from grampus.consensus.raft.log_retention import LogRetention
 from grampus.domain.cluster.member import Member
 from grampus.domain.health.disks import DiskSpace
-from grampus.errors import GrampusError
 from grampus.ledger.keys.limits import MAX_HISTORY_ROWS
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.versions import FIRST
@@ -62,11 +61,7 @@ class SimLedger(Ledger):
     passes everything that it applies to the invariants."""
 
     def __init__(self, machine: SimMachine, path: Path, newest: int) -> None:
-        try:
-            super().__init__(path, newest=newest)
-        except GrampusError:
-            self._db.close()
-            raise
+        super().__init__(path, newest=newest)
         self._machine = machine
         self._file = path
         self.image = path.with_suffix(".image")
@@ -132,6 +127,8 @@ class SimMachine:
         self.was_downgraded = False
         #: A test has damaged the ledger, or replaced the folder by an earlier copy.
         self.damaged = self.was_rolled_back = False
+        #: The last generation whose ledger the disk has damaged.
+        self.harmed_generation: int | None = None
         #: Number of processes that were started on this machine.
         self.starts = 0
         #: Error of the wall clock in ms.

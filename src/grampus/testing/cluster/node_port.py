@@ -11,6 +11,7 @@ from grampus.protocol import PROTOCOL_VERSION, Goodbye, Hello, Message, Welcome
 from grampus.rpc.connection import Connection
 from grampus.rpc.subject import Subject
 from grampus.server.node_port.peer_handler import PeerHandler
+from grampus.server.node_port.voting_port import VotingPort
 
 Peer = Connection[Message]
 
@@ -19,7 +20,7 @@ class ServerPort:
     """Passes connections and messages to the present lanes. There are none while the server opens
     its ledger."""
 
-    def __init__(self, lanes: Callable[[], LaneRouter | None]) -> None:
+    def __init__(self, lanes: Callable[[], LaneRouter | VotingPort | None]) -> None:
         self._lanes = lanes
 
     def greet(

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Coroutine, Sequence
+from pathlib import Path
 from typing import Any
 
 from grampus.cluster.server_side.key_handler import KeyHandler
@@ -47,6 +48,8 @@ from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
 from grampus.server.maintenance.lifecycle import GRACE_S
 from grampus.server.node_port.leader_client import MemberDirectory
 from grampus.server.node_port.peer_handler import PeerHandler
+from grampus.server.node_port.voting_port import VotingPort
+from grampus.server.repair.lending import LedgerLender
 from grampus.storage.generation import Generation
 from grampus.storage.sqlite import Database, StorageFailed
 from grampus.testing.cluster.invariants import ClusterInvariants
@@ -123,7 +126,9 @@ class SimServer:
         self.conditions: ServerConditions | None = None
         self._clock = SteadyClock(loop.world, lambda: machine.skew)
         #: Handles the connections at the node port. None while the ledger is not open.
-        self._lane_router: LaneRouter | None = None
+        self._lane_router: LaneRouter | VotingPort | None = None
+        self._lender: LedgerLender | None = None
+        self._copy_mark: Path | None = None
         self._rollback_detector: RollbackDetector
         #: Open files, closed in reverse order, even when the process is killed.
         self._files = contextlib.ExitStack()
@@ -205,7 +210,7 @@ class SimServer:
         generation = Generation.current(self.machine.folder)
         generation.remove_others()
         path = generation.ledger / LEDGER_FILE
-        ledger = self.ledger = SimLedger(self.machine, path, self.program_version)
+        ledger = self.ledger = self._open_ledger(generation)
         self._files.callback(ledger.close)
         reads = KeyReaders(path)
         self._files.callback(reads.close)
@@ -240,6 +245,7 @@ class SimServer:
                         self._run_leader_services(replica, ledger, group),
                         self._stop_when_removed(peers.removed),
                         self._rollback_detector.run(peers.send_stamp),
+                        *self._more_parts(generation, replica, ledger, peers),
                     )
                 ]
                 try:
@@ -257,6 +263,14 @@ class SimServer:
         finally:
             self._files.close()
             self.ledger = None
+
+    def _open_ledger(self, generation: Generation) -> SimLedger:
+        return SimLedger(self.machine, generation.ledger / LEDGER_FILE, self.program_version)
+
+    def _more_parts(
+        self, generation: Generation, replica: RaftReplica, ledger: SimLedger, peers: Peers
+    ) -> list[Coroutine[Any, Any, None]]:
+        return []
 
     async def _say_goodbye(self, peers: Peers, failure: BaseException | None) -> None:
         if self.loop.alive and not isinstance(failure, SnapshotInstalled):
@@ -286,7 +300,7 @@ class SimServer:
         peer_handler = PeerHandler(
             replica, encode_answers, self._hello("control"), self.membership,
             apply_version=lambda: ledger.apply_version, rollback_detector=self._rollback_detector,
-            duplicate_detector=duplicate_detector, vitals=peers.vitals,
+            duplicate_detector=duplicate_detector, vitals=peers.vitals, lender=self._lender,
         )  # fmt: skip
         self._lane_router = LaneRouter(
             self._create_lane(peer_handler), KeyHandler(keys, MemberDirectory(replica))
@@ -298,7 +312,12 @@ class SimServer:
     def _create_audit(self, replica: RaftReplica, ledger: SimLedger) -> SimAudit:
         member = self.machine.member
         audit = ledger.auditor = SimAudit(
-            replica, member.id, member.name, lambda: replica.members.voters, self._clock
+            replica,
+            member.id,
+            member.name,
+            lambda: replica.members.voters,
+            self._clock,
+            self._copy_mark,
         )
         self._files.callback(audit.close)
         return audit

@@ -111,6 +111,8 @@ def choose_settings(world: World) -> Settings:
 class SimCluster:
     """The servers and machines of a cluster, with everything that uses or disturbs them."""
 
+    server_class = SimServer
+
     def __init__(self, seed: int, folder: Path) -> None:
         self.world = World(seed)
         self.world.has_proxies = seed % PROXY_SEED_INTERVAL == 0
@@ -263,7 +265,7 @@ class SimCluster:
             # A joining server would receive these members from the servers that it was given.
             machine.write_members(Members(servers=leader.replica.members.servers))
         loop = self.world.start_process(machine.member.name)
-        return SimServer(loop, machine)
+        return self.server_class(loop, machine)
 
     def _on_server_ended(self, server: SimServer) -> None:
         """Handles a server process that has ended without being killed."""

@@ -1,12 +1,15 @@
 """What a failing disk does to a file."""
 
+from __future__ import annotations
+
 import os
+from pathlib import Path
 
 BLOCK = 4096
 HARMS = ("flip", "zero", "truncate")
 
 
-def harm_file(path, harm, at):
+def harm_file(path: Path, harm: str, at: int | bytes) -> None:
     """Damages the byte `at`, or the last occurrence of these bytes. The file keeps its times."""
     before = path.stat()
     with path.open("r+b", buffering=0) as file:
