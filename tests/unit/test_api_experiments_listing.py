@@ -67,7 +67,7 @@ def listed(sql, kept=None, marks=None):
     """Returns the list, and how many pages were read for it."""
     marks, queries = marks or page_marks.read_marks(sql), []
     sql.set_trace_callback(queries.append)
-    pages = (kept or listing.KeptPages()).read(sql, marks)
+    pages = (kept or listing.KeptPages()).read(sql.execute, marks)
     return listing.summarize(pages, {1: "one", 2: "two"}), len(queries) // 2
 
 

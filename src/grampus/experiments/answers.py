@@ -18,6 +18,7 @@ from grampus.domain.access.caller import node_caller
 from grampus.domain.access.roles import Role
 from grampus.domain.tracking.mlflow_address import VIEW_ROUTE
 from grampus.experiments import access, registry, sweep_params
+from grampus.experiments.checksums import is_damage
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS, Call, Reply
 from grampus.experiments.views.answer import answer_view
@@ -32,6 +33,7 @@ class Answers:
         engine = sqlalchemy.create_engine(
             uri, creator=lambda: db.sql, poolclass=sqlalchemy.StaticPool
         )
+        sqlalchemy.event.listen(engine, "handle_error", self._note_damage)
         TrackingStore._engine_map[uri] = RegistryStore._engine_map[uri] = engine
         self.store = handlers._get_tracking_store(uri, ARTIFACTS)
         handlers._get_model_registry_store(uri)
@@ -47,6 +49,10 @@ class Answers:
             if path.startswith("/api/") and kind.__name__ in access.READS | access.WRITES:
                 self._requests[kind.__name__] = kind
                 self._app.add_url_rule(path, kind.__name__, methods=methods)
+
+    def _note_damage(self, context: sqlalchemy.engine.ExceptionContext) -> None:
+        if is_damage(context.original_exception):
+            self._db.damage = context.original_exception
 
     def answer(self, call: Call) -> Reply:
         """Call it in a trial."""

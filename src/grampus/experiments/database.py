@@ -18,6 +18,7 @@ from typing import Any
 from msgspec import Struct, msgpack
 
 from grampus.clock import SystemClock
+from grampus.experiments.checksums import connect
 from grampus.experiments.messages import ARTIFACTS, EMPTY, TORN, Position
 
 _OWN_TABLES = """
@@ -74,9 +75,11 @@ class Database:
     def __init__(self, path: Path, revision: str = "", known: Collection[str] = ()) -> None:
         """The file must have MLflow's tables. `known` has `revision` and all that led to it."""
         self.path = path.absolute()
+        #: An error about a damaged page that MLflow has caught. The trial raises it.
+        self.damage: BaseException | None = None
         self._revision, self._known = revision, {"", *known}
-        self.sql = sql = sqlite3.connect(path, isolation_level=None, factory=_Connection)
-        for setting in ("journal_mode = WAL", "synchronous = NORMAL", "cache_size = -65536"):
+        self.sql = sql = connect(path, _Connection)
+        for setting in ("synchronous = NORMAL", "cache_size = -65536"):
             sql.execute(f"PRAGMA {setting}")
         sql.executescript(_OWN_TABLES + _STATISTICS)
         sql.create_function("pack", -1, lambda *values: msgpack.encode(values))
@@ -131,7 +134,10 @@ class Database:
         try:
             yield
         finally:
-            self.sql.execute("ROLLBACK")
+            if self.sql.in_transaction:  # A damaged page has ended it already.
+                self.sql.execute("ROLLBACK")
+            if self.damage is not None:
+                raise self.damage
 
     def has_changed(self) -> bool:
         return bool(self.column("SELECT 1 FROM changed LIMIT 1"))

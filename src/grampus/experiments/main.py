@@ -20,11 +20,13 @@ if __name__ == "__main__":
 
 from grampus.experiments import messages
 from grampus.experiments.answers import Answers
+from grampus.experiments.checksums import is_damage
 from grampus.experiments.messages import LENGTH, Message, Reply
 from grampus.experiments.page_marks import read_marks, start_marking
 from grampus.experiments.retention import expire
 from grampus.experiments.schema import open_database
 from grampus.experiments.task_runs import add_attempt
+from grampus.storage.damage_notes import record_damage
 
 
 class Engine:
@@ -65,7 +67,7 @@ class Engine:
         return reply
 
 
-def main() -> None:
+def _serve() -> None:
     output, source = os.fdopen(os.dup(1), "wb"), sys.stdin.buffer
     os.dup2(2, 1)
     engine, decoder = Engine(Path()), msgpack.Decoder(Message)
@@ -80,11 +82,18 @@ def main() -> None:
         gc.enable()
 
 
-if __name__ == "__main__":
+def main() -> None:
     try:
-        main()
-    except sqlite3.DatabaseError:
-        # The copy may be damaged. The next process builds it again.
-        for file in Path().glob("*.db*"):
-            file.unlink()
+        _serve()
+    except Exception as error:
+        cause = getattr(error, "orig", error)  # SQLAlchemy wraps it.
+        if is_damage(cause):
+            record_damage(Path.cwd(), is_repaired=True)
+        if isinstance(cause, sqlite3.DatabaseError):  # The next process builds the copy again.
+            for file in Path().glob("*.db*"):
+                file.unlink()
         raise
+
+
+if __name__ == "__main__":
+    main()

@@ -23,7 +23,7 @@ from grampus.experiments import messages
 from grampus.experiments.messages import EMPTY, TORN, Message, Reply
 from grampus.experiments.views.listing import KeptPages
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import EXPERIMENT_VERSION
+from grampus.ledger.apply_versions import CHECKSUM_VERSION, EXPERIMENT_VERSION
 from grampus.ledger.experiments import queries
 from grampus.ledger.experiments.commands import (
     AttemptKey,
@@ -147,7 +147,8 @@ class Journal:
             self._waiting -= 1
         try:
             if not self.process.is_running:
-                await self.process.start()
+                checksums = await self.backend.reads.query(RunQueries.has_version, CHECKSUM_VERSION)
+                await self.process.start(checksums)
                 self.file = Path(os.fsdecode((await self.ask(messages.Locate())).body))
             await self.backend.barrier()
             await self._catch_up()

@@ -22,7 +22,9 @@ MAX_CURVES = 500
 def answer_view(db: Database, store: Any, call: Call) -> Reply:
     """`store` is MLflow's. Raises MlflowException."""
     query = dict(parse_qsl(call.query))
-    visible = listing.visible_experiments(db.sql, lambda name: call.caller.may(Role.VIEWER, name))
+    visible = listing.visible_experiments(
+        db.sql.execute, lambda name: call.caller.may(Role.VIEWER, name)
+    )
 
     def require(field: str, lookup: str) -> str:
         id = query.get(field, "")

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-import sqlite3
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from msgspec import Struct
 
@@ -65,19 +64,23 @@ class Page(NamedTuple):
     metrics: list[tuple[int, str, int, float, float]]
 
 
+#: Runs a statement with its parameters, and returns its rows.
+Query = Callable[..., Iterable[Any]]
+
+
 class KeptPages:
     """Remembers the pages of the last list by their marks."""
 
     def __init__(self) -> None:
         self._pages: dict[int, Page] = {}
 
-    def read(self, sql: sqlite3.Connection, marks: Mapping[int, int]) -> Iterator[Page]:
-        """`marks` must be from the same moment as what `sql` sees."""
+    def read(self, query: Query, marks: Mapping[int, int]) -> Iterator[Page]:
+        """`marks` must be from the same moment as what `query` sees."""
         kept, rows = {}, 0
         for number, mark in marks.items():
             bounds = number * page_marks.PAGE, page_marks.PAGE
             page = self._pages.get(mark) or Page(
-                sql.execute(_RUNS, bounds).fetchall(), sql.execute(_METRICS, bounds).fetchall()
+                list(query(_RUNS, bounds)), list(query(_METRICS, bounds))
             )
             rows += len(page.runs) + len(page.metrics)
             if rows <= MAX_KEPT_ROWS:
@@ -86,9 +89,9 @@ class KeptPages:
         self._pages = kept
 
 
-def visible_experiments(sql: sqlite3.Connection, may_see: Callable[[str], bool]) -> dict[int, str]:
+def visible_experiments(query: Query, may_see: Callable[[str], bool]) -> dict[int, str]:
     """Returns names by ID. It leaves out deleted experiments."""
-    rows = sql.execute(
+    rows = query(
         "SELECT experiment_id, name FROM experiments WHERE lifecycle_stage = 'active' ORDER BY name"
     )
     return {id: name for id, name in rows if may_see(name)}

@@ -15,6 +15,7 @@ from __future__ import annotations
 import ctypes
 import os
 import struct
+import sys
 from collections.abc import Callable
 from ctypes import c_int, c_int64, c_void_p
 from functools import cache, partial
@@ -52,9 +53,11 @@ class _Methods(ctypes.Structure):
     )
 
 
-def check_reads(database_file: int, wal_file: int | None, matches: Matches) -> None:
+def check_reads(database_file: int | None, wal_file: int | None, matches: Matches) -> None:
     """Takes the addresses of a connection's files. Call it once, and turn off `cache_spill`,
     because frames that a transaction rewrites get their checksums only at its commit."""
+    if sys.byteorder != "little":
+        wal_file = None  # Its frames sum other words than cksumvfs does.
     for file, is_wal in ((database_file, False), (wal_file, True)):
         if file and (address := c_void_p.from_address(file).value):
             c_void_p.from_address(file).value = _with_checks(address, is_wal, matches)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ctypes
-import sys
 import threading
 import time
 from contextlib import suppress
@@ -58,9 +57,7 @@ def start_checking(connection: apsw.Connection) -> bool:
         raise apsw.CorruptError("its header is wrong")
     file, wal = ctypes.c_void_p(), ctypes.c_void_p()
     connection.file_control("main", apsw.SQLITE_FCNTL_FILE_POINTER, ctypes.addressof(file))
-    if sys.byteorder == "little":  # Otherwise the WAL sums other words than cksumvfs does.
-        connection.file_control("main", apsw.SQLITE_FCNTL_JOURNAL_POINTER, ctypes.addressof(wal))
-    assert file.value is not None
+    connection.file_control("main", apsw.SQLITE_FCNTL_JOURNAL_POINTER, ctypes.addressof(wal))
     check_reads(file.value, wal.value, _matches)
     connection.release_memory()  # So that the first page is read again.
     connection.pragma("cache_spill", 0)
