@@ -38,6 +38,7 @@ NAMES = (
     "dynamic",
     "suspended",
     "repairs",
+    "damage",
     "rerun_plans",
     "outdated_dates",
     *("checksum", "commands", "console", "gateway", "serving", "burst", "pipeline", "workbench"),
@@ -58,6 +59,7 @@ NAMES = (
     "datasets",
 )
 BRIEF = {
+    "damage": ["--mb", "10"],
     "outdated_dates": ["--dates", "50", "--workflows", "20"],
     "rerun_plans": ["--rounds", "1"],
     "repairs": ["--runs", "5"],

@@ -30,7 +30,7 @@ from playwright.sync_api import BrowserContext, sync_playwright
 from uv import find_uv_bin
 
 from benchmarks.experiments import LOGGED, connect, fill, multiply, own_server
-from grampus.experiments.checksums import connect, load_extension
+from grampus.experiments import checksums
 from grampus.tasks.extras import has_packages
 from tests.acceptance.node import Ground
 from tests.browser.conftest import Site, Tabs
@@ -90,8 +90,8 @@ def create_curve_runs(http: httpx.Client, points: int) -> list[str]:
 
 def add_points(rows: Path, runs: list[str], points: int) -> None:
     """Adds the other points, interleaved as if the runs had trained at the same time."""
-    load_extension()
-    with closing(connect(rows, sqlite3.Connection)) as db, db:
+    checksums.load_extension()
+    with closing(checksums.connect(rows, sqlite3.Connection)) as db, db:
         db.execute("BEGIN")
         db.executemany(
             "INSERT INTO metrics (key, value, timestamp, step, run_uuid, is_nan)"

@@ -26,7 +26,7 @@ from pathlib import Path
 import httpx
 import psutil
 
-from grampus.experiments.checksums import connect, load_extension
+from grampus.experiments import checksums
 from grampus.tasks.extras import has_packages
 from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
@@ -57,8 +57,8 @@ def fill(http: httpx.Client, runs: int) -> None:
 
 def multiply(rows: Path, factor: int) -> None:
     """Adds copies of the logged runs, with other IDs, times and metrics."""
-    load_extension()
-    with closing(connect(rows, sqlite3.Connection)) as db, db:
+    checksums.load_extension()
+    with closing(checksums.connect(rows, sqlite3.Connection)) as db, db:
         db.execute("BEGIN")
         for table in ("runs", "params", "tags", "metrics", "latest_metrics"):
             db.execute(f"CREATE TEMP TABLE copy AS SELECT * FROM {table}")

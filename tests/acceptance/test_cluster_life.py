@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import shutil
 import socket
-import sqlite3
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
 from grampus.domain.run import RunState
 from grampus.errors import ConditionFailed, GrampusError, NoQuorum
+from grampus.storage.sqlite import Database
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
@@ -326,27 +326,36 @@ def test_a_busy_port_is_told_before_anything_is_founded_or_joined(ground: Site, 
     ground.launch("b", *join).ready()  # the token was not used
 
 
-def test_a_damaged_ledger_is_found_by_a_check_and_its_server_stops(ground: Site) -> None:
+def test_a_damaged_ledger_is_found_by_a_check_and_replaced(ground: Site) -> None:
     ground.grow()
     with ground.client() as client:
         client.kv.put("/k", b"right")
     checked = ground.cli("cluster", "check")
     assert checked.returncode == 0, checked.stderr
     assert [line.split()[1] for line in checked.stdout.splitlines()[2:]] == ["same"] * 3
+    until(lambda: not list(ground.folder.glob("*/ledger/*/copied")))
     bad = ground.others(ground.leader())[0]
     ground.kill(bad)
     (ledger,) = ground.folder_of(bad).glob("ledger/*/ledger.db")
-    with closing(sqlite3.connect(ledger)) as db, db:
+    with closing(Database.open(ledger)) as db:  # As a bug would: the checksums are right.
         db.execute("UPDATE kv SET value = x'00' WHERE key = CAST('/k' AS BLOB)")
     ground.launch(bad).ready()
     ground.settled(3)
+    ground.env["GRAMPUS_SERVER"] = f"http://{ground.address(ground.others(bad)[0])}"
+    ground.env["GRAMPUS_TOKEN_FILE"] = str(ground.folder_of("a") / "token")
     checked = ground.cli("cluster", "check", "--wait", "20s")
     assert checked.returncode == 1
     found = [line.split()[:2] for line in checked.stdout.splitlines()[2:]]
     assert found == [[name, "differs" if name == bad else "same"] for name in "abc"]
-    assert f"grampus cluster replace {bad}" in checked.stderr
-    code, said = ground.servers[bad].ended()
-    assert (code, "is not that of the majority" in said) == (4, True), said
+    until(lambda: "the ledger is repaired" in ground.servers[bad].said())
+    assert "is not that of the majority" in ground.servers[bad].said()
+
+    def read() -> bytes | None:
+        with suppress(GrampusError), ground.client(servers=bad) as client:
+            return client.kv.get("/k").value
+        return None
+
+    assert until(read) == b"right"
 
 
 def test_a_removed_server_ends_and_is_told_so_when_it_comes_back(ground: Site) -> None:

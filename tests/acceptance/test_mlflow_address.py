@@ -1,6 +1,9 @@
 """The cluster's MLflow address on a real node, with MLflow's real client."""
 
 import json
+import os
+import re
+import signal
 import subprocess
 from contextlib import closing, suppress
 
@@ -9,6 +12,9 @@ import pytest
 
 from grampus.api.experiments.search_limits import MAX_TERMS
 from grampus.sdk.http.discovery import running_nodes
+from grampus.storage.damage_notes import read_damage
+from grampus.storage.sqlite import Database
+from grampus.testing.world.file_damage import harm_file
 from tests.acceptance.node import Ground, until
 
 pytestmark = [pytest.mark.serving, pytest.mark.filterwarnings("ignore")]
@@ -796,3 +802,28 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
     assert "which MLflow refused" in shown
     assert "49" in cli(ground, "run", "metrics", run, "--metric", "best")
     del ground.env["GRAMPUS_TOKEN"]
+
+
+@pytest.mark.parametrize("reader", ["mlflow", pytest.param("list", marks=pytest.mark.peers)])
+def test_a_damaged_copy_is_built_again(ground, reader):
+    name = f"{reader}-limit=1000"
+    assert post(ground, "experiments/create", name=name).is_success
+    assert name in post(ground, "experiments/search", max_results=1000).text
+    if reader == "mlflow":  # Its process has the page in memory.
+        for pid in engines(ground):
+            os.kill(pid, signal.SIGKILL)
+        until(lambda: not engines(ground))
+        Database.checkpoint_partly(next(ground.data.glob("mlflow/*.db")))
+    (ground.data / "damage.json").unlink(missing_ok=True)
+    for file in ground.data.glob("mlflow/*.db*"):
+        for found in re.finditer(name.encode(), file.read_bytes()):
+            harm_file(file, "flip", found.end() - 4)
+
+    def read():
+        if reader == "list":
+            return ground.cli("experiment", "list").stdout
+        response = post(ground, "experiments/search", max_results=1000)
+        return response.is_success and response.text
+
+    assert name in until(read)
+    assert read_damage(ground.data)

@@ -16,6 +16,7 @@ from grampus.errors import FolderError
 from grampus.protocol import PROTOCOL_VERSION, Hello, Stamp, Welcome
 from grampus.storage.sqlite import StorageFailed
 from grampus.storage.wal.disk import Disk
+from grampus.testing.world.file_damage import harm_file
 from tests.looped import busy_threads, looped
 
 VALUES = itertools.count(1000)
@@ -240,3 +241,15 @@ async def test_a_full_disk_holds_up_what_is_told_until_there_is_room(
     assert here.accepts_messages(hello(there.newest_stamp))
     task.cancel()
     await asyncio.wait([task])
+
+
+@looped
+async def test_a_flipped_bit_in_a_stamp_accuses_nobody(tmp_path: Path) -> None:
+    here = begin(tmp_path / "a")
+    here.on_stamp(2, Stamp(1, 1 << 60))
+    await here.save_seen_stamps()
+    harm_file(tmp_path / "a/sightings", "flip", 8)
+    assert begin(tmp_path / "a").last_seen_stamp(2) is None
+    harm_file(tmp_path / "a/trail", "flip", 2)
+    with pytest.raises(FolderError, match="checksum"):
+        begin(tmp_path / "a")

@@ -68,6 +68,7 @@ from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.server.maintenance.bucket_handover import BucketHandover
+from grampus.server.maintenance.checksum_migration import ChecksumMigration
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
@@ -89,7 +90,6 @@ from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.node_port.peer_listeners import ask_peers
 from grampus.server.repair.ledger_care import LedgerCare
 from grampus.server.repair.lending import LedgerLender
-from grampus.server.repair.migration import ChecksumMigration
 from grampus.server.repair.watch import stop_at_report, watch_folder
 from grampus.server.task_logs.peers import ServerLogPeers
 from grampus.server.upkeep.all_servers import AllServers

@@ -72,10 +72,10 @@ from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.standalone_listing import StandaloneListing
-from grampus.server.upkeep.service import Upkeep
 from grampus.server.repair.ledger_care import read_facts
 from grampus.server.repair.single_node import open_ledger, without_other_copy
 from grampus.server.repair.watch import stop_at_report, watch_folder
+from grampus.server.upkeep.service import Upkeep
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder

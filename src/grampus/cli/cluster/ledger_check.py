@@ -57,9 +57,8 @@ def check(
     for each in found.servers:
         if each.state == "differs":
             note(
-                f"the ledger of {each.name} is damaged, and the server stops. To replace it:"
-                f" grampus cluster replace {each.name}, then empty its data folder and let it join"
-                " again"
+                f"the ledger of {each.name} is damaged, so that server fetches another's. Check"
+                " its disk, and run this again in a moment"
             )
         elif each.state == "waits":
             note(

@@ -303,7 +303,7 @@ def _read_trail(path: Path) -> list[Stamp]:
     try:
         return [_checked(each) for each in _read(path, list[list[int]], [])]
     except (ValueError, msgspec.DecodeError) as error:
-        raise FolderDamaged(f"{path} is damaged ({error}); {AFTER_DAMAGE}", path) from error
+        raise FolderDamaged(f"{path} cannot be used ({error}); {AFTER_DAMAGE}", path) from error
 
 
 def _read_sightings(path: Path) -> dict[int, Stamp]:

@@ -3,10 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TypeGuard
 
-from grampus.errors import NotLeader
+from grampus.cluster.admission import JOIN
+from grampus.cluster.server_side.key_handler import KEYS
+from grampus.errors import NotLeader, ServerUnreachable
 from grampus.protocol import (
-    GetVitals, Goodbye, Hello, Message, Propose, Proposed, PutSnapshot, ReadIndex, ReadIndexed,
+    HELLO_FRAME,
+    PROTOCOL_VERSION,
+    GetVitals,
+    Goodbye,
+    Hello,
+    Message,
+    Propose,
+    Proposed,
+    PutSnapshot,
+    ReadIndex,
+    ReadIndexed,
+    Welcome,
     version_mismatch_reason,
 )
 from grampus.rpc.connection import Connection
@@ -25,26 +39,36 @@ class VotingPort:
         self._peers = peers
         self._refusal = refusal
 
-    def greet(self, hello: Message, peer: str, subject: Subject | None) -> tuple[Message, bool, int]:
-        if not isinstance(hello, Hello) or hello.role != SERVER or hello.lane not in ("control", "bulk"):
+    def greet(
+        self, hello: Message, peer: str, subject: Subject | None
+    ) -> tuple[Message, bool, int]:
+        if not isinstance(hello, Hello):
+            return Goodbye("the first message must be Hello"), False, 0
+        if hello.lane == KEYS or hello.role == JOIN:
+            # These give up after a refusal, but try the next server after a lost connection.
+            return Welcome(PROTOCOL_VERSION, "", hello.cluster), True, HELLO_FRAME
+        if not _is_peer(hello):
             return Goodbye(_REPAIRING), False, 0
         if reason := version_mismatch_reason(hello.version) or self._refusal(hello, subject):
             return Goodbye(reason), False, 0
         return self._peers.greet(hello, subject)
 
     def on_opened(self, connection: Peer) -> None:
-        self._peers.on_opened(connection)
+        if _is_peer(connection.greeting):
+            self._peers.on_opened(connection)
+        else:
+            connection.close(_REPAIRING)
 
     def on_messages(self, connection: Peer, batch: list[Message]) -> None:
-        assert isinstance(connection.greeting, Hello)
-        if not self._peers.close_if_removed(connection):
+        if _is_peer(connection.greeting) and not self._peers.close_if_removed(connection):
             self._peers.on_messages(connection.greeting, batch)
 
     def accept_request(self, connection: Peer, number: int, message: Message) -> bool:
         return False
 
     async def on_request(self, connection: Peer, message: Message) -> Message:
-        assert isinstance(connection.greeting, Hello)
+        if not _is_peer(connection.greeting):
+            raise ServerUnreachable(_REPAIRING)
         match message:
             case GetVitals() | PutSnapshot():
                 return await self._peers.on_request(connection.greeting, message)
@@ -57,3 +81,7 @@ class VotingPort:
 
     def on_closed(self, connection: Peer, reason: str) -> None:
         self._peers.on_closed(connection)
+
+
+def _is_peer(hello: object) -> TypeGuard[Hello]:
+    return isinstance(hello, Hello) and hello.role == SERVER and hello.lane in ("control", "bulk")

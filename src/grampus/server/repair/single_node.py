@@ -32,7 +32,7 @@ async def open_ledger(data: Path, path: Path) -> Ledger:
     """Opens or makes the ledger at `path`. That of an earlier release is migrated first."""
     if versions.newest() < CHECKSUM_VERSION:
         return Ledger(path)
-    ledger = Ledger(path, checksums=not path.exists() and _begin_log(data / "log"))
+    ledger = Ledger(path, checksums=_begin_log(data / "log", path))
     copy = data / "repair" / path.name
     try:
         check_after_damage(data, path, ledger)
@@ -44,20 +44,17 @@ async def open_ledger(data: Path, path: Path) -> Ledger:
         ledger.close()
         raise
     ledger.close()
-    # The WAL stays if another program has the file open, and it doesn't fit the copy.
-    if is_copied and not Path(f"{path}-wal").exists():
-        disk = Disk()
-        disk.sync_file(copy)
-        disk.sync_folder(path.parent)
-        disk.rename(copy, path)
-        disk.sync_folder(path.parent)
+    if is_copied:
+        _replace(path, copy)
     shutil.rmtree(copy.parent, ignore_errors=True)
     return Ledger(path)
 
 
-def _begin_log(folder: Path) -> bool:
+def _begin_log(folder: Path, ledger: Path) -> bool:
     """Makes an empty log begin with the newest apply version, so that no earlier release will write
-    to its ledger. Returns False if it isn't empty."""
+    to its ledger. Returns False if the node isn't new."""
+    if ledger.exists():
+        return False
     with closing(DurableLog.open(folder)) as durable_log:
         if durable_log.last_index:
             return False
@@ -71,7 +68,9 @@ async def _raise_version(log_folder: Path, ledger: Ledger) -> None:
     replica = await SingleNodeReplica.open(log_folder, ledger)
     try:
         clock = SystemClock()
-        await VersionUpgrade(replica, clock, lambda: ledger.apply_version, versions.newest).run_once()
+        await VersionUpgrade(
+            replica, clock, lambda: ledger.apply_version, versions.newest
+        ).run_once()
     finally:
         await replica.close()
 
@@ -88,6 +87,17 @@ def _copy(ledger: Ledger, copy: Path) -> bool:
         log.warning("the ledger gets its checksums at a later start: %s", error)
         return False
     return True
+
+
+def _replace(path: Path, copy: Path) -> None:
+    if Path(f"{path}-wal").exists():  # It wouldn't fit the copy.
+        log.warning("the ledger gets its checksums at a later start: another program has it open")
+        return
+    disk = Disk()
+    disk.sync_file(copy)
+    disk.sync_folder(path.parent)
+    disk.rename(copy, path)
+    disk.sync_folder(path.parent)
 
 
 def without_other_copy(config: Config, error: Damaged) -> Damaged:

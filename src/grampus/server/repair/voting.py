@@ -74,7 +74,9 @@ class NoLedger:
 
 
 class LedgerRepair:
-    def __init__(self, replica: RaftReplica, peers: Peers, generation: Generation, disk: Disk) -> None:
+    def __init__(
+        self, replica: RaftReplica, peers: Peers, generation: Generation, disk: Disk
+    ) -> None:
         """The state machine of `replica` is a `NoLedger`."""
         self._replica = replica
         self._peers = peers

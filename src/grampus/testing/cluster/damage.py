@@ -18,7 +18,8 @@ from msgspec.structs import replace
 
 from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.ledger.versions import FIRST
-from grampus.server.repair import files, ledger_care, migration
+from grampus.server.maintenance import checksum_migration
+from grampus.server.repair import files, ledger_care
 from grampus.storage.generation import Generation
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import LogCorrupt
@@ -37,7 +38,9 @@ MODULE = "grampus.testing.cluster.damage"
 def early_checksums(delay_s: float = 0.5) -> Iterator[None]:
     """Allows checksums at the first apply version, whose ledgers are the cheapest."""
     with (
-        patch.multiple(migration, CHECKSUM_VERSION=FIRST, DELAY_S=delay_s, RETRY_S=5.0, POLL_S=0.3),
+        patch.multiple(
+            checksum_migration, CHECKSUM_VERSION=FIRST, DELAY_S=delay_s, RETRY_S=5.0, POLL_S=0.3
+        ),
         patch.object(ledger_care, "CHECKSUM_VERSION", FIRST),
         patch.object(files, "MAX_REPAIRS", 100),
     ):

@@ -16,13 +16,13 @@ from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.errors import Diverged, first_error
 from grampus.ledger.results import decode_answers, encode_answers
 from grampus.protocol import Hello
+from grampus.server.maintenance.checksum_migration import ChecksumMigration
 from grampus.server.maintenance.ledger_audit import Audit
 from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.node_port.voting_port import VotingPort
 from grampus.server.repair.ledger_care import LedgerCare, LedgerFacts
 from grampus.server.repair.ledger_switch import LedgerReady
 from grampus.server.repair.lending import LedgerLender
-from grampus.server.repair.migration import ChecksumMigration
 from grampus.server.repair.voting import LedgerRepair, NoLedger
 from grampus.server.repair.watch import stop_at_report
 from grampus.storage.generation import Generation

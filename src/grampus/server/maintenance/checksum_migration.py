@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import shutil
-from contextlib import closing
-from pathlib import Path
 
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.membership.controller import MembershipController
@@ -21,7 +19,6 @@ from grampus.protocol.vitals import CHECKED, DAMAGED, MIGRATING, UNCHECKED
 from grampus.server.maintenance.ledger_audit import Audit
 from grampus.server.repair.ledger_switch import LedgerReady
 from grampus.storage.generation import Generation
-from grampus.storage.sqlite import Database
 
 log = logging.getLogger("grampus.repair")
 
@@ -69,7 +66,9 @@ class ChecksumMigration:
                 self._replica.keep_log_after(None)
                 self._peers.vitals.ledger = UNCHECKED  # The next server goes first.
             else:
-                raise LedgerReady("the ledger has got checksums", self._generation, self._file, index)
+                raise LedgerReady(
+                    "the ledger has got checksums", self._generation, self._file, index
+                )
 
     async def _prepare(self) -> int:
         replica, is_due = self._replica, False
@@ -81,7 +80,9 @@ class ChecksumMigration:
         index = await asyncio.to_thread(self._copy)
         # Afterward, so that it also finds damage from during the copy.
         if not await self._audit.compare():
-            raise Refused("the other voters haven't confirmed its content: see grampus cluster check")
+            raise Refused(
+                "the other voters haven't confirmed its content: see grampus cluster check"
+            )
         async with asyncio.timeout(TURN_TIMEOUT_S):
             await self._wait_for_turn()
         if replica.is_leader and self._controller.transfer_candidates():

@@ -1,0 +1,147 @@
+"""The parts of a repair that need no cluster."""
+
+import asyncio
+import shutil
+from contextlib import closing
+from unittest.mock import patch
+
+import pytest
+
+from grampus.clock import SystemClock
+from grampus.consensus.members import Members
+from grampus.domain.cluster.member import Member
+from grampus.ledger import versions
+from grampus.ledger.apply_versions import CHECKSUM_VERSION
+from grampus.ledger.ledger import Ledger
+from grampus.protocol import LogPart, NamedLogPart, ReadLogCopy
+from grampus.rpc.tls_folder import TlsFolder
+from grampus.server.repair import files
+from grampus.server.repair.ledger_care import LedgerCare, LedgerFacts
+from grampus.server.repair.single_node import open_ledger
+from grampus.server.repair.spare_keys import KeyDamaged, SpareKeys
+from grampus.server.task_logs.async_store import AsyncLogStore
+from grampus.storage.damage_notes import read_damage
+from grampus.storage.data_folder import DataFolder
+from grampus.storage.generation import Generation
+from grampus.storage.sqlite import Database, StorageFailed
+from grampus.storage.sqlite.errors import Damaged, FolderDamaged
+from grampus.storage.wal.disk import Disk
+from grampus.storage.wal.log import DurableLog
+from grampus.storage.wal.record import HardState, LogCorrupt
+from grampus.testing.world.file_damage import HARMS, harm_file
+
+
+@pytest.fixture
+def folder(tmp_path):
+    with DataFolder.open(tmp_path / "data", machine="m", entropy=bytes(range(30))) as opened:
+        yield opened
+
+
+def opened(folder):
+    return closing(asyncio.run(open_ledger(folder.path, folder.ledger / "ledger.db")))
+
+
+def test_a_new_node_needs_no_migration(folder):
+    with patch.object(Database, "copy_to", None), opened(folder) as ledger:
+        assert ledger.database.has_checksums
+    with closing(DurableLog.open(folder.log)) as log:
+        assert b"raise-version" in log.read(1).payload
+
+
+def test_a_single_node_migrates_after_a_full_disk_and_after_kills(folder):
+    Ledger(folder.ledger / "ledger.db").close()
+    with patch.object(Database, "copy_to", side_effect=StorageFailed), opened(folder) as ledger:
+        assert (ledger.apply_version, ledger.database.has_checksums) == (versions.newest(), False)
+        before = ledger.checksum()
+    for owner, step in ((Database, "check"), (Disk, "sync_file"), (Disk, "rename")):
+        with patch.object(owner, step, side_effect=MemoryError), pytest.raises(MemoryError):
+            opened(folder)
+    with opened(folder) as ledger:
+        assert (ledger.checksum(), ledger.database.has_checksums) == (before, True)
+    assert not (folder.path / "repair").exists()
+
+
+def test_a_damaged_index_gets_no_checksums(tmp_path):
+    with closing(Ledger(path := tmp_path / "a.db")) as ledger:
+        ledger.database.execute("CREATE TABLE t (a UNIQUE); INSERT INTO t VALUES ('limit=1000')")
+    harm_file(path, "flip", b"limit=1000")
+    with closing(Ledger(path)) as ledger, pytest.raises(Damaged, match="index"):
+        ledger.copy_with_checksums(tmp_path / "b.db")
+
+
+@pytest.mark.parametrize("harm", HARMS)
+def test_a_wal_that_has_lost_its_end_brings_back_no_old_pages(tmp_path, harm):
+    with closing(Ledger(tmp_path / "a.db", checksums=True)) as ledger:
+        for index in range(1, 9):
+            ledger.apply(index, 1, [])
+        ledger.checkpoint()
+        for suffix in ("", "-wal"):
+            shutil.copy(tmp_path / f"a.db{suffix}", tmp_path / f"killed.db{suffix}")
+    harm_file(tmp_path / "killed.db-wal", harm, b"applied_index")
+    for _ in range(2):
+        with pytest.raises(Damaged, match="lost its end"):
+            Ledger(tmp_path / "killed.db")
+
+
+def test_one_damaged_file_is_kept_and_repeated_damage_stops_the_server(tmp_path):
+    def repair(name, at):
+        (tmp_path / name).touch()
+        files.begin_repair(tmp_path, "it is damaged", [tmp_path / name], at, Disk())
+
+    for at, name in enumerate("abc"):
+        repair(name, at)
+    with pytest.raises(StorageFailed, match="3 times within a day"):
+        repair("d", 3)
+    assert sorted(each.name for each in (tmp_path / "damaged").iterdir()) == ["c", "times"]
+    repair("d", files.REPAIRS_WINDOW_MS)
+
+
+def test_no_server_votes_with_members_that_an_earlier_release_may_have_changed(tmp_path):
+    generation, care = Generation(tmp_path, 1), LedgerCare(tmp_path, Disk())
+    generation.prepare()
+    DurableLog.create(generation.log, (9, 1), HardState(1))
+    for index, version in ((5, CHECKSUM_VERSION), (9, CHECKSUM_VERSION - 1)):
+        care.facts = LedgerFacts(1, index, Members(), "h", 0, version, "damaged")
+        assert care.facts_for_voting(generation).index == 9
+    care.facts = LedgerFacts(1, 8, Members(), "h", 0, CHECKSUM_VERSION - 1, "damaged")
+    with pytest.raises(LogCorrupt, match="who the members are"):
+        care.facts_for_voting(generation)
+
+
+@pytest.mark.parametrize("harm", HARMS)
+def test_damaged_keys_are_found_and_renewed_certificates_are_no_damage(folder, harm):
+    tls, now = TlsFolder(folder.path), SystemClock().now()
+    tls.found(folder.cluster, "a", [], now)
+    SpareKeys(folder.path).remember(folder.identity, Member(1, "a", "h", 1, 2))
+    keys = SpareKeys(folder.path)
+    tls.adopt_authority(tls.authority().reissue(now + 1000), now)
+    tls.issue_own(folder.cluster, "a", [], now)
+    keys.check(is_alone=False)
+    assert not read_damage(folder.path)
+    for path in (tls.ca, tls.certificate, tls.key):
+        intact = path.read_bytes()
+        harm_file(path, harm, 120)
+        if path == tls.key:
+            with pytest.raises(KeyDamaged):
+                keys.check(is_alone=False)
+        keys.check(is_alone=path == tls.key)
+        assert path.read_bytes() == intact
+    harm_file(folder.path / "node.toml", harm, folder.identity.history.encode())
+    with pytest.raises(FolderDamaged):
+        keys.check(is_alone=False)
+
+
+def test_damaged_output_is_dropped_instead_of_shown(tmp_path):
+    async def scenario():
+        store = AsyncLogStore(tmp_path, SystemClock(), data=tmp_path, checksums=lambda: True)
+        with closing(store):
+            for _ in range(2):
+                part = LogPart(0, "stdout", 0, b"limit=1000", 0, 0, True)
+                assert await store.add([NamedLogPart("r", "t", 1, 0, part)])
+                await store.call(lambda disk: disk._files[1].finish())
+                harm_file(next(tmp_path.glob("*.db")), "flip", b"limit=1000")
+                assert await store.read(ReadLogCopy("r", "t", 1, "stdout", 0, 100)) is None
+                assert not list(tmp_path.glob("*.db"))
+
+    asyncio.run(scenario())
+    assert [note.is_repaired for note in read_damage(tmp_path)] == [True]
