@@ -813,7 +813,8 @@ def test_a_damaged_copy_is_built_again(ground, reader):
         for pid in engines(ground):
             os.kill(pid, signal.SIGKILL)
         until(lambda: not engines(ground))
-        Database.checkpoint_partly(next(ground.data.glob("mlflow/*.db")))
+        (copy,) = ground.data.glob("mlflow/*.db")
+        until(lambda: Database.open(copy).close() or not os.path.exists(f"{copy}-wal"))
     (ground.data / "damage.json").unlink(missing_ok=True)
     for file in ground.data.glob("mlflow/*.db*"):
         for found in re.finditer(name.encode(), file.read_bytes()):
@@ -821,8 +822,12 @@ def test_a_damaged_copy_is_built_again(ground, reader):
 
     def read():
         if reader == "list":
-            return ground.cli("experiment", "list").stdout
-        response = post(ground, "experiments/search", max_results=1000)
+            url, token = f"{ground.uri}/console/experiments", f"Bearer {ground.token}"
+            response = httpx.get(
+                url, headers={"Authorization": token}, trust_env=False, timeout=100
+            )
+        else:
+            response = post(ground, "experiments/search", max_results=1000)
         return response.is_success and response.text
 
     assert name in until(read)
