@@ -223,10 +223,11 @@ def who_is_too_old_stops(ground: Upgraded) -> None:
     ground.begin("d", NEXT, *by).ready()
 
 
-def test_a_server_whose_ledger_is_not_that_of_the_others_stops_for_good(ground: Upgraded) -> None:
+def test_a_server_whose_ledger_is_not_that_of_the_others_fetches_theirs(ground: Upgraded) -> None:
     ground.three(NEXT)
     with ground.client(servers="abc") as client:
         client.kv.put("/k", b"right")
+    until(lambda: not list(ground.folder.glob("*/ledger/*/copied")))
     hurt = ground.leader()
     until(lambda: ground.equal("abc"))
     ground.servers[hurt].stop()
@@ -234,12 +235,10 @@ def test_a_server_whose_ledger_is_not_that_of_the_others_stops_for_good(ground: 
     db.execute("UPDATE kv SET value = ? WHERE key = ?", (b"wrong", b"/k"))
     db.checkpoint()
     db.close()
-    code, why = ground.begin(hurt, NEXT).ended()
-    assert code == 4
-    assert f"the ledger of server {hurt} is not that of the majority at entry" in why
-    assert f"grampus cluster replace {hurt}" in why
-    code, why = ground.begin(hurt, NEXT).ended()
-    assert (code, "is not that of the majority" in why) == (4, True)
+    server = ground.begin(hurt, NEXT)
+    until(lambda: "the ledger is repaired" in server.said())
+    assert f"the ledger of server {hurt} is not that of the majority at entry" in server.said()
+    until(lambda: ground.equal("abc"))
     with ground.client(servers=ground.others(hurt)) as client:
         assert client.kv.get("/k").value == b"right"
         client.kv.put("/k", b"again")

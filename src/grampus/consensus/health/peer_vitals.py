@@ -62,7 +62,9 @@ class PeerVitals:
         replica = self.replica
         applied, sync_ms = (replica.applied_index, replica.sync_ms) if replica else (0, None)
         is_outvoted, vouches = self.clock.is_outvoted, self.clock.vouches()
-        return Vitals(now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, upkeep, self.ledger)
+        return Vitals(
+            now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, upkeep, self.ledger
+        )
 
     def set_peers(self, peers: Collection[int]) -> None:
         self.clock.set_peers(peers)
