@@ -170,8 +170,7 @@ def test_a_server_heals(cluster, role, kind, harm, when):
 
 
 def test_a_server_whose_folder_is_deleted_returns_under_a_new_id(cluster):
-    name, folder = choose(cluster, "follower")
-    cluster.launch(name).ready()  # Only a process that this test starts is witnessed.
+    _, folder = choose(cluster, "leader")
     stored, node_id = Stored(cluster, "ledger"), read_node_id(folder)
     shutil.rmtree(folder, ignore_errors=True)
     until(lambda: is_repaired(folder))

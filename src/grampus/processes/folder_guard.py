@@ -36,32 +36,34 @@ class FolderGuard:
     def check_keys(self) -> None:
         self.keys.check(is_alone=not self.ledger.has_other_servers)
 
-    def reopen_after(self, errors: BaseExceptionGroup[Exception]) -> None:
-        """Returns if the server can open its ledger and log again, and else raises the cause."""
+    def can_reopen_after(self, errors: BaseExceptionGroup[Exception]) -> bool:
+        """Prepares the folder, and returns whether its ledger and log can be opened again."""
         installed, failures = errors.split(SnapshotInstalled)
         if failures is not None:
             error = exit_error(failures)
             if not isinstance(error, NotMember):
                 check_folder(self._config.data)  # Its deletion causes all kinds of errors.
             if not self.ledger.give_up_ledger(error, SystemClock().now()):
-                raise error from errors
+                return False
         self.exit_timer.cancel()
         if installed is not None:
             if isinstance(news := first_error(installed), LedgerReady):
                 news.install(Disk())
             log.info("%s: this server opens its ledger and log again", news)
+        return True
 
-    async def rejoin_after(self, error: Exception) -> None:
-        """Returns if the folder has become that of a new member, and else raises the cause."""
+    async def rejoin_after(self, error: Exception) -> bool:
+        """Returns True once the folder is that of a new member, or False if that wouldn't help."""
         spare, facts = self.keys.spare, self.ledger.facts
         if not isinstance(error, Damaged) or facts is None:
-            raise error
+            return False
         if not self.ledger.has_other_servers:
             raise without_other_copy(self._config, error) from error
         if spare is None or not isinstance(error, FolderDamaged | LogCorrupt):
-            raise error
+            return False
         self.exit_timer.cancel()
         try:
             await Rejoin(self._config.data, spare, facts, error).run()
         except OSError as failure:
             raise storage_failed("renew", self._config.data, failure) from error
+        return True

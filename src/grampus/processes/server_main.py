@@ -65,7 +65,8 @@ async def run_server(
             await _run_member(config, options, guard, ready_once, waits)
         except* (GrampusError, OSError) as errors:
             failure = exit_error(errors)
-        await guard.rejoin_after(failure)
+        if not await guard.rejoin_after(failure):
+            raise failure
 
 
 async def _run_member(
@@ -123,7 +124,8 @@ async def _run_member(
                 else:
                     await run_without_ledger(config, identity, tls, rollback_detector, facts)
             except* (GrampusError, OSError) as errors:
-                guard.reopen_after(errors)
+                if not guard.can_reopen_after(errors):
+                    raise
 
 
 class _Once:

@@ -115,7 +115,7 @@ class Audit:
             return
         self._agreed_at = self._clock.ticks()
         # A learner may have been compared with its source alone.
-        if self._copy_mark and self._server in voters and sums.get(self._server) == agreed:
+        if self._copy_mark and self._server in voters and self.checksums.get(index) == agreed:
             self._copy_mark.unlink(missing_ok=True)
             self._copy_mark = None
 
