@@ -14,7 +14,7 @@ from unittest.mock import ANY, AsyncMock, Mock
 import pytest
 
 from grampus.clock import SystemClock
-from grampus.domain.cluster.pace import PING_INTERVAL_S, RESPONSE_TIMEOUT_S, WorkerPace
+from grampus.domain.cluster.pace import MAX_BUSY_S, PING_INTERVAL_S, WorkerPace
 from grampus.errors import GrampusError, ServerUnreachable
 from grampus.protocol import (
     HELLO_FRAME,
@@ -396,7 +396,7 @@ def test_it_leaves_a_leader_that_does_not_respond(blobs: LocalBlobStore) -> None
         cluster.handlers[0].on_request = never  # type: ignore[method-assign]
         cluster.leader = 1
         cluster.registered.clear()
-        assert await cluster.settled(1) < PING_INTERVAL_S + RESPONSE_TIMEOUT_S + 1
+        assert await cluster.settled(1) < PING_INTERVAL_S + MAX_BUSY_S + 1
 
     play(blobs, scenario)
 

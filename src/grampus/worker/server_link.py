@@ -67,6 +67,7 @@ from grampus.rpc.connection import Connection
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
 from grampus.rpc.wire.codec import Codec
 from grampus.worker.link.bulk import BulkConnection
+from grampus.worker.link.busy_server import request_patiently
 from grampus.worker.link.followers import Followers
 from grampus.worker.link.standby import StandbyConnections
 from grampus.worker.server_selection import Address, ServerSelection
@@ -142,6 +143,8 @@ class ServerLink:
         self._early: dict[Peer, list[Message]] = {}
         #: The last load that was sent on this connection, and when, in ms since boot.
         self._sent_load: tuple[Load, int] | None = None
+        #: When the last confirmed keep-alive or registration was sent, in ms since boot.
+        self._confirmed_at = 0
         self._now = now
         #: See `Ping.skew`.
         self._skew = 0
@@ -265,7 +268,7 @@ class ServerLink:
                 connection.close(ABANDONED_HISTORY)
                 break
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._pace.ping_interval(self._shortest_lease())):
+                async with asyncio.timeout(self._until_next_ping()):
                     await self._control_ended.wait()
                 break
             try:
@@ -292,8 +295,8 @@ class ServerLink:
         """Sends a keep-alive and waits for its confirmation. Raises GrampusError."""
         sent = self._ticks()
         try:
-            pong = await connection.request(
-                Ping(self._session, self._skew), self._response_timeout()
+            pong = await request_patiently(
+                connection, Ping(self._session, self._skew), self._response_timeout()
             )
         except (RequestTimedOut, ConnectionLost):
             raise
@@ -308,7 +311,16 @@ class ServerLink:
             if isinstance(pong, Pong) and pong.now and self._now is not None:
                 self._skew = worker_skew(pong.now, self._now(), self._ticks() - sent)
             self._set_workers(pong.workers if isinstance(pong, Pong) else 0)
-            self._listener.on_confirmed(sent)
+            self._on_confirmed(sent)
+
+    def _on_confirmed(self, sent: int) -> None:
+        self._confirmed_at = sent
+        self._listener.on_confirmed(sent)
+
+    def _until_next_ping(self) -> float:
+        """Like a lease, the interval counts from when the last keep-alive was sent."""
+        passed_s = (self._ticks() - self._confirmed_at) / 1000
+        return max(self._pace.ping_interval(self._shortest_lease()) - passed_s, 0)
 
     def _response_timeout(self) -> float:
         return self._pace.response_timeout(self._shortest_lease())
@@ -441,7 +453,7 @@ class ServerLink:
             self.finds_deleted = answer.finds_deleted
             self._drains = answer.drains
             self._bulk.set_home(address, connection.local_host)
-            self._listener.on_confirmed(sent)
+            self._on_confirmed(sent)
             self._listener.on_registered(answer.session)
             self.on_messages(connection, early)
             log.info("control connection: registered at %s, which leads", connection.peer)
