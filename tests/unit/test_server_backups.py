@@ -255,3 +255,11 @@ def test_doctor_warns_unless_a_backup_leaves_the_machine(monkeypatch, destinatio
     found = SimpleNamespace(servers=[SimpleNamespace(backups=backups)], is_key_saved=None)
     assert [each.state for each in judge_backups(found, False)] == [state, "ok"]
     assert [each.state for each in judge_backups(found, True)] == ["ok", "ok"]
+
+
+def test_a_deleted_blob_counts_once_and_for_the_newest_backup_that_has_it(server):
+    hash = server.store(b"note")
+    first, _ = server.back_up(), server.back_up()
+    server.blobs.path(hash).unlink()
+    assert server.after(HOUR) == [1, 2]
+    assert server.blobs.reclaimable == first.ledger.stat().st_size
