@@ -6,8 +6,8 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.file_damage import harm_file
 
+from grampus.testing.world.file_damage import harm_file
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground
 from tests.waiting import PATIENCE, until
