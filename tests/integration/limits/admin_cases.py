@@ -1,9 +1,11 @@
 """Cases for the cluster, its settings and its users."""
 
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import patch
 
 from grampus.auth.node_token import NodeToken
+from tests.integration.limits import samples
 from tests.integration.limits.stand_ins import returning
 
 PASSWORD = "a long and unusual phrase"
@@ -96,4 +98,17 @@ async def logins(api):
     await api.check("startSingleSignOn", {"page": "http://localhost:8470/"})
 
 
-CASES = (cluster, sharing, alerts, secrets, users, logins)
+async def mistakes(api):
+    """Explaining what is wrong with a request must not take long either."""
+    refuse = partial(api.check, is_refused=True)
+    await refuse("setPool", {f"f{n}": 1 for n in range(90_000)}, name="p")
+    await refuse("addAlertRule", {"on": ["late"], "tags": [1] * 500_000})
+    await refuse("addAlertRule", {"on": ["late"], "tags": [" "] * 250_000})
+    await refuse("startRun", {"workflow": "small", "params": {"p": samples.values(2**20)}})
+    await refuse("startRun", {"workflow": "small", "params": {f"f{n}": 1 for n in range(90_000)}})
+    await refuse("addModelVersion", {"manifest": samples.manifest(70_000)}, model="m")
+    await refuse("getModel", model="absent")
+    await refuse("listRuns", query={f"f{n}": 1 for n in range(7000)})
+
+
+CASES = (mistakes, cluster, sharing, alerts, secrets, users, logins)

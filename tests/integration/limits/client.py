@@ -23,6 +23,7 @@ class Measured(NamedTuple):
     mebibytes: float
     #: The number of pieces in the response.
     pieces: int
+    is_refused: bool
 
 
 class Client:
@@ -45,7 +46,16 @@ class Client:
         return msgspec.json.decode(_unpack(await self.send(operation, body, **options)) or b"null")
 
     async def send(
-        self, operation, body, /, bearer=TOKEN, pieces=None, method="", query=(), **values
+        self,
+        operation,
+        body,
+        /,
+        bearer=TOKEN,
+        pieces=None,
+        method="",
+        query=(),
+        is_refused=False,
+        **values,
     ):
         """A stream without an end is closed after `pieces`."""
         route = vars(self.routes[operation])  # Its first use must be left to the request.
@@ -74,7 +84,11 @@ class Client:
         with self._meter.measuring() if self._meter else nullcontext() as cost:
             await asyncio.create_task(self.node.app(scope, exchange.receive, exchange.send))
         content = b"".join(exchange.received)
-        assert 200 <= exchange.status < 300, (operation, exchange.status, _unpack(content)[:600])
+        assert exchange.status // 100 == (4 if is_refused else 2), (
+            operation,
+            exchange.status,
+            _unpack(content)[:600],
+        )
         if self._meter:
             address = f"{path}?{urlencode(values)}".removeprefix("/api/v1").rstrip("?")
             self._report(
@@ -84,6 +98,7 @@ class Client:
                     cost,
                     (len(data) + len(content)) / 2**20,
                     len(exchange.received),
+                    is_refused,
                 )
             )
         return content

@@ -38,7 +38,8 @@ async def measure(folder, selected):
     meter, called, over, broken = Meter(), set(), set(), []
 
     def report(measured):
-        called.add(measured.operation)
+        if not measured.is_refused:
+            called.add(measured.operation)
         exceeded = budgets.exceeded(measured)
         if budgets.exceeded(measured, budgets.TOLERANCE):
             over.add(measured.operation)

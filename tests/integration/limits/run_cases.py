@@ -76,6 +76,16 @@ async def live_runs(api):
     await api.check("deleteRun", id=id)
 
 
+async def large_tasks(api):
+    await begin_first_task(api, id := (await api.call("startRun", {"workflow": "large"}))["id"])
+    for operation in ("getTask", "getTaskInputs", "getRenderedInputs"):
+        await api.check(operation, id=id, task="t0")
+    for operation in ("getRun", "listTasks", "explainRun"):
+        await api.check(operation, id=id)
+    await api.call("declareLost", id=id, task="t0")
+    await api.call("cancelRun", id=id)
+
+
 async def reruns(api):
     rerun = {"workflow": "wide", "like": FINISHED, "unfinished": True}
     await api.check("planRerun", rerun)
@@ -161,4 +171,4 @@ async def airflow(api):
         await api.check("answerAirflowTask", asked, bearer=bearer)
 
 
-CASES = (reading_runs, live_runs, reruns, held_runs, approvals, dynamic_calls, airflow)
+CASES = (reading_runs, live_runs, large_tasks, reruns, held_runs, approvals, dynamic_calls, airflow)
