@@ -8,9 +8,11 @@ from typing import Any, Literal, TypeVar
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.domain.datasets.options import with_normal_folders
 from grampus.domain.definition.requirements import canonical_lines
+from grampus.domain.templates.marks import is_template
 from grampus.domain.templates.references import References, ReferenceSets, TemplateError
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import (
@@ -90,12 +92,19 @@ def templated_fields(task: Task) -> Iterator[Templated]:
     yield Templated("cwd", task.cwd, "text")
 
 
+def likely_templates(task: Task) -> Iterator[Templated]:
+    """Like `templated_fields`, but skips a plain `env`, which can have thousands of values."""
+    if task.env and not is_template(" ".join(task.env.values())):
+        task = replace(task, env={})
+    return templated_fields(task)
+
+
 def references_of(task: Task) -> References:
     """Returns the params and tasks to which the templates of `task` refer. Invalid templates are
     ignored."""
     none = references_in(None)
     parts = []
-    for part in templated_fields(task):
+    for part in likely_templates(task):
         try:
             if (used := references_in(part.value)) is not none:
                 parts.append(used)

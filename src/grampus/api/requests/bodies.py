@@ -7,6 +7,7 @@ the route, and the answer lists all its errors.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any, TypeVar
@@ -17,6 +18,7 @@ from pydantic import BaseModel, ValidationError
 from starlette.types import Message
 
 from grampus.api.headers import header_of
+from grampus.api.offloading.offload import compute
 from grampus.api.problems import HttpProblem, convert_pydantic_error, refuse_many_unknown
 from grampus.api.router import Body, Unparsed
 from grampus.domain.scalars.strict_json import decode_json
@@ -27,6 +29,8 @@ WORKFLOW_LIMIT = 8 * 1024 * 1024
 BUNDLE_LIMIT = 256 * 1024 * 1024
 #: Maximum number of values in a body. Each takes up to about 100 bytes of memory.
 PARTS_LIMIT = 1_000_000
+#: A body with more values is first checked in a work process, because each could be an error.
+_MANY_PARTS = 30_000
 #: The microseconds that a route takes for each byte of its body, which it checks in several passes.
 BODY_BYTE = 0.25
 #: Maximum time in seconds between two pieces of a body.
@@ -89,11 +93,17 @@ def json_reader(model: type[Model], limit: int) -> Callable[[Request], Awaitable
 
     async def read(request: Request) -> Model:
         data = await read_json(request, limit)
+        if len(data) > _MANY_PARTS and await asyncio.to_thread(_count_parts, data) > _MANY_PARTS:
+            await compute(request.app.state.shared.backend, math.inf, _check, data, model)
         if len(data) <= JSON_LIMIT:
             return _parse(data, model)
         return await asyncio.to_thread(_parse, data, model)
 
     return read
+
+
+def _check(data: bytes, model: type[BaseModel]) -> None:
+    _parse(data, model)
 
 
 def _parse(data: bytes, model: type[Model]) -> Model:

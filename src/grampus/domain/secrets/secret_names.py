@@ -5,7 +5,7 @@ Names are written as in templates: `secrets.crm_token`, `connections.warehouse.u
 
 from __future__ import annotations
 
-from grampus.domain.graph import Templated, templated_fields
+from grampus.domain.graph import Templated, likely_templates
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import SECRET_ROOTS, ReferenceSets, TemplateError
 from grampus.domain.templates.template import may_contain, references_in
@@ -18,7 +18,7 @@ def secret_names(task: Task) -> SecretNames:
     if not (task.env or task.secrets or task.connections or isinstance(task.action, Http | Sql)):
         return SecretNames()  # It has no field for which `may_have_secrets` holds.
     found = ReferenceSets()
-    for part in templated_fields(task):
+    for part in likely_templates(task):
         if may_have_secrets(part) and any(may_contain(part.value, root) for root in SECRET_ROOTS):
             try:
                 found.add(references_in(part.value))
