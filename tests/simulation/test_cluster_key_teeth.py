@@ -56,7 +56,7 @@ def carries_out_a_numbered_request_again(patch: Patch) -> None:
     patch.setattr("grampus.ledger.keys.handlers.once", forgetful)
 
 
-@bug(4)
+@bug(16)
 def carries_out_what_a_session_that_is_over_has_asked(patch: Patch) -> None:
     once = apply_sessions.once
 
@@ -192,7 +192,7 @@ def takes_into_the_log_what_not_all_know(patch: Patch) -> None:
     patch.setattr(Ledger, "check_apply_version", lambda self, commands: None)
 
 
-@bug(18)
+@bug(1)
 def begins_with_the_first_version_at_each_start(patch: Patch) -> None:
     opened = Ledger.__init__
 

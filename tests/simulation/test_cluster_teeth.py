@@ -143,7 +143,7 @@ def knows_entries_by_index_alone(patch: Patch) -> None:
     patch.setattr(Proposals, "on_applied", easy)
 
 
-@bug(1)
+@bug(4)
 def takes_the_unknown_for_nothing(patch: Patch) -> None:
     propose = Peers.propose
 

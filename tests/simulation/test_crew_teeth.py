@@ -51,7 +51,7 @@ def counts_from_a_while_after_the_answer(patch: Patch) -> None:
 # -- the leader ---------------------------------------------------------------------------------
 
 
-@bug(80)
+@bug(16)
 def confirms_without_a_majority(patch: Patch) -> None:
     async def confirmed(self: Leadership) -> bool:
         return self.is_open

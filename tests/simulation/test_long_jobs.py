@@ -42,7 +42,7 @@ def sends_a_grant_before_it_is_committed(patch):
     patch.setattr(Leases, "wanted_grants", early)
 
 
-@TEETH.bug(12)
+@TEETH.bug(14)
 def counts_with_the_first_lease(patch):
     expired = Leases._expired_leases
 

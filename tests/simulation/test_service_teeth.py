@@ -24,7 +24,7 @@ TEETH = Teeth(run_seed, seeds=60)
 bug = TEETH.bug
 
 
-@bug(9)
+@bug(3)
 def forgets_an_endpoint_that_starts_again_later(patch: Patch) -> None:
     put = ReadyQueue.put
 
