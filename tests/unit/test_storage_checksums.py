@@ -108,3 +108,18 @@ def test_a_scrub_finds_damage_in_a_log_that_is_in_use(tmp_path, harm):
         harm_file(first, harm, b"payload")
         with pytest.raises(LogCorrupt):
             verify_segment(first)
+
+
+def test_a_first_page_that_a_power_cut_has_torn_comes_from_the_wal(path):
+    filled(path).abandon()
+    harm_file(path, "flip", 3000)
+    with closing(Database.open(path)) as db:
+        assert (db.has_checksums, db.query(READ)) == (True, ROWS)
+
+
+@pytest.mark.parametrize("at", [3, 20])
+def test_an_intact_wal_does_not_hide_that_checksums_are_off(path, at):
+    filled(path).abandon()
+    harm_file(path, "flip", at)
+    with pytest.raises(Damaged):
+        Database.open(path)

@@ -241,7 +241,10 @@ class TlsFolder:
         subject = self.subject()
         if subject.key != key_hash(read_request(self.request())):
             raise FolderError(f"{self.certificate} is not for the key in {self.key}")
-        authority_hash(self._read(_CA))
+        try:
+            authority_hash(self._read(_CA))
+        except BadCertificate as error:
+            raise FolderError(f"{self.ca} is damaged: {error}; copy it from a server") from error
 
     def _read(self, name: str) -> bytes:
         return secret_file.read(self.path / name, public=name in (_CA, _OLD_CA))

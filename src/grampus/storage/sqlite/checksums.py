@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import ctypes
 import threading
-import time
-from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
@@ -23,7 +21,6 @@ EXTENSION = str(Path(apsw.__file__).with_name("sqlite_extra_binaries") / "cksumv
 #: SQLite keeps its locks in this page, and never writes it.
 _LOCK_PAGE = (1 << 30) // PAGE_BYTES + 1
 _PAGE_COUNT = slice(28, 32)
-_TRIES = 5
 _local = threading.local()
 
 
@@ -46,15 +43,13 @@ def load_extension() -> None:
 def start_checking(connection: apsw.Connection) -> bool:
     """Returns whether the file has checksums. Raises the errors of apsw."""
     connection.pragma("user_version")  # It opens the WAL, and reads only the first page.
-    is_whole, first = _read_first_page(connection)
-    if first[RESERVED_AT] != CHECKSUM_BYTES:
+    if connection.pragma("checksum_verification") != "1":
+        _, first = connection.read("main", 0, 0, PAGE_BYTES)
         mended = first[:RESERVED_AT] + bytes([CHECKSUM_BYTES]) + first[RESERVED_AT + 1 :]
         # The WAL may have an intact first page.
         if _matches(mended) or connection.reserve_bytes("main"):
             raise apsw.CorruptError("its header is wrong")
         return False
-    if not (is_whole and _matches(first)):
-        raise apsw.CorruptError("its header is wrong")
     file, wal = ctypes.c_void_p(), ctypes.c_void_p()
     connection.file_control("main", apsw.SQLITE_FCNTL_FILE_POINTER, ctypes.addressof(file))
     connection.file_control("main", apsw.SQLITE_FCNTL_JOURNAL_POINTER, ctypes.addressof(wal))
@@ -62,14 +57,6 @@ def start_checking(connection: apsw.Connection) -> bool:
     connection.release_memory()  # So that the first page is read again.
     connection.pragma("cache_spill", 0)
     return True
-
-
-def _read_first_page(connection: apsw.Connection) -> tuple[bool, bytes]:
-    for _ in range(_TRIES):  # A checkpoint may be writing it.
-        with suppress(apsw.IOError):
-            return connection.read("main", 0, 0, PAGE_BYTES)
-        time.sleep(0.01)
-    return connection.read("main", 0, 0, PAGE_BYTES)
 
 
 def read_pages(connection: apsw.Connection, first: int, count: int) -> int | None:
