@@ -11,7 +11,7 @@ from decimal import Decimal
 from importlib.util import find_spec
 from pathlib import Path
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import numpy as np
 import pandas as pd
@@ -157,7 +157,7 @@ def test_a_lazy_frame_is_refused_in_format_2(store, monkeypatch, tmp_path):
 
 def test_a_result_waits_for_room_and_the_worker_says_so(store, tmp_path, monkeypatch, capsys):
     free, reasons = iter([1 << 30, 1 << 30, 0, 0, 0]), {}
-    running, transfer = [RunningAttempt(7, "scratch", 0)], AsyncMock()
+    running, transfer = [RunningAttempt(7, "scratch", 0)], AsyncMock(blobs=Mock())
     worker = WaitingResults(running.copy, tmp_path.joinpath, transfer, reasons.__setitem__)
     monkeypatch.setattr(disk_space, "free_and_reserve", lambda _: (next(free, 1 << 30), 0))
     clock = SimpleNamespace(monotonic=float, sleep=lambda _: asyncio.run(worker.check()))
@@ -169,6 +169,7 @@ def test_a_result_waits_for_room_and_the_worker_says_so(store, tmp_path, monkeyp
     asyncio.run(worker.check())
     assert reasons == {7: ""}
     transfer.make_room.assert_awaited_once()
+    transfer.blobs.make_way.assert_called_once()
 
 
 def test_another_version_of_a_library_is_a_warning(store, monkeypatch, capsys):

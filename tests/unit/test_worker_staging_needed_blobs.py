@@ -95,7 +95,7 @@ def test_room_is_made_for_the_largest_waiting_result_until_none_waits(tmp_path):
     for n, size in ((1, "100"), (2, "900"), (3, "no number")):
         (tmp_path / str(n)).mkdir()
         (tmp_path / str(n) / WAITING_LINK).symlink_to(size)
-    transfer, texts = AsyncMock(), {}
+    transfer, texts = AsyncMock(blobs=Mock()), {}
     results = WaitingResults(lambda: running, tmp_path.joinpath, transfer, texts.__setitem__)
 
     def check():
