@@ -30,8 +30,8 @@ log = logging.getLogger("grampus.server")
 MAX_PROCESSES = 2
 #: How many requests of one user may wait or run.
 MAX_PER_USER = 32
-#: Seconds for a request, including its wait, and after which an unused process ends.
-TIMEOUT_S, IDLE_S = 120.0, 300.0
+#: Seconds that a request may wait, and then run; and after which an unused process ends.
+TIMEOUT_S, IDLE_S = 180.0, 300.0
 _PROGRAM = "grampus.ledger.runs.queries.work_process.main"
 #: Responds to `frames.ask_server`.
 Serve = Callable[[bytes], Awaitable[bytes]]
@@ -113,7 +113,8 @@ class WorkProcesses:
         self._requests[user] += 1
         turn = self._turns.setdefault(user, asyncio.Lock())
         try:
-            async with asyncio.timeout(TIMEOUT_S), turn, self._free:
+            async with asyncio.timeout(TIMEOUT_S) as deadline, turn, self._free:
+                deadline.reschedule(asyncio.get_running_loop().time() + TIMEOUT_S)
                 kind, answer = await self._ask(pickle.dumps((function, arguments)), serve)
         except TimeoutError:
             text = f"this request took over {TIMEOUT_S:g} s: ask for less, or try again later"
