@@ -123,3 +123,13 @@ def test_an_intact_wal_does_not_hide_that_checksums_are_off(path, at):
     harm_file(path, "flip", at)
     with pytest.raises(Damaged):
         Database.open(path)
+
+
+@pytest.mark.parametrize("had", [False, True])
+def test_a_copy_that_is_larger_than_the_cache_has_all_its_checksums(path, had):
+    with closing(filled(path, had)) as db:
+        db.executemany("INSERT INTO t VALUES (?)", [(b"x" * 900_000 + bytes(9000),)] * 5)
+        db.copy_to(path.with_name("copy.db"), checksums=True)
+    with reader_of(path.with_name("copy.db")) as copy:
+        assert copy.has_checksums
+        copy.check()

@@ -33,7 +33,7 @@ _OK, _NO_MEMORY, _SHORT_READ, _BAD_DATA = 0, 7, 522, 8202
 _MARK = b"all zero"
 _ZEROS, _MARKED_ZEROS = bytes(PAGE_BYTES), _MARK.rjust(PAGE_BYTES, b"\0")
 
-_WAL_HEADER_BYTES, _FRAME_HEADER_BYTES = 32, 24
+_HEADER_BYTES, _WAL_HEADER_BYTES, _FRAME_HEADER_BYTES = 100, 32, 24
 #: From the checksum of the previous frame to the end of this one.
 _SPAN_BYTES = CHECKSUM_BYTES + PAGE_BYTES + _FRAME_HEADER_BYTES + PAGE_BYTES
 _Span, _Page = ctypes.c_char * _SPAN_BYTES, ctypes.c_char * PAGE_BYTES
@@ -61,6 +61,14 @@ def check_reads(database_file: int | None, wal_file: int | None, matches: Matche
     for file, is_wal in ((database_file, False), (wal_file, True)):
         if file and (address := c_void_p.from_address(file).value):
             c_void_p.from_address(file).value = _with_checks(address, is_wal, matches)
+
+
+def announce_checksums(file: int) -> bool:
+    """Writes a stand-in for the header, from which cksumvfs learns to compute checksums."""
+    header = b"SQLite format 3".ljust(RESERVED_AT, b"\0") + bytes([CHECKSUM_BYTES])
+    buffer = ctypes.create_string_buffer(header, _HEADER_BYTES)
+    methods = _Methods.from_address(c_void_p.from_address(file).value or 0)
+    return bool(methods.write(file, ctypes.addressof(buffer), _HEADER_BYTES, 0) == _OK)
 
 
 def mark_zeros(path: Path) -> None:

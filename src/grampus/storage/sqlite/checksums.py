@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import ctypes
 import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
@@ -13,7 +15,9 @@ from grampus.storage.sqlite.checked_reads import (
     CHECKSUM_BYTES,
     PAGE_BYTES,
     RESERVED_AT,
+    announce_checksums,
     check_reads,
+    mark_zeros,
 )
 from grampus.storage.sqlite.errors import StorageFailed
 
@@ -57,6 +61,33 @@ def start_checking(connection: apsw.Connection) -> bool:
     connection.release_memory()  # So that the first page is read again.
     connection.pragma("cache_spill", 0)
     return True
+
+
+@contextmanager
+def checksums_in_copy(connection: apsw.Connection, path: Path) -> Iterator[None]:
+    """Surrounds a VACUUM INTO. That writes the header last, so cksumvfs would skip all pages that
+    don't fit into the cache. The authorizer runs once the new file is locked, before any rows."""
+    is_announced = False
+
+    def authorize(action: int, _: object, __: object, schema: str | None, ___: object) -> int:
+        nonlocal is_announced
+        if is_announced or not schema or schema == "main":
+            return apsw.SQLITE_OK
+        if connection.txn_state(schema) == apsw.SQLITE_TXN_WRITE:
+            file = ctypes.c_void_p()
+            connection.file_control(schema, apsw.SQLITE_FCNTL_FILE_POINTER, ctypes.addressof(file))
+            if not (file.value and announce_checksums(file.value)):
+                raise StorageFailed(f"cannot write {path}: check its disk")
+            is_announced = True
+        return apsw.SQLITE_OK
+
+    connection.reserve_bytes("main", CHECKSUM_BYTES)
+    connection.set_authorizer(authorize)
+    try:
+        yield
+    finally:
+        connection.set_authorizer(None)
+    mark_zeros(path)
 
 
 def read_pages(connection: apsw.Connection, first: int, count: int) -> int | None:

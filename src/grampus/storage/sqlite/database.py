@@ -13,7 +13,7 @@ import logging
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from itertools import islice
 from operator import length_hint
 from pathlib import Path
@@ -22,8 +22,13 @@ from typing import Any
 import apsw
 
 from grampus.errors import Overloaded
-from grampus.storage.sqlite.checked_reads import CHECKSUM_BYTES, mark_zeros
-from grampus.storage.sqlite.checksums import load_extension, read_pages, start_checking
+from grampus.storage.sqlite.checked_reads import CHECKSUM_BYTES
+from grampus.storage.sqlite.checksums import (
+    checksums_in_copy,
+    load_extension,
+    read_pages,
+    start_checking,
+)
 from grampus.storage.sqlite.damage_reports import report
 from grampus.storage.sqlite.errors import AFTER_DAMAGE, Damaged, StorageFailed
 
@@ -314,12 +319,10 @@ class Database:
                 f"no copy of {self._path} is made: it needs {needed >> 20} MiB of free"
                 f" space, and {path.parent} has {free >> 20} MiB; free some space"
             )
-        if checksums:
-            self._connection.reserve_bytes("main", CHECKSUM_BYTES)
+        checksums = checksums or self.has_checksums
         try:
-            self.execute("VACUUM INTO ?", (str(path),))
-            if checksums or self.has_checksums:
-                mark_zeros(path)
+            with checksums_in_copy(self._connection, path) if checksums else nullcontext():
+                self.execute("VACUUM INTO ?", (str(path),))
         except BaseException:
             path.unlink(missing_ok=True)
             raise
