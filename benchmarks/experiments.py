@@ -79,8 +79,10 @@ def own_server(
     rows: Path, folder: Path, python: str = sys.executable
 ) -> Iterator[tuple[int, httpx.Client]]:
     with closing(sqlite3.connect(rows)) as db:
+        db.execute("PRAGMA checksum_verification = 0")
         db.execute("VACUUM INTO ?", (f"{folder}/own.db",))
     with closing(sqlite3.connect(folder / "own.db")) as db, db:
+        db.execute("PRAGMA checksum_verification = 0")
         db.execute("DELETE FROM sqlite_stat1")  # A database that MLflow creates has no statistics.
     (port,) = free_ports(1)
     command = [python, "-m", "mlflow", "server", "--workers", "1", "--port", str(port)]

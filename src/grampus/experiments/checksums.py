@@ -109,5 +109,7 @@ def _matches(block: bytes) -> bool:
 
 
 def is_damage(error: BaseException) -> bool:
+    while error.__cause__ is not None:  # SQLAlchemy and MLflow wrap it.
+        error = error.__cause__
     name = getattr(error, "sqlite_errorname", "")
     return name in ("SQLITE_IOERR_DATA", "SQLITE_CORRUPT", "SQLITE_NOTADB")

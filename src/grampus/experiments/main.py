@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import logging
 import os
 import sqlite3
 import sys
@@ -27,6 +28,8 @@ from grampus.experiments.retention import expire
 from grampus.experiments.schema import open_database
 from grampus.experiments.task_runs import add_attempt
 from grampus.storage.damage_notes import record_damage
+
+log = logging.getLogger("grampus.experiments")
 
 
 class Engine:
@@ -86,13 +89,13 @@ def main() -> None:
     try:
         _serve()
     except Exception as error:
-        cause = getattr(error, "orig", error)  # SQLAlchemy wraps it.
-        if is_damage(cause):
-            record_damage(Path.cwd(), is_repaired=True)
-        if isinstance(cause, sqlite3.DatabaseError):  # The next process builds the copy again.
-            for file in Path().glob("*.db*"):
+        if is_damage(error) or isinstance(error, sqlite3.DatabaseError):
+            for file in Path().glob("*.db*"):  # The next process builds the copy again.
                 file.unlink()
-        raise
+        if not is_damage(error):
+            raise
+        record_damage(Path.cwd(), is_repaired=True)
+        log.warning("this server's copy of the experiments is damaged, and is built again")
 
 
 if __name__ == "__main__":
