@@ -16,6 +16,7 @@ from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from grampus.api.headers import header_of
+from grampus.api.http.pacing import Pacing
 from grampus.api.identity.authentication import LOGIN_HEADER
 from grampus.api.identity.basic_tokens import USE_A_TOKEN, password_in, with_bearer
 from grampus.api.problems import address, kind_of, problem
@@ -112,6 +113,7 @@ class RequestGuard:
         self._now = now
         self._open_paths = open_paths
         self._hosts = hosts
+        self._pacing = Pacing()
         self._active = 0
         self._active_hooks = 0
 
@@ -158,6 +160,7 @@ class RequestGuard:
             more = self._answer_headers
         self._active += 1
         try:
+            await self._pacing.wait_for_turn(scope["caller"].user)
             await self._app(scope, receive, guarded)
         finally:
             self._active -= 1
