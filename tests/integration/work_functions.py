@@ -5,6 +5,7 @@ import os
 from pathlib import Path
 
 from grampus.ledger.pools.commands import SetPool
+from grampus.storage.sqlite.errors import Damaged
 from grampus.system.allowance import spend
 
 
@@ -31,6 +32,11 @@ async def set_pool(backend, cost_before=0, cost_after=0, dies=False):
     if dies:
         os._exit(1)
     return os.getpid()
+
+
+async def find_damage(path):
+    spend(10**9)
+    raise Damaged("a page is wrong", path)
 
 
 async def read_much(backend):

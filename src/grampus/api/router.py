@@ -18,7 +18,7 @@ from pydantic import BaseModel
 from grampus.api.compression import compress_response
 from grampus.api.headers import header_of
 from grampus.api.lazy_route import LazyRoute
-from grampus.api.offloading.offload import offload
+from grampus.api.offloading.offload import offload_for
 from grampus.api.problems import responses
 from grampus.api.responses import respond
 from grampus.api.schemas.base import Answer
@@ -126,7 +126,7 @@ async def _call(endpoint: Callable[..., Any], given: dict[str, Any]) -> Any:
 async def offload_response(request: Request, build: Build, status: int = 200) -> Response:
     """Like `may_be_heavy`, for the last part of a route."""
     accepted = header_of(request.scope, b"accept-encoding")
-    return await offload(request.app.state.shared.backend, _build, build, status, accepted)
+    return await offload_for(request, functools.partial(_build, build, status, accepted))
 
 
 async def _build(build: Build, status: int, accepted: str) -> Response:

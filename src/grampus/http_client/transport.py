@@ -65,6 +65,9 @@ MAX_RETRY_AFTER_S = 10
 #: A request with a larger body gets UPLOAD_TIMEOUT_S, because sending it takes long.
 LARGE_UPLOAD_BYTES = 1 << 20
 UPLOAD_TIMEOUT_S = 60.0
+#: With `refuse`, a server doesn't queue a large request, but responds with this header. The client
+#: then sends it again, and allows it so many more seconds.
+LARGE_HEADER, LARGE_WORK_S = "Grampus-Large", 180
 #: Speed at which a busy server checks a definition. An idle one is more than ten times as fast.
 CHECKED_BYTES_PER_S = 5_000
 #: Seconds without a byte after which a download fails.
@@ -203,6 +206,8 @@ class Transport:
         if body is not None:
             content = encode_json(body)
             sent["Content-Type"] = "application/json"
+        if path.startswith("/api/v1/") and len(content or b"") <= LARGE_UPLOAD_BYTES:
+            sent[LARGE_HEADER] = "refuse"
         deadline = self._clock.ticks() + self._max_overload_wait_ms
         other_addresses = len(self._addresses) - 1
         while True:
@@ -211,6 +216,9 @@ class Transport:
                 method, path, parameters, content, sent, idempotent, wait + work, is_start
             )
             if response.status_code == 401 and self._refresh_token():
+                continue
+            if response.headers.get(LARGE_HEADER) and sent.pop(LARGE_HEADER, None):
+                work += LARGE_WORK_S
                 continue
             if response.is_success or (allow_missing and response.status_code == 404):
                 return response

@@ -78,7 +78,8 @@ class Client(
     `token`: the API token. Default: GRAMPUS_TOKEN, or the token that your node wrote to the state
         folder.
     `timeout`: how many seconds to wait for a response, across all servers. Default: 5. To validate
-        a workflow, each server gets an extra second per 5 kB, up to a minute.
+        a workflow, each server gets an extra second per 5 kB, up to a minute. A request that the
+        server finds large gets 3 more minutes.
     `config`: settings to use instead of your configuration file and environment. `server` takes
         precedence over them.
     `stale`: lets any server respond to reads from its own state, which may be behind the leader's.

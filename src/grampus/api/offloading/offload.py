@@ -15,8 +15,11 @@ from functools import partial
 from operator import attrgetter
 from typing import Concatenate, ParamSpec, TypeVar, cast
 
+from fastapi import Request
+
 from grampus.api.backend import Backend
 from grampus.api.offloading.remote_backend import Call, Outcome, Setting, pack_work, run_work
+from grampus.api.offloading.waiting_client import check_patience, check_waiting
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded
 from grampus.ledger.access.acting import ACTING
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -27,6 +30,7 @@ from grampus.system.allowance import TooHeavy, allowing, current_allowance, spen
 ALLOWANCE = 25_000
 #: Requests without a caller, such as those of webhooks, take their turns as one user.
 _ANONYMOUS = "(anonymous)"
+_MONITORING = "(monitoring)"
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -38,17 +42,34 @@ async def offload(
 
     The server has to pickle them and to unpickle the result, so both should be small, or bytes.
     The arguments can include the backend, the request, and what routes get from dependencies."""
+    return await _offload(backend, partial(function, *args, **kwargs))
+
+
+async def offload_for(request: Request, function: Callable[[], Awaitable[T]]) -> T:
+    """Like `offload`, for a request that may still be refused: see `waiting_client`."""
+    return await _offload(request.app.state.shared.backend, function, request)
+
+
+async def _offload(
+    backend: Backend,
+    function: Callable[[], Awaitable[T]],
+    request: Request | None = None,
+    turn: str = "",
+) -> T:
     if current_allowance() is not None or getattr(backend.reads, "is_remote", False):
-        return await function(*args, **kwargs)
+        return await function()
     with suppress(TooHeavy), allowing(ALLOWANCE):
-        return await function(*args, **kwargs)
+        return await function()
+    if request is not None:
+        check_patience(request)
     acting, server = ACTING.get(), _Server(backend)
     caller = None if acting is None else acting.caller
     setting = Setting(caller, backend.url, backend.notes_limit, backend.keys.history)
-    work = pack_work(function, args, kwargs)
+    turn = turn or (caller.user if caller else _ANONYMOUS)
+    check = None if request is None else partial(check_waiting, request)
     try:
         answer = await backend.reads.work.run(
-            caller.user if caller else _ANONYMOUS, run_work, setting, work, serve=server.answer
+            turn, run_work, setting, pack_work(function), serve=server.answer, check_wanted=check
         )
     except Overloaded as error:
         if server.has_proposed:
@@ -65,6 +86,12 @@ async def offload_query(
 ) -> T:
     """Like `offload`, for a query that may read much to return little."""
     return await offload(backend, _query, backend, query, args, kwargs)
+
+
+async def offload_scrape(request: Request, query: Callable[..., T], *args: object) -> T:
+    """Like `offload_query`. Monitoring may share a user's token, but can't wait for their turn."""
+    backend = request.app.state.shared.backend
+    return await _offload(backend, partial(_query, backend, query, args, {}), request, _MONITORING)
 
 
 async def _query(

@@ -33,6 +33,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work_process.frames import ask_server, dumps
 from grampus.storage.blob_checks import checked_pieces
 from grampus.storage.blob_uploads import PIECE
+from grampus.storage.sqlite.errors import Damaged
 
 #: What a work process knows of a request.
 _SCOPE = (
@@ -73,9 +74,9 @@ class Outcome(NamedTuple):
         return self.unwrap()
 
 
-def pack_work(function: object, args: object, kwargs: object) -> bytes:
+def pack_work(function: object) -> bytes:
     """Called in the server."""
-    _WorkPickler(file := io.BytesIO()).dump((function, args, kwargs))
+    _WorkPickler(file := io.BytesIO()).dump(function)
     return file.getvalue()
 
 
@@ -117,9 +118,11 @@ def run_work(queries: RunQueries, setting: Setting, work: bytes) -> bytes:
         _BACKEND.set(_make_backend(queries, setting))
         if setting.caller is not None:
             ACTING.set(cast(Acting, SimpleNamespace(caller=setting.caller)))
-        function, args, kwargs = pickle.loads(work)
+        function = pickle.loads(work)
         try:
-            return Outcome(await function(*args, **kwargs))
+            return Outcome(await function())
+        except Damaged:
+            raise  # `WorkProcesses.run` reports it.
         except (GrampusError, HttpProblem) as error:
             return Outcome(None, error)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Annotated, Literal
 
-from fastapi import Depends, Path, Query, Response
+from fastapi import Depends, Path, Query, Request, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
@@ -14,7 +14,7 @@ from grampus.api.metrics.cluster_metrics import render_conditions, render_server
 from grampus.api.metrics.expiry_metrics import render_expiry
 from grampus.api.metrics.gpu_metrics import render_gpus
 from grampus.api.metrics.run_metrics import render_demand, render_outdated, render_runs
-from grampus.api.offloading.offload import offload_query
+from grampus.api.offloading.offload import offload_scrape
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.reruns.outdated_views import count_by_workflow
@@ -213,7 +213,7 @@ async def is_ready(
     },
     tags=["node"],
 )
-async def get_metrics(shared: TheState, rights: TheRights) -> Response:
+async def get_metrics(shared: TheState, request: Request, rights: TheRights) -> Response:
     backend, run_counts = shared.backend, shared.backend.run_counts
     text = render_server(await backend.cluster.view())
     if rights.caller.token and backend.unheard() > MAX_UNHEARD_MS:
@@ -222,7 +222,7 @@ async def get_metrics(shared: TheState, rights: TheRights) -> Response:
     text += render_conditions(backend.conditions())
     now = backend.clock.now()
     counts = await backend.reads.query(RunQueries.counts)
-    measures = await offload_query(backend, read_measures, now, *run_counts.questions())
+    measures = await offload_scrape(request, read_measures, now, *run_counts.questions())
     run_counts.answer(measures)
     text += shared.metrics.render(
         counts,
@@ -232,8 +232,8 @@ async def get_metrics(shared: TheState, rights: TheRights) -> Response:
         await asyncio.to_thread(backend.log_bytes),
     )
     text += render_runs(run_counts, measures, now).encode()
-    text += render_outdated(run_counts, await offload_query(backend, count_by_workflow)).encode()
-    text += render_demand(await offload_query(backend, read_demand, now)).encode()
+    text += render_outdated(run_counts, await offload_scrape(request, count_by_workflow)).encode()
+    text += render_demand(await offload_scrape(request, read_demand, now)).encode()
     last_snapshot = (await backend.reads.query(read_snapshot_rule)).last
     text += render_expiry(await backend.expiries.list(), last_snapshot).encode()
     # Only the leader has workers. Others don't ask it, so that they respond while it is down.

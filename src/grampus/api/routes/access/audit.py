@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
-from fastapi import Query, Request
+from fastapi import Query, Request, Response
 
+from grampus.api.backend import Backend
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.requests import paging
 from grampus.api.requests.time_parameters import TIME_SCHEMA, read_time
-from grampus.api.router import may_be_heavy
+from grampus.api.responses import respond
+from grampus.api.router import offload_response
 from grampus.api.routes.access.common import check_operations
 from grampus.api.schemas.access import AuditAnswer, AuditPage
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
+from grampus.errors import NotFound
 from grampus.ledger.access.queries import AuditFilter, list_audit
 
 router = new_router("/api/v1", wait_until_current, tags=["users"])
@@ -23,8 +27,8 @@ router = new_router("/api/v1", wait_until_current, tags=["users"])
     operation_id="listAudit",
     summary="List who changed what, newest first",
     description="Equal changes within one hour share a row. Rows stay for 400 days.",
+    response_model=AuditPage,
 )
-@may_be_heavy
 async def get_audit(
     state: TheState,
     request: Request,
@@ -51,7 +55,7 @@ async def get_audit(
     ] = None,
     limit: Annotated[int, Query(ge=1, le=PAGE_LIMIT, description="Items on a page.")] = PAGE,
     cursor: paging.Cursor = None,
-) -> AuditPage:
+) -> Response:
     tokens = None
     if token is not None:
         known = (await state.access.table()).tokens.values()
@@ -62,9 +66,22 @@ async def get_audit(
         until=None if until is None else read_time("until", until),
     )  # fmt: skip
     before = paging.read_moment(cursor)
-    rows = await state.backend.reads.query(list_audit, wanted, before, limit + 1)
-    if operation is not None and not rows and before is None:
-        check_operations(request, [operation], "query.operation")
+    build = partial(_read_page, state.backend, wanted, before, limit)
+    try:
+        return await offload_response(request, build)
+    except NotFound:
+        if operation is not None and before is None:
+            check_operations(request, [operation], "query.operation")
+        return respond(AuditPage(items=[], next=None))
+
+
+async def _read_page(
+    backend: Backend, wanted: AuditFilter, before: tuple[int, int] | None, limit: int
+) -> AuditPage:
+    """Raises NotFound if it is empty, because only the server knows which operations exist."""
+    rows = await backend.reads.query(list_audit, wanted, before, limit + 1)
+    if not rows:
+        raise NotFound("no row matches")
     last = rows[limit - 1] if len(rows) > limit else None
     return AuditPage(
         items=[AuditAnswer.of(row) for row in rows[:limit]],

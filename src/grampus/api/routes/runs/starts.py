@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
-from fastapi import Header, Response
+from fastapi import Header, Request, Response
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.approvers import check_version
@@ -19,7 +20,7 @@ from grampus.api.definitions.followed_workflows import find_tick_sources
 from grampus.api.definitions.secrets import with_param_passwords
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.directory import Directory
-from grampus.api.offloading.offload import offload
+from grampus.api.offloading.offload import offload_for
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.dag_runs import with_claim, without_inherited_id
@@ -301,6 +302,7 @@ async def find_source(
 )
 async def start_run(
     state: TheState,
+    request: Request,
     rights: TheRights,
     body: Annotated[StartRequest, json_body()],
     idempotency_key: IdempotencyKey = None,
@@ -328,7 +330,7 @@ async def start_run(
     else:
         id = str(run_id(backend.entropy(8)))
     if command is None and body.reuses:  # The plan of a rerun grows with its tasks.
-        command = await offload(backend, submission, backend, id, body, rights)
+        command = await offload_for(request, partial(submission, backend, id, body, rights))
     answer = await propose_newer(
         backend,
         command or await submission(backend, id, body, rights),

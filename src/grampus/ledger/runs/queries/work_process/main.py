@@ -12,15 +12,19 @@ from contextlib import closing, suppress
 from itertools import count
 from pathlib import Path
 
-from grampus.errors import GrampusError, Refused
+from grampus.errors import GrampusError, Lagging, Refused
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work_process.frames import Kind, dumps, receive, send
+from grampus.ledger.runs.queries.work_process.frames import RELEASE, Kind, dumps, receive, send
 from grampus.storage.sqlite import Database
 from grampus.system.garbage_collector import STARTING_THRESHOLD
 
 MAX_MEMORY_BYTES = 4 << 30
+_REPLACED = (
+    "another release of Grampus was installed while this server was running, so it can't handle"
+    " large requests: restart it"
+)
 _NICENESS = 5
 #: With more objects than this, the process forgets the definitions that it has decoded.
 _MAX_KEPT_OBJECTS = 3_000_000
@@ -34,6 +38,9 @@ def main() -> None:
     gc.set_threshold(STARTING_THRESHOLD)
     graphs = GraphCache()
     with suppress(ConnectionError):
+        while sys.argv[2] != RELEASE:
+            receive()
+            send(Kind.ERROR, pickle.dumps(Lagging(_REPLACED)))  # Clients then ask another server.
         for number in count():
             send(*_answer(Path(sys.argv[1]), graphs, *pickle.loads(receive())))
             if number == 0:  # Only now, because this request has had to wait for the imports.

@@ -20,7 +20,7 @@ from pathlib import Path
 from weakref import WeakValueDictionary
 
 from grampus.errors import Overloaded
-from grampus.ledger.runs.queries.work_process.frames import HEADER, Kind
+from grampus.ledger.runs.queries.work_process.frames import HEADER, RELEASE, Kind
 from grampus.storage.sqlite.damage_reports import report
 from grampus.storage.sqlite.errors import Damaged
 from grampus.system.child_environment import child_environment
@@ -43,7 +43,7 @@ class _Child:
         with theirs:
             try:
                 self.process = subprocess.Popen(
-                    [sys.executable, "-P", "-m", _PROGRAM, str(ledger)],
+                    [sys.executable, "-P", "-m", _PROGRAM, str(ledger), RELEASE],
                     env=child_environment(os.environ),
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
@@ -105,15 +105,23 @@ class WorkProcesses:
         function: Callable[..., bytes],
         *arguments: object,
         serve: Serve | None = None,
+        check_wanted: Callable[[], Awaitable[None]] | None = None,
     ) -> bytes:
         """Calls a module's function with `RunQueries` and the arguments. A user gets one process at
-        a time. Raises the function's GrampusError, or Overloaded."""
+        a time. Raises the function's GrampusError, or Overloaded.
+
+        If the request has to wait, `check_wanted` can end it with an error, before and after."""
         if self._requests[user] >= MAX_PER_USER:
             raise Overloaded(f"{MAX_PER_USER} of your large requests are waiting: try again later")
         self._requests[user] += 1
         turn = self._turns.setdefault(user, asyncio.Lock())
+        check = check_wanted if turn.locked() or self._free.locked() else None
         try:
+            if check is not None:
+                await check()  # After a large body, this also makes uvicorn watch the socket again.
             async with asyncio.timeout(TIMEOUT_S) as deadline, turn, self._free:
+                if check is not None:
+                    await check()
                 deadline.reschedule(asyncio.get_running_loop().time() + TIMEOUT_S)
                 kind, answer = await self._ask(pickle.dumps((function, arguments)), serve)
         except TimeoutError:
