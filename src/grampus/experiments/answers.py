@@ -53,6 +53,7 @@ class Answers:
     def _note_damage(self, context: sqlalchemy.engine.ExceptionContext) -> None:
         if is_damage(context.original_exception):
             self._db.damage = context.original_exception
+            raise sqlite3.DatabaseError("the copy is damaged")  # MLflow logs no traceback for it.
 
     def answer(self, call: Call) -> Reply:
         """Call it in a trial."""
