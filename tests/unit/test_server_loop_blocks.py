@@ -1,5 +1,6 @@
 """A server names what blocks its event loop, and tells a busy thread from an idle one."""
 
+import gc
 import logging
 import sys
 import threading
@@ -34,6 +35,27 @@ async def test_a_block_is_logged_with_its_route_but_not_its_address(monkeypatch,
     await waiting_async.until(lambda: "of processor time, in GET /pages/{signature}" in caplog.text)
     blocks.stop()
     assert "secret" not in caplog.text
+
+
+@looped
+async def test_a_garbage_collection_is_named(caplog):
+    class SlowGarbage:
+        def __init__(self):
+            self.cycle = self
+
+        def __del__(self):
+            threading.Event().wait(2 * loop_blocks.LONG_S)
+
+    def is_logged():
+        if not (found := "in Python's garbage collector" in caplog.text):
+            SlowGarbage()
+            gc.collect(0)
+        return found
+
+    caplog.set_level(logging.INFO)
+    blocks = loop_blocks.LoopBlocks()
+    await waiting_async.until(is_logged)
+    blocks.stop()
 
 
 def test_a_command_is_named_by_its_type():

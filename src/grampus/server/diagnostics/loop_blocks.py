@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import math
 import sys
@@ -30,6 +31,8 @@ class LoopBlocks:
         self._answered_at, self._used_s = monotonic(), thread_time()
         #: By cause. Causes name only code, so there is a limited number of them.
         self._logged_at: dict[str, float] = {}
+        #: When the last garbage collection began, and the seconds that all of them have taken.
+        self._collecting_since, self._collected_s = monotonic(), 0.0
         threading.Thread(target=self._run, name="grampus-loop-blocks", daemon=True).start()
 
     def stop(self) -> None:
@@ -39,14 +42,23 @@ class LoopBlocks:
         self._answered_at, self._used_s = monotonic(), thread_time()
         self._answered.set()
 
+    def _on_collection(self, phase: str, details: object) -> None:
+        if phase == "start":
+            self._collecting_since = monotonic()
+        else:
+            self._collected_s += monotonic() - self._collecting_since
+
     def _run(self) -> None:
+        gc.callbacks.append(self._on_collection)
         with suppress(RuntimeError):  # The loop is closed.
             while not self._stopped.is_set():
                 self._probe()
+        gc.callbacks.remove(self._on_collection)
 
     def _probe(self) -> None:
         # Counted from when the probe is due, because a block may hold up this thread too.
         due, used_before = self._answered_at + _INTERVAL_S, self._used_s
+        collected_before = self._collected_s
         self._stopped.wait(_INTERVAL_S)
         self._answered.clear()
         self._loop.call_soon_threadsafe(self._answer)
@@ -56,6 +68,8 @@ class LoopBlocks:
                 return
             cause = cause or describe_work(sys._current_frames().get(self._loop_thread))
         took = self._answered_at - due
+        if self._collected_s - collected_before > took / 2:
+            cause = "Python's garbage collector"  # No stack shows it.
         is_repeat = self._answered_at - self._logged_at.get(cause, -math.inf) < _REPEAT_S
         if took >= (_ELECTION_S if is_repeat else LONG_S):
             self._logged_at[cause] = self._answered_at
