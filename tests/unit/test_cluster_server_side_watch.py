@@ -186,3 +186,18 @@ async def test_many_watches_are_woken_in_turns_and_skip_what_is_not_theirs(monke
     assert done == {0, 2, 4, 5}
     assert [each.result() for each in waiting] == [HistoryPage(30, (fact,))] * 5
     assert await idle == HistoryPage(30, ())
+
+
+def test_the_index_compares_a_key_only_with_nearby_ranges():
+    compared = []
+
+    class Key(bytes):
+        def __ge__(self, start):
+            compared.append(start)
+            return super().__ge__(start)
+
+    index = RangeIndex()
+    for number in range(100):
+        index.add((b"/%d/" % number, b"/%d0" % number), number)
+    assert list(index.containing([Key(b"/7/x")]).values()) == [[7]]
+    assert compared == [b"/7/"]
