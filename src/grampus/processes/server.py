@@ -218,6 +218,7 @@ class ClusterNode:
             drop_damaged_logs=services.drop_damaged_logs,
             prepare_backup=self._all_upkeep.prepare_backup,
         )  # fmt: skip
+        self._upkeep.backups.member_ids = lambda: [each.id for each in replica.members.servers]
         peers.vitals.upkeep = self._upkeep.report
         services.health.sources.append(self._all_upkeep.conditions)
         self._generation = generation

@@ -36,7 +36,8 @@ def _newest_good(config: Config) -> Backup | None:
         identity = read_identity(config.data)
     except (GrampusError, OSError):
         return None
-    for backup in reversed(Shelf.of(config, identity.cluster, identity.node).backups()):
+    shelf = Shelf.of(config, identity.cluster, identity.bucket_folder(identity.node))
+    for backup in reversed(shelf.backups()):
         with suppress(Refused):
             if "://" not in backup.location:
                 BackupFolder(backup.location).verify()

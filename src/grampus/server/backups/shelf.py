@@ -12,6 +12,7 @@ import shutil
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from msgspec import Struct
@@ -37,8 +38,9 @@ class Shelf(Struct, frozen=True):
     keep: int
 
     @classmethod
-    def of(cls, config: Config, cluster: str, node: str) -> Shelf:
-        named = "" if config.backup_dir is None else str(config.backup_dir / node)
+    def of(cls, config: Config, cluster: str, owner: str) -> Shelf:
+        """`owner` is the node's ID. A copy of its data folder adds an ID of its own."""
+        named = "" if config.backup_dir is None else str(config.backup_dir / owner)
         return cls(str(config.data), named, cluster, config.backup_keep)
 
     @property
@@ -54,14 +56,13 @@ class Shelf(Struct, frozen=True):
         return sorted([*self.in_folders(), *self.in_bucket()], key=lambda x: (x.number, x.taken))
 
     def in_folders(self, suffix: str = "") -> list[Backup]:
-        pattern = re.compile(rf"auto-(\w+)-(\d+)-{re.escape(self.cluster + suffix)}")
-        found = []
-        for folder in {self.default_folder, self.destination}:
-            for name in _names_in(folder):
-                with suppress(ValueError):
-                    if match := pattern.fullmatch(name):
-                        taken = datetime.strptime(match[1], _TIME).replace(tzinfo=UTC).timestamp()
-                        found.append(Backup(int(match[2]), int(taken) * 1000, str(folder / name)))
+        found = [
+            parsed.backup
+            for folder in {self.default_folder, self.destination}
+            for name in _names_in(folder)
+            if (parsed := parse_location(str(folder / name)))
+            and parsed.ending == self.cluster + suffix
+        ]
         return sorted(found, key=lambda each: each.number)
 
     def in_bucket(self) -> list[Backup]:
@@ -87,6 +88,21 @@ class Shelf(Struct, frozen=True):
 
 def backup_name(number: int, taken: int, owner: str) -> str:
     return f"auto-{datetime.fromtimestamp(taken // 1000, UTC):{_TIME}}-{number}-{owner}"
+
+
+class ParsedLocation(NamedTuple):
+    backup: Backup
+    #: What follows the number in its name.
+    ending: str
+
+
+def parse_location(location: str) -> ParsedLocation | None:
+    """Returns None unless the path or URL ends with a `backup_name`."""
+    with suppress(ValueError):
+        if match := re.fullmatch(r"auto-(\w+)-(\d+)-(.+)", location.rpartition("/")[2]):
+            taken = datetime.strptime(match[1], _TIME).replace(tzinfo=UTC).timestamp()
+            return ParsedLocation(Backup(int(match[2]), int(taken) * 1000, location), match[3])
+    return None
 
 
 def delete_backup(location: str) -> None:

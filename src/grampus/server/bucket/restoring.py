@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from grampus.domain.health.upkeep import Backup
 from grampus.errors import NotFound, Refused, UsageError
 from grampus.ledger.backup import Contents
 from grampus.ledger.bucket.commands import UnsetBucket
@@ -16,6 +17,7 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.server.api_backend.snapshot_source import existing_objects
 from grampus.server.api_backend.snapshots import named_blobs
+from grampus.server.backups.shelf import parse_location
 from grampus.storage.bucket import Bucket
 from grampus.storage.bucket_access import check_url, read_options
 
@@ -24,6 +26,10 @@ def download_snapshot(url: str, credentials: Path, file: Path) -> None:
     """Raises UsageError, Refused, NotFound and BucketUnavailable."""
     root, *parts = check_url(url).rsplit("/", 3)
     if "://" not in root or parts[1] not in ("snapshots", "backups"):
+        if credentials.exists() and (newest := _newest_backups(check_url(url), credentials)):
+            raise UsageError(
+                f"name one of the backups in {url}. The newest of each cluster: {' '.join(newest)}"
+            )
         raise UsageError(f"{url} isn't a URL that `grampus cluster snapshot --to-bucket` printed")
     bucket, name = _connect(root, credentials), "/".join(parts)
     if (size := asyncio.run(bucket.size(name))) < 0:
@@ -35,6 +41,23 @@ def download_snapshot(url: str, credentials: Path, file: Path) -> None:
         raise Refused(
             f"{file} can't be written: {error.strerror}. Set TMPDIR to another disk"
         ) from None
+
+
+def _newest_backups(url: str, credentials: Path) -> list[str]:
+    """Returns the last automatic backup of each history below the URL, newest first."""
+
+    async def find() -> list[Backup]:
+        return [
+            parsed.backup
+            async for page in _connect(url, credentials).pages("", 1000)
+            for each in page
+            if (parsed := parse_location(f"{url}/{each.name}"))
+        ]
+
+    by_folder: dict[str, str] = {}
+    for backup in sorted(asyncio.run(find()), key=lambda each: -each.taken):
+        by_folder.setdefault(backup.location.rpartition("/")[0], backup.location)
+    return list(by_folder.values())[:10]
 
 
 def settle_bucket(

@@ -26,6 +26,8 @@ class TakeBackup(Struct, frozen=True, tag=True):
     ledger: str
     now: int
     bucket: BucketTarget | None = None
+    #: The Raft IDs of the cluster's servers; empty for a single node.
+    members: tuple[int, ...] = ()
 
 
 class TrimBackups(Struct, frozen=True, tag=True):
@@ -62,6 +64,9 @@ class Usage(Struct, frozen=True, tag=True):
     reclaimable: int
     #: True if a new backup should replace the newest, because that holds on to deleted blobs.
     is_bloated: bool
+    #: The bytes of the newest one's ledger, and of the deleted blobs that it holds on to.
+    newest_ledger: int = 0
+    newest_blobs: int = 0
 
 
 class Progress(Struct, frozen=True, tag=True):

@@ -16,6 +16,7 @@ from grampus.server.upkeep.backups.keeper import BackupKeeper
 from grampus.server.upkeep.jobs import Position, Scrub
 from grampus.server.upkeep.repairs import Repairs
 from grampus.server.upkeep.scrubber import Scrubber
+from grampus.storage.data_folder import read_identity
 from grampus.storage.generation import Generation
 from grampus.system.side_work import keep_running
 
@@ -36,13 +37,14 @@ class Upkeep:
         prepare_backup: Callable[[], Awaitable[None]],
     ) -> None:
         self._name, self._clock = config.name, transfers.clock
-        shelf, generation = Shelf.of(config, cluster, node), Generation.current(config.data)
+        owner = read_identity(config.data).bucket_folder(node)
+        shelf, generation = Shelf.of(config, cluster, owner), Generation.current(config.data)
         ledger = Path(generation.ledger, "ledger.db")
         self.repairs = Repairs(
             shelf, transfers, fetch, drop_damaged_logs, lambda: self.backups.request()
         )
         self.backups: BackupKeeper = BackupKeeper(
-            config, shelf, node, ledger, transfers, prepare_backup, self.repairs.on_notice
+            config, shelf, owner, ledger, transfers, prepare_backup, self.repairs.on_notice
         )
         logs = str(generation.log), str(config.log_folder(node))
         self.scrubber = Scrubber(

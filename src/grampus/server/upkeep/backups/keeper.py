@@ -33,6 +33,10 @@ CHECK_S = 30.0
 #: In ms: how long a server runs before it takes a backup, how often it measures what the backups
 #: take, and how long their folder may take to respond.
 SETTLE_MS, TRIM_MS, HANGING_MS = 300_000, 1_800_000, 120_000
+#: It settles only this long once it has missed a backup, because it may never run for long.
+URGENT_SETTLE_MS = 30_000
+#: How often it measures them while the disk is getting full, in ms.
+URGENT_TRIM_MS = 120_000
 #: The pause after a failure doubles between these, in ms.
 FIRST_RETRY_MS, MAX_RETRY_MS = 60_000, 3_600_000
 
@@ -55,6 +59,8 @@ class BackupKeeper:
         self._blobs.reclaim = self._delete_older
         self._wake, self._deleting = WakeSignal(), threading.Lock()
         self.report = BackupReport(str(shelf.destination) if config.backups else "")
+        #: Set by the owner in a cluster.
+        self.member_ids: Callable[[], list[int]] = list
         self._is_requested = False
         #: The present pause after a failure; 0 after a success.
         self._retry_ms = 0
@@ -62,7 +68,8 @@ class BackupKeeper:
         #: The backups on the data folder's disk, other than the newest.
         self._older: list[str] = []
         #: In ms since boot.
-        self._not_before = self._clock.ticks() + min(SETTLE_MS, config.backup_interval)
+        self._started = self._clock.ticks()
+        self._not_before = self._started + min(SETTLE_MS, config.backup_interval)
         self._trim_at = 0
         self._looking_since: int | None = None
 
@@ -98,8 +105,14 @@ class BackupKeeper:
                 log.warning("old backups can't be deleted for now: %s", error)
             await self._look()
 
+    def _earliest_start(self) -> int:
+        kept, missed = self.report.kept, self._clock.now() - 2 * self._config.backup_interval
+        if kept and kept[-1].taken <= missed and not self._retry_ms:
+            return min(self._not_before, self._started + URGENT_SETTLE_MS)
+        return self._not_before
+
     def _is_due(self) -> bool:
-        if not self._config.backups or self._clock.ticks() < self._not_before:
+        if not self._config.backups or self._clock.ticks() < self._earliest_start():
             return False
         if self._retry_ms or not self.report.kept:
             return True
@@ -114,7 +127,8 @@ class BackupKeeper:
         try:
             await self._prepare()
             await self._look()
-            job = TakeBackup(self._shelf, str(self._ledger), self._clock.now(), self._bucket)
+            now, members = self._clock.now(), tuple(self.member_ids())
+            job = TakeBackup(self._shelf, str(self._ledger), now, self._bucket, members)
             await process.run_job(job, self._on_notice)
         except (GrampusError, OSError) as error:
             problem = str(error)
@@ -170,7 +184,8 @@ class BackupKeeper:
         """Deletes the older backups if the disk is getting full. It blocks. A snapshot for a user
         or for another server needs room for a copy of the ledger."""
         with suppress(OSError):
-            if self._older and Disk.of(self._shelf.data).spare < self._ledger.stat().st_size:
+            if Disk.of(self._shelf.data).spare < self._ledger.stat().st_size:
+                self._trim_at = min(self._trim_at, self._clock.ticks() + URGENT_TRIM_MS)
                 self._delete_older()
 
     def _delete_older(self) -> None:

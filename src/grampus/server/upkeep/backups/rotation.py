@@ -3,16 +3,28 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from contextlib import suppress
 from typing import NamedTuple
 
+from grampus.domain.health.upkeep import Backup
 from grampus.server.backups.folder import BLOBS, BackupFolder
-from grampus.server.backups.shelf import DAMAGED, DELETED, PARTIAL, Shelf, delete_backup
+from grampus.server.backups.shelf import (
+    DAMAGED,
+    DELETED,
+    PARTIAL,
+    Shelf,
+    delete_backup,
+    parse_location,
+)
 from grampus.server.task_logs.limits import MIN_FREE_BYTES
-from grampus.server.upkeep.jobs import Usage
+from grampus.server.upkeep.jobs import TakeBackup, Usage
 from grampus.storage.pace import Rest
 from grampus.system.portable import disk_bytes
+
+#: How long the backups of a replaced or removed server are kept, in ms.
+ORPHAN_MS = 7 * 86_400_000
 
 
 class Disk(NamedTuple):
@@ -66,7 +78,29 @@ def rotate(shelf: Shelf, rest: Rest, coming: int = 0) -> Usage:
     while older and not _fits(shelf, [*older, newest], coming):
         delete_backup(older.pop(0).location)
     is_bloated = newest.blobs > newest.ledger // 10 and not _fits(shelf, [newest], 0)
-    return Usage(_total(older), is_bloated)
+    return Usage(_total(older), is_bloated, newest.ledger, newest.blobs)
+
+
+def is_orphaned(job: TakeBackup, owner: str, backup: Backup) -> bool:
+    """Returns True for an old backup of a server that has left the cluster."""
+    match = re.fullmatch(r"([a-z2-7]{16})(-[a-z2-7]{16})?", owner)
+    if not (match and job.members) or job.now - backup.taken < ORPHAN_MS:
+        return False
+    from grampus.server.bootstrap.founding import raft_id  # It takes long to import.
+
+    return raft_id(match[1]) not in job.members
+
+
+def delete_orphans(job: TakeBackup) -> None:
+    """Looks through the other folders in `backup_dir`, as far as this server may."""
+    if not job.shelf.named:
+        return
+    for path in list(job.shelf.destination.parent.glob(f"*/auto-*-{job.shelf.cluster}")):
+        parsed = parse_location(str(path))
+        if parsed and is_orphaned(job, path.parent.name, parsed.backup):
+            with suppress(OSError):
+                delete_backup(str(path))
+                path.parent.rmdir()
 
 
 def _fits(shelf: Shelf, costs: list[_Cost], coming: int) -> bool:

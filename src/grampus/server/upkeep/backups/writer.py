@@ -10,7 +10,6 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from grampus.domain.datasets.records import SUFFIX
-from grampus.domain.health.upkeep import Backup
 from grampus.domain.scalars.size import describe_size
 from grampus.errors import Refused
 from grampus.ledger.apply_versions import DATASET_VERSION
@@ -20,9 +19,9 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.server.backups.folder import BLOBS, BackupFolder
 from grampus.server.backups.shelf import DAMAGED, PARTIAL, Shelf, backup_name
-from grampus.server.upkeep.backups.rotation import Disk, rotate, stored_path
+from grampus.server.upkeep.backups.rotation import Disk, delete_orphans, rotate, stored_path
 from grampus.server.upkeep.backups.upload import upload
-from grampus.server.upkeep.jobs import LEDGER, Found, TakeBackup, Tell, Wanted
+from grampus.server.upkeep.jobs import BACKUP_BLOB, LEDGER, Found, TakeBackup, Tell, Usage, Wanted
 from grampus.storage.pace import Pace, hash_file, read_from_disk, sync
 from grampus.storage.sqlite import Database
 from grampus.storage.sqlite.errors import Damaged
@@ -30,6 +29,8 @@ from grampus.system.disk_space import free_and_reserve
 
 #: Hashes in one query, and in one notice.
 PAGE_SIZE = 500
+#: How much of what it shares with the last backup a new one reads again. The scrub reads the rest.
+REREAD_BYTES = 1 << 30
 
 
 def take_backup(job: TakeBackup, tell: Tell, pace: Pace) -> None:
@@ -60,7 +61,7 @@ def take_backup(job: TakeBackup, tell: Tell, pace: Pace) -> None:
             sync(final.parent)
             sync(final.parent.parent)
         else:
-            asyncio.run(upload(job.bucket, shelf, Backup(number, job.now, ""), folder, contents))
+            asyncio.run(upload(job.bucket, job, number, folder, contents))
     finally:
         shutil.rmtree(folder.path, ignore_errors=True)
     if contents.missing:
@@ -69,6 +70,7 @@ def take_backup(job: TakeBackup, tell: Tell, pace: Pace) -> None:
             f"it was written without {len(contents.missing)} of the stored files, because no"
             f" reachable server has them. The first is {contents.missing[0]}"
         )
+    delete_orphans(job)
 
 
 class _Room:
@@ -79,14 +81,28 @@ class _Room:
         self.is_local = shelf.shares_disk(self._folder)
         self._limit = Disk.of(shelf.data).share if self.is_local and is_kept else None
 
-    def take(self, size: int) -> None:
+    def take_for_ledger(self, size: int, usage: Usage) -> None:
+        """The newest backup stays until this one is verified. But if only replacing it can release
+        deleted blobs, that may briefly exceed the share and use the reserve."""
+        if not usage.is_bloated and self._limit is not None:
+            self._taken += usage.newest_ledger
+        self.take(size, frees_more=self.is_local and usage.is_bloated and usage.newest_blobs > size)
+
+    def take(self, size: int, *, frees_more: bool = False) -> None:
         self._taken += size
         free, reserve = free_and_reserve(self._folder)
-        skipped = f"it was skipped, because it needs {describe_size(self._taken)} or more"
-        if self._limit is not None and self._taken > self._limit:
-            raise Refused(f"{skipped}, which is over a tenth of the disk of {self._folder}")
+        if frees_more:
+            reserve = min(reserve, free // 2)
+        elif self._limit is not None and self._taken > self._limit:
+            raise Refused(
+                f"it was skipped, because the backups would need {describe_size(self._taken)} or"
+                f" more, which is over a tenth of the disk of {self._folder}"
+            )
         if size > free - reserve:
-            raise Refused(f"{skipped}, and the disk of {self._folder} is almost full")
+            raise Refused(
+                f"it was skipped, because it needs {describe_size(size)} or more, and the disk of"
+                f" {self._folder} is almost full"
+            )
 
 
 def _copy_ledger(job: TakeBackup, folder: BackupFolder, room: _Room, pace: Pace) -> None:
@@ -95,8 +111,7 @@ def _copy_ledger(job: TakeBackup, folder: BackupFolder, room: _Room, pace: Pace)
         size = pages * ledger.value("PRAGMA page_size")
         # If it can never fit, the old ones needn't make way for it.
         may_fit = room.is_local and size <= Disk.of(job.shelf.data).share
-        rotate(job.shelf, pace.rest, coming=size if may_fit else 0)
-        room.take(size)
+        room.take_for_ledger(size, rotate(job.shelf, pace.rest, coming=size if may_fit else 0))
         folder.path.mkdir(mode=0o700)
         (folder.path / BLOBS).mkdir(mode=0o700)
         ledger.rest_with(pace.rest)
@@ -120,6 +135,7 @@ class _Blobs:
     def __init__(self, shelf: Shelf, folder: BackupFolder, room: _Room, pace: Pace) -> None:
         self._shelf, self._folder, self._room, self._pace = shelf, folder, room, pace
         self._earlier = [BackupFolder(each.location) for each in reversed(shelf.in_folders())]
+        self._reread_bytes = 0
 
     def add_all(self, ledger: Database, tell: Tell) -> Contents:
         """Leaves out what the bucket has."""
@@ -128,35 +144,61 @@ class _Blobs:
         while page := queries.named_blobs(after, PAGE_SIZE):
             in_bucket, after = find_objects(queries, page), page[-1]
             needed = [hash for hash in page if hash not in in_bucket]
-            if absent := [hash for hash in needed if not self._add(hash)]:
+            if absent := [hash for hash in needed if not os.path.exists(self._stored(hash))]:
                 tell(Wanted(absent))
-                absent = [hash for hash in absent if not self._add(hash)]
+            absent = [hash for hash in needed if not self._add(hash, tell)]
             missing += absent
             sizes |= {hash: self._folder.size(hash) for hash in needed if hash not in absent}
         return Contents(sizes, tuple(missing))
 
-    def _add(self, hash: str) -> bool:
+    def _stored(self, hash: str) -> Path:
+        return Path(stored_path(self._shelf, hash))
+
+    def _add(self, hash: str, tell: Tell) -> bool:
         """Returns False if there is no intact copy. Any link is better than a copy."""
         self._pace.rest()
-        sources = [Path(stored_path(self._shelf, hash)), *(x.blob(hash) for x in self._earlier)]
-        target = self._folder.blob(hash)
+        stored, target = self._stored(hash), self._folder.blob(hash)
+        # The store comes twice, because the server replaces its copy if that is damaged.
+        sources = [stored, stored, *(each.blob(hash) for each in self._earlier)]
+        damaged = set[Path]()
         for place in (self._link, self._copy):
-            for source in sources:
-                if place(source, target) and self._is_intact(hash):
-                    return True
+            for source in [each for each in sources if each not in damaged]:
+                if place(source, target):
+                    if (not damaged and self._is_left_to_scrub(hash)) or self._is_intact(hash):
+                        return True
+                    damaged.add(source)
+                    self._report(source, tell)
+                elif place == self._copy and source == stored and os.path.exists(stored):
+                    tell(Wanted([hash]))  # It can't be read.
                 target.unlink(missing_ok=True)
         return False
 
+    def _report(self, damaged: Path, tell: Tell) -> None:
+        if damaged == self._stored(damaged.name):
+            tell(Wanted([damaged.name]))
+        elif self._is_linked(damaged) and not self._was_set_aside(damaged.name):
+            tell(Found(BACKUP_BLOB, str(damaged), f"{damaged} doesn't match its hash"))
+
+    def _is_linked(self, source: Path) -> bool:
+        with suppress(OSError):
+            return source.samefile(self._folder.blob(source.name))
+        return False
+
+    def _was_set_aside(self, hash: str) -> bool:
+        return os.path.exists(f"{self._shelf.data}/blobs/damaged/{hash}")
+
+    def _is_left_to_scrub(self, hash: str) -> bool:
+        """What the last backup shares has been read before. But a file that the store has set aside
+        since must not pass."""
+        if self._earlier and self._is_linked(self._earlier[0].blob(hash)):
+            if (total := self._reread_bytes + self._folder.size(hash)) > REREAD_BYTES:
+                return not self._was_set_aside(hash)
+            self._reread_bytes = total
+        return False
+
     def _is_intact(self, hash: str) -> bool:
-        """What the last backup shares was read then, and the scrub keeps reading it. But a file
-        that the store has set aside since must not pass."""
-        target = self._folder.blob(hash)
         with suppress(OSError):
-            was_damaged = os.path.exists(f"{self._shelf.data}/blobs/damaged/{hash}")
-            if self._earlier and target.samefile(self._earlier[0].blob(hash)) and not was_damaged:
-                return True
-        with suppress(OSError):
-            return hash_file(target, self._pace.rest) == hash
+            return hash_file(self._folder.blob(hash), self._pace.rest) == hash
         return False
 
     def _link(self, source: Path, target: Path) -> bool:

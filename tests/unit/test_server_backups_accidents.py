@@ -1,0 +1,136 @@
+"""Automatic backups on full disks, in shared places, and after files were lost or damaged."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from grampus.errors import UsageError
+from grampus.ledger.bucket.commands import SetBucket
+from grampus.server.bootstrap.founding import raft_id
+from grampus.server.bucket.restoring import download_snapshot
+from grampus.storage.bucket import MARKER
+from grampus.storage.data_folder import DataFolder
+from grampus.testing.world.file_damage import harm_file
+from tests.unit.upkeep_site import DAY, HOUR, MINUTE
+from tests.unit.upkeep_site import other_disk as other_disk
+from tests.unit.upkeep_site import server as server
+
+FAILED, REPAIRED = ("backup_failed", "warning"), ("server_damage", "warning")
+
+
+@pytest.fixture
+def bucket(server):
+    folder = server.top / "bucket"
+    folder.mkdir()
+    for path in (folder / MARKER, server.config.bucket_file):
+        path.touch(0o600)
+    server.config.bucket_file.write_text(f'shared_folder = "{folder}"\n')
+    server.do(SetBucket(1, f"file://{folder}"))
+    return folder
+
+
+@pytest.fixture(params=["bucket", "other_disk"])
+def shared(request):
+    return request.getfixturevalue(request.param)
+
+
+def test_deleting_data_frees_a_full_disk(server):
+    hash = server.store(b"x" * 3_000_000)
+    server.back_up()
+    server.free = server.total // 20
+    server.ledger.database.execute("DELETE FROM note_version")
+    server.blobs.path(hash).unlink()
+    server.upkeep.backups.yield_room()
+    server.after(2 * MINUTE)
+    assert (server.after(0), list(server.data.rglob(hash))) == ([2], [])
+
+
+def test_the_one_being_written_counts_for_the_tenth(server):
+    server.total = 15 * server.back_up().ledger.stat().st_size
+    assert (server.after(DAY), server.conditions()) == ([1], [FAILED])
+
+
+def test_a_blob_that_was_set_aside_is_never_left_to_the_scrub(server, monkeypatch):
+    monkeypatch.setattr("grampus.server.upkeep.backups.writer.REREAD_BYTES", 0)
+    hash = server.store(b"note")
+    harm_file(server.back_up().blob(hash), "flip", 0)
+    server.scrub()
+    assert not server.back_up().blob(hash).exists()
+
+
+def test_a_blob_that_was_damaged_since_the_last_backup_is_replaced(server):
+    hash = server.store(data := b"x" * 3_000_000)
+    server.total, server.elsewhere = 25_000_000, {hash: data}
+    server.back_up()
+    harm_file(server.blobs.path(hash), "flip", 0)
+    assert server.restore(server.back_up()).missing == ()
+    assert (server.after(0), server.conditions()) == ([1, 2], [REPAIRED])
+
+
+def test_damage_on_the_other_disk_is_not_passed_on(server, other_disk):
+    hash = server.store(b"note")
+    harm_file(server.back_up().blob(hash), "flip", 0)
+    assert (server.restore(server.back_up()).missing, server.conditions()) == ((), [REPAIRED])
+
+
+def test_a_lost_blob_returns_from_the_last_backup(server):
+    path = server.blobs.path(server.store(b"note"))
+    server.back_up()
+    path.unlink()
+    server.back_up()
+    assert path.read_bytes() == b"note"
+
+
+def test_the_bucket_decides_which_backups_it_has(server, bucket):
+    assert [server.after(DAY) for _ in range(2)][-1] == [1, 2]
+    shutil.rmtree(server.data / "backups")
+    assert server.after(DAY) == [1, 2, 3]
+    min(bucket.rglob("auto-*")).unlink()
+    assert server.after(DAY) == [2, 3, 4]
+
+
+def test_the_bucket_keeps_the_last_complete_backup(server, bucket):
+    server.restart(backup_keep=2)
+    hash = server.store(b"note")
+    server.back_up()
+    server.blobs.path(hash).unlink()
+    assert [server.after(DAY) for _ in range(2)][-1] == [1, 3]
+    assert len(list(bucket.rglob("auto-*"))) == 2
+
+
+def test_a_restore_names_the_newest_backup_in_a_bucket(server, bucket):
+    server.back_up(), server.back_up()
+    newest = server.upkeep.backups.report.kept[-1].location
+    for part in ("", "/h", "/h/backups/"):
+        with pytest.raises(UsageError, match=newest):
+            download_snapshot(f"file://{bucket}{part}", server.config.bucket_file, server.top / "x")
+
+
+def test_a_clone_leaves_the_backups_of_the_original(server, shared):
+    server.back_up()
+    (original,) = shared.rglob("auto-*")
+    DataFolder.open(server.data, machine="another", entropy=bytes(30)).close()
+    server.restart(backup_keep=1)
+    server.after(30 * DAY), server.after(DAY)
+    assert (original.exists(), len(list(shared.rglob("auto-*")))) == (True, 2)
+
+
+def test_those_of_a_replaced_server_go_after_a_week(server, shared):
+    server.back_up()
+    (own,), node = shared.rglob("auto-*"), server.identity.node
+    paths = [Path(str(own).replace(node, each)) for each in ("b" * 16, "c" * 16, "saved")]
+    for path in paths:
+        (shutil.copytree if own.is_dir() else shutil.copy)(own, path)
+    server.upkeep.backups.member_ids = lambda: [raft_id(node), raft_id("c" * 16)]
+    server.after(7 * DAY - HOUR)
+    assert all(map(Path.exists, paths))
+    server.after(DAY)
+    assert list(map(Path.exists, paths)) == [False, True, True]
+
+
+def test_a_node_that_only_ever_runs_briefly_is_backed_up(server):
+    server.back_up()
+    server.time += DAY
+    server.restart()
+    assert (server.after(0), server.after(MINUTE // 2)) == ([1], [1, 2])
