@@ -84,7 +84,7 @@ def test_a_queue_holds_neither_scrapes_nor_abandoned_writes_and_clients_wait(tmp
         await node.apply(shell("kept"))
         monkeypatch.setattr(offloading, "ALLOWANCE", 0)
         async with work._turns.setdefault("", asyncio.Lock()):
-            body = json.dumps({"definition": shell("abandoned")}) + " " * 100_000
+            body = json.dumps({"definition": shell("abandoned")}) + " " * 1_000_000
             posting = asyncio.create_task(http.post("/api/v1/workflows", content=body))
             await until(lambda: work._requests[""])
             posting.cancel()
