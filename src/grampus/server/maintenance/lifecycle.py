@@ -73,7 +73,7 @@ class ServerLifecycle:
                 await asyncio.sleep(patience)
                 patience = min(2 * patience, 30.0)
         self._has_caught_up = True
-        garbage_collector.end_start()
+        garbage_collector.end_start(is_server=True)
         ready(url)
 
     def _advice_on_moving(self) -> str:
