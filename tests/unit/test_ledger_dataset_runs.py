@@ -414,9 +414,12 @@ def test_a_trial_that_reuses_a_writer_gets_what_that_has_written(site):
 
 
 def test_two_writers_cannot_start_with_one_command(site):
-    site.publish("both", writer("one"), writer("two"))
-    site.propose(SubmitRun(site.now, "a", "both", 1, b"{}", "a", 0, site.now))
-    start = StartAttempts(site.now, site.scheduler.epoch, site.session, "a", [(0, 1), (1, 1)])
+    site.publish("both", writer(map=[0, 1]))
+    site.fall_silent_now()
+    site.submit("a", "both")
+    decide(site, total=2)
+    both = [(element_index(0, number), 1) for number in range(2)]
+    start = StartAttempts(site.now, site.scheduler.epoch, site.session, "a", both)
     assert "another writer" in refused(site.propose(start)[-1], "no-place")
 
 

@@ -291,7 +291,7 @@ def test_versions_stay_while_a_run_or_a_model_needs_them(site):
     db.execute("INSERT INTO served VALUES ('s', 2, 'm', 2, '', 0, 1, 5, NULL)")
     due = next_expiries(site.queries(), site.now)
     assert [each.name for each in due] == ["shop"]
-    assert read_expired(db, "shop", "", site.now) == [5]
+    assert read_expired(db, site.queries().graph, "shop", "", site.now) == [5]
 
 
 def test_a_version_expires_when_its_reader_has_ended(site):

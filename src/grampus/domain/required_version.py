@@ -18,6 +18,7 @@ from functools import partial
 from typing import NamedTuple
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
+from grampus.domain.datasets.options import DATASET_OPTIONS, latest_of
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project
@@ -404,6 +405,10 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("connections", "connections in notebooks", lambda task: bool(task.connections), 8),
     Feature(8, "Endpoint.prefers", "preferred workers", _prefers_worker),
     Feature(11, "Endpoint.leans_to", "workers that break a tie", _leans_to_worker),
+    *(
+        _task(f"{option}=latest", "`@latest` for datasets", lambda task: bool(latest_of(task)), 12)
+        for option in DATASET_OPTIONS
+    ),
     Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),
     _task("strict", "strict conditions", _has_strict_conditions, 8),
     _task("strict=cleanup", "partial outputs", lambda t: t.strict and reads_cleaned(t), 8),

@@ -214,7 +214,10 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.homes", "schema_11.sql"),
         ("grampus.ledger.assets", "schema_11.sql"),
     ),
-    12: (("grampus.ledger.runs", "schema_12_versions.sql"),),
+    12: (
+        ("grampus.ledger.runs", "schema_12_versions.sql"),
+        ("grampus.ledger.datasets", "schema_12.sql"),
+    ),
 }
 
 

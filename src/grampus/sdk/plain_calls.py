@@ -31,8 +31,8 @@ def check_plain_call(function: Callable[..., Any], options: Mapping[str, Any]) -
         return
     own = [(use.option, use.dataset, use.folder) for use in uses_of(running)]
     for option in DATASET_OPTIONS:
-        for dataset, given in dataset_folders(options.get(option, {})).items():
-            folder = posixpath.normpath(given)
+        for name, given in dataset_folders(options.get(option, {})).items():
+            dataset, folder = name.partition("@")[0], posixpath.normpath(given)
             if (option, dataset, folder) in own or ("writes", dataset, folder) in own:
                 continue
             raise UsageError(

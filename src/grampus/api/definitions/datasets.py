@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import islice
 
 from grampus.api.backend import Backend
 from grampus.api.datasets.indexes import read_stored_index
@@ -11,7 +12,8 @@ from grampus.api.definitions.code import Code, read_code
 from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
 from grampus.datasets.index import Index
 from grampus.domain.access.reservations import refuse_dataset
-from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of
+from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of, written_by
+from grampus.domain.datasets.order import find_early_readers
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, Problem, Refused
@@ -19,6 +21,10 @@ from grampus.ledger.datasets.queries import read_version
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.datasets.writers import find_written
 from grampus.ledger.reservations.queries import list_reservations
+from grampus.ledger.runs.dataset_flow.ordering import plan_ordering
+from grampus.ledger.runs.graph_cache import make_graph
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.story import listed
 from grampus.ledger.services.queries.services import read_service
 
 #: How many hidden files a remark names, and how many chunks of a file are compared.
@@ -65,13 +71,32 @@ async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:
                 index = await read_stored_index(backend, stored)
                 if hidden := sorted(file for path in paths for file in _hidden(code, path, index)):
                     notes.append(_describe_hidden(name, hidden))
-    if unknown := unknown.difference(*(task.writes for task in workflow.tasks)):
+    if unknown := unknown.difference(*map(written_by, workflow.tasks)):
         unknown -= await backend.reads.query(find_written, unknown)
     return notes + [
         f"there is no dataset {name}, and no workflow writes it, so tasks that read it will fail."
         f" To create it, run: grampus dataset put {name} FOLDER"
         for name in sorted(unknown)
     ]
+
+
+def describe_order(queries: RunQueries, workflow: Workflow) -> list[str]:
+    """Names the tasks whose order only follows from their datasets and their position."""
+    graph = make_graph(workflow)
+    ordering = plan_ordering(queries.database, queries.graph, graph)
+    if ordering is None or graph.is_dynamic:
+        return []
+    notes = [
+        f"{graph.label(each.task)} is listed before {graph.label(each.writer)}, so it reads the"
+        " dataset as it was before that task. For the new data, list it later. If you want the old"
+        f" data, add {graph.label(each.task)} to `after` of {graph.label(each.writer)}"
+        for each in islice(find_early_readers(graph.rules, ordering.usages), _MAX_NAMED)
+    ]
+    nearest = {each.task: each.writer for each in reversed(ordering.orders)}
+    pairs = [f"{graph.label(task)} after {graph.label(nearest[task])}" for task in sorted(nearest)]
+    if pairs:
+        notes.append(f"tasks that share a dataset run in order: {listed(pairs, _MAX_NAMED)}")
+    return notes
 
 
 def _hidden(code: Code, folder: str, index: Index) -> Iterator[str]:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from grampus.api.backend import Backend
-from grampus.api.definitions.datasets import describe_datasets
+from grampus.api.definitions.datasets import describe_datasets, describe_order
 from grampus.api.definitions.followed_workflows import describe_followed
 from grampus.api.definitions.partial_waits import describe_partial_waits
 from grampus.api.definitions.resources import describe_resources
 from grampus.api.definitions.secrets import describe_secrets
 from grampus.api.definitions.started_workflows import describe_started
 from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.options import has_datasets
 from grampus.domain.definition.groups import describe_groups
-from grampus.domain.workflow import DEFAULT_GROUP, Wait, Workflow
+from grampus.domain.workflow import DEFAULT_GROUP, StartWorkflow, Wait, Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.rollbacks import explain_unchanged
 
@@ -33,4 +34,7 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
         notes += await backend.reads.query(describe_partial_waits, workflow, visible, now)
     notes += await describe_resources(backend, workflow)
     notes += await describe_datasets(backend, workflow)
+    starts_others = any(isinstance(task.action, StartWorkflow) for task in workflow.tasks)
+    if created and (starts_others or has_datasets(workflow)):
+        notes += await backend.reads.query(describe_order, workflow)
     return "\n".join(filter(None, notes))

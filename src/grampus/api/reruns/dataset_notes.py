@@ -1,13 +1,65 @@
-"""Says in the plan of a rerun or backfill that datasets don't go back with it."""
+"""Says in the plan of a rerun or backfill which versions of datasets its tasks get."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.options import written_by
+from grampus.domain.datasets.versions import version_name
+from grampus.domain.reruns.plan import Plan
 from grampus.domain.workflow import StartWorkflow, Task
+from grampus.ledger.runs.apply.reruns.planning import Rerun
+from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import Ordering
+from grampus.ledger.runs.dataset_flow.selection import choose
+from grampus.ledger.runs.dataset_rows import latest_key, trial_of
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
+
+#: How many uses of datasets a plan looks at, and how many it describes.
+_MAX_USES, _MAX_NOTES = 200, 10
+
+
+class VersionNotes:
+    """Names the older versions that a rerun will read, and the warnings that it will get."""
+
+    def __init__(self) -> None:
+        self.notes: list[str] = []
+        #: The datasets that the rerun writes itself, so that later tasks get a new version.
+        self._written: set[str] = set()
+        self._uses = 0
+
+    def add(
+        self, queries: RunQueries, rerun: Rerun, ordering: Ordering, plan: Plan, path: str
+    ) -> None:
+        """Adds the tasks of a run or sub-run."""
+        db, graph = queries.database, rerun.graph
+        steps = plan.steps if graph.is_dynamic else [plan.steps[i] for i in graph.rules.order()]
+        renewed = {step.earlier for step in steps if step.action == "run"}
+        trial = trial_of(db, rerun.source)
+        for step in steps:
+            index = graph.index.get(step.name.partition(".")[0])
+            if index not in ordering.usages or step.action not in ("run", "continue"):
+                continue
+            writes = ordering.usages[index].writes
+            names = set(graph.datasets_of(index)) - graph.latest_of(index) - self._written
+            if step.action == "run" or index not in graph.starts:
+                self._written.update(writes)
+            for name in sorted(names):
+                self._uses += 1
+                if step.earlier is None or self._uses > _MAX_USES or len(self.notes) == _MAX_NOTES:
+                    break
+                levels = read_levels(db, queries.graph, rerun.source, step.earlier)
+                inputs, latest = Inputs(db, levels, without=renewed), latest_key(db, name, trial)
+                key, warning = choose(db, inputs, latest, writes=name in writes)
+                if warning:
+                    self.notes.append(f"{path}{step.name}: {warning}.")
+                elif key != latest:
+                    self.notes.append(
+                        f"{path}{step.name} reads {version_name(name, key.version)}, which belongs"
+                        f" to its run. The latest is {version_name(name, latest.version)}."
+                    )
 
 
 def find_written(queries: RunQueries, tasks: Iterable[Task], visible: Visible) -> list[str]:
@@ -15,7 +67,7 @@ def find_written(queries: RunQueries, tasks: Iterable[Task], visible: Visible) -
     names, seen, todo = set[str](), set[str](), list(tasks)
     while todo:
         task = todo.pop()
-        names.update(task.writes)
+        names.update(written_by(task))
         if isinstance(task.action, StartWorkflow) and task.action.name not in seen:
             seen.add(task.action.name)
             if visible.has(task.action.name) and (view := queries.workflow(task.action.name, None)):

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from grampus.api.backend import Backend
+from grampus.api.reruns.dataset_notes import VersionNotes
 from grampus.domain.access.visible import Visible
 from grampus.domain.flow.elements import element_name, task_index
 from grampus.domain.reruns.plan import Obstacle, Step
@@ -19,7 +20,7 @@ from grampus.errors import NotFound, Refused
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.backfills.repair_params import repair_params
 from grampus.ledger.runs.apply.reruns.offers import inherited_offers
-from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
+from grampus.ledger.runs.apply.reruns.planning import Rerun, ordering_of, plan_rerun
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
@@ -48,6 +49,7 @@ class Preview:
     is_dynamic: bool = False
     #: The tasks that may run, those of sub-runs included.
     repeated: list[Task] = field(default_factory=list)
+    versions: VersionNotes = field(default_factory=VersionNotes)
 
     def running(self) -> frozenset[str] | None:
         """Returns the tasks that run again, or None if that isn't known."""
@@ -154,7 +156,9 @@ async def check_plan(
 
 def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str) -> None:
     queries, db, graph = scope.queries, scope.queries.database, rerun.graph
-    plan = plan_rerun(db, rerun)
+    plan = plan_rerun(db, scope.graph, rerun)
+    if plan.obstacle is None and (ordering := ordering_of(db, scope.graph, rerun)):
+        preview.versions.add(queries, rerun, ordering, plan, path)
     if plan.obstacle is not None and preview.obstacle is None:
         preview.obstacle = plan.obstacle._replace(add=tuple(path + x for x in plan.obstacle.add))
     bundles = rerun.before.workflow.bundle, graph.workflow.bundle

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from grampus.cli.output import note, print_table
+from grampus.domain.datasets.options import written_by
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import DatasetUse, Run
@@ -49,7 +50,9 @@ def _wrote(use: DatasetUse, run: Run) -> str:
 
 def note_private_copies(tried: Sequence[Loaded], run: str) -> None:
     """Says that the writers of a trial don't change the real datasets."""
-    names = sorted({name for each in tried for task in each.workflow.tasks for name in task.writes})
+    names = sorted(
+        {name for each in tried for task in each.workflow.tasks for name in written_by(task)}
+    )
     if names:
         real = "datasets don't" if len(names) > 1 else "dataset doesn't"
         note(

@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from grampus.domain.workflow import Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
+#: After a name, it asks for the newest version, whatever the tasks before it have written.
+LATEST = "@latest"
 
 
 class DatasetUse(NamedTuple):
@@ -28,7 +30,28 @@ class DatasetUse(NamedTuple):
 def uses_of(task: Task) -> Iterator[DatasetUse]:
     for option in DATASET_OPTIONS:
         for dataset, folder in getattr(task, option).items():
-            yield DatasetUse(option, dataset, folder)
+            yield DatasetUse(option, dataset.removesuffix(LATEST), folder)
+
+
+def latest_of(task: Task) -> set[str]:
+    """Returns the datasets that a task names as `NAME@latest`."""
+    names = *task.reads, *task.writes
+    return {name.removesuffix(LATEST) for name in names if name.endswith(LATEST)}
+
+
+def written_by(task: Task) -> list[str]:
+    return [name.removesuffix(LATEST) for name in task.writes]
+
+
+def with_plain_names(task: Task) -> Task:
+    """Removes `@latest`, which only matters for selecting a version."""
+    if not latest_of(task):
+        return task
+    reads, writes = (
+        {name.removesuffix(LATEST): folder for name, folder in given.items()}
+        for given in (task.reads, task.writes)
+    )
+    return replace(task, reads=reads, writes=writes)
 
 
 def has_datasets(workflow: Workflow) -> bool:
@@ -58,5 +81,8 @@ def override(inherited: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, 
     for option, other in (DATASET_OPTIONS, DATASET_OPTIONS[::-1]):
         named, kept = own.get(option), inherited.get(other)
         if other not in own and isinstance(named, Mapping) and isinstance(kept, Mapping):
-            merged[other] = {name: kept[name] for name in kept if name not in named}
+            taken = {str(name).removesuffix(LATEST) for name in named}
+            merged[other] = {
+                name: kept[name] for name in kept if str(name).removesuffix(LATEST) not in taken
+            }
     return merged

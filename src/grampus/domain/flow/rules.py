@@ -24,6 +24,7 @@ Tasks are named by their index.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
+from copy import copy
 from graphlib import CycleError
 from heapq import heappop, heappush
 from typing import Literal, NamedTuple
@@ -149,6 +150,22 @@ class FlowRules:
         self.optional = frozenset(
             n for n in every if tasks[n].optional and not isinstance(tasks[n].action, Approve)
         )
+
+    def with_edges(self, edges: Iterable[tuple[int, int]], *, are_needed: bool) -> FlowRules:
+        """Returns a copy in which the second task of each pair also waits for the first. That never
+        skips it, but with `are_needed`, it is UPSTREAM_FAILED if the first is bad."""
+        rules = copy(self)
+        rules.upstream = [set(each) for each in self.upstream]
+        rules.downstream = [set(each) for each in self.downstream]
+        for up, down in edges:
+            rules.upstream[down].add(up)
+            rules.downstream[up].add(down)
+        if are_needed:
+            rules.needs = [
+                needs | (rules.upstream[index] - self.upstream[index])
+                for index, needs in enumerate(self.needs)
+            ]
+        return rules
 
     def order(self) -> list[int]:
         """Returns the tasks in running order. If several tasks could be next, the first declared

@@ -7,7 +7,13 @@ from collections.abc import Container, Iterator
 from itertools import combinations
 from pathlib import PurePosixPath
 
-from grampus.domain.datasets.options import DATASET_OPTIONS, DatasetUse, bundle_path, uses_of
+from grampus.domain.datasets.options import (
+    DATASET_OPTIONS,
+    DatasetUse,
+    bundle_path,
+    uses_of,
+    written_by,
+)
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS
 from grampus.domain.task_options import is_set
@@ -76,7 +82,7 @@ def _check_use(use: DatasetUse) -> Iterator[Fault]:
     elif not is_name(owner_of(use.dataset)):
         text = "not a valid name of a dataset"
         if "@" in use.dataset:
-            text = "a task gets the latest version: write the name without `@`"
+            text = "a task can't name a version: write the name without `@`, or with `@latest`"
         allowed = "letters, digits and _, not a digit first, at most 64"
         yield use.option, text, repr(use.dataset)[:80], allowed
     elif text := _folder_fault(use.folder):
@@ -111,7 +117,9 @@ def _check_pairs(uses: list[DatasetUse]) -> Iterator[Fault]:
     for first, second in combinations(uses, 2):
         field = f"{second.option}.{second.dataset}"
         one, other = PurePosixPath(first.folder), PurePosixPath(second.folder)
-        if first.dataset == second.dataset:
+        if (first.option, first.dataset) == (second.option, second.dataset):
+            yield field, "is named with and without `@latest`: keep one", None, None
+        elif first.dataset == second.dataset:
             text = f"a writer can read its dataset too: remove {first.dataset} from `reads`"
             yield field, text, None, None
         elif one.is_relative_to(other) or other.is_relative_to(one):
@@ -153,8 +161,9 @@ def check_against_files(workflow: Workflow, files: Container[str]) -> Iterator[P
 def mapped_writer_hints(workflow: Workflow) -> Iterator[Problem]:
     for task in workflow.tasks:
         if task.map is not None and task.writes:
+            names = " and ".join(written_by(task))
             text = (
-                f"the elements take turns, and each adds a version of {' and '.join(task.writes)}."
+                f"the elements take turns, and each adds a version of {names}."
                 " To run them in parallel, return their data, and write it in one task after the"
                 " map"
             )

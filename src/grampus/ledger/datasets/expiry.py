@@ -10,6 +10,8 @@ from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired, f
 from grampus.domain.datasets.records import SUFFIX, is_records
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import ExpireVersions
+from grampus.ledger.datasets.expected import read_expected
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -31,7 +33,7 @@ WHERE instr(CAST(l.data AS TEXT), '"' || ? || '@')
 """
 
 
-def read_expired(db: Database, name: str, trial: str, now: int) -> list[int]:
+def read_expired(db: Database, find_graph: FindGraph, name: str, trial: str, now: int) -> list[int]:
     """Returns the versions of a dataset that can be deleted, the oldest first."""
     rows = db.query(
         "SELECT version, at, keep FROM dataset_version WHERE name = ? AND trial = ?"
@@ -45,6 +47,8 @@ def read_expired(db: Database, name: str, trial: str, now: int) -> list[int]:
     in_use = {version for (version,) in db.query(_OF_UNFINISHED_RUNS, (name, trial))}
     if not trial:
         in_use.update(_used_by_models(db, name))
+    if has_dataset_flow(db) and not is_records(name):
+        in_use |= read_expected(db, find_graph, name, trial, now)
     return find(versions, in_use, now)
 
 
@@ -74,5 +78,5 @@ def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions]:
     return [
         ExpireVersions(now, name, trial)
         for name, trial in db.query(sql, (KEPT_VERSIONS, f"*{SUFFIX}"))
-        if read_expired(db, name, trial, now)
+        if read_expired(db, queries.graph, name, trial, now)
     ]

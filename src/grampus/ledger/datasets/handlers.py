@@ -193,7 +193,7 @@ def record_read(tx: RunTransaction, command: RecordDatasetRead) -> None:
 
 
 def expire_versions(tx: RunTransaction, command: ExpireVersions) -> None:
-    expired = read_expired(tx.db, command.name, command.trial, command.at)
+    expired = read_expired(tx.db, tx.find_graph, command.name, command.trial, command.at)
     delete_versions(tx, command.at, command.name, command.trial, expired[:MAX_EXPIRED])
 
 

@@ -27,7 +27,7 @@ def store_records(tx: RunTransaction, command: StoreRecords) -> bool:
     blobs = set(read_blobs(db, base)).difference(unpack_hashes(command.old_blobs)).union(new)
     source = Source(at, added=command.added, author=f"service {owner_of(name)}")
     add_version(tx, name, "", command.content, blobs, source)
-    delete_versions(tx, at, name, "", read_expired(db, name, "", at))
+    delete_versions(tx, at, name, "", read_expired(db, tx.find_graph, name, "", at))
     return True
 
 

@@ -16,7 +16,7 @@ def find_written(queries: RunQueries, names: Set[str]) -> set[str]:
         (b'"writes":',),
     )
     graphs = filter(None, (queries.graph(name, version) for name, version in list(rows)))
-    tasks = (task for graph in graphs for task in graph.workflow.tasks)
+    tasks = (task for graph in graphs for task in graph.tasks)
     return {name for task in tasks for name in task.writes if name in names}
 
 

@@ -4,9 +4,12 @@ version."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from copy import copy
 from functools import cached_property
 
 from grampus.domain.airflow.tasks import limit_claims, mapped_group_of, run_claim
+from grampus.domain.datasets.options import latest_of, with_plain_names
+from grampus.domain.datasets.order import Usage, find_ancestors
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.flow.elements import (
@@ -62,6 +65,8 @@ class Graph:
         that of `domain.worker_task`. They read templates. They are arguments because pure modules
         import this class and must not import template code. So is `used_outputs`."""
         self.workflow = workflow
+        self.version = version
+        #: Unlike in `workflow`, the names of their datasets have no `@latest`.
         self.tasks: tuple[Task, ...] = workflow.tasks
         self.index = {task.name: i for i, task in enumerate(workflow.tasks)}
         #: Indexes of the tasks that need a decision of the leader before they continue.
@@ -75,6 +80,8 @@ class Graph:
         self.is_airflow = any(task.airflow for task in workflow.tasks)
         self.is_dynamic = any(task.dynamic for task in workflow.tasks)
         self.has_datasets = any(task.reads or task.writes for task in workflow.tasks)
+        if self.has_datasets:
+            self.tasks = tuple(map(with_plain_names, workflow.tasks))
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
         self.booked = frozenset(i for i, task in enumerate(workflow.tasks) if is_booked(task))
         self.gangs = frozenset(i for i in self.booked if workflow.tasks[i].nodes > 1)
@@ -180,6 +187,31 @@ class Graph:
         """The rules for all tasks. Plain graphs need them only after a user has changed the state
         of a task."""
         return FlowRules(self.tasks)
+
+    def with_rules(self, rules: FlowRules) -> Graph:
+        """Returns a copy with the edges of `rules`."""
+        graph = copy(self)
+        graph.rules = rules
+        graph.upstream = [tuple(sorted(ups)) for ups in rules.upstream]
+        graph.downstream = [tuple(sorted(downs)) for downs in rules.downstream]
+        return graph
+
+    @cached_property
+    def ancestors(self) -> list[int]:
+        return find_ancestors(self.rules)
+
+    @cached_property
+    def usages(self) -> dict[int, Usage]:
+        """The datasets of the tasks that have any, by index."""
+        return {
+            i: Usage(tuple(sorted(task.reads.keys() - self.latest_of(i))), tuple(task.writes))
+            for i, task in enumerate(self.tasks)
+            if task.reads or task.writes
+        }
+
+    def latest_of(self, index: int) -> set[str]:
+        """Returns the datasets that a task or element names as `NAME@latest`."""
+        return latest_of(self.workflow.tasks[task_index(index)])
 
     @cached_property
     def loop_params(self) -> dict[int, bytes]:

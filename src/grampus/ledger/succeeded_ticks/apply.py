@@ -15,6 +15,7 @@ from msgspec import UNSET
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.schedules.schedule_names import name_range
 from grampus.ledger.apply_versions import (
+    DATASET_FLOW_VERSION,
     DATASET_VERSION,
     DELETION_VERSION,
     LINK_VERSION,
@@ -109,6 +110,9 @@ def _update_links(tx: RunTransaction, event: object) -> None:
         case WorkflowDeleted():
             sql = f"DELETE FROM tick_link WHERE {tick_links.OF_WORKFLOW}"
             tx.db.execute(sql, name_range(event.workflow))
+            if tx.version >= DATASET_FLOW_VERSION:
+                sql = "DELETE FROM tick_version WHERE used = ? OR used > ? AND used < ?"
+                tx.db.execute(sql, name_range(event.workflow))
 
 
 def _read_tick(tx: RunTransaction, run: str) -> RunTick | None:
@@ -260,6 +264,8 @@ def _write(tx: RunTransaction, at: int, name: str, tick: int, run: str, *, follo
             db.execute("DELETE FROM data WHERE name = ? AND tick = ?", oldest)
             if tx.version >= LINK_VERSION:
                 db.execute("DELETE FROM tick_link WHERE name = ? AND tick = ?", oldest)
+            if tx.version >= DATASET_FLOW_VERSION:
+                db.execute("DELETE FROM tick_version WHERE used = ? AND date = ?", oldest)
             db.execute("UPDATE data_name SET ticks = ticks - 1 WHERE name = ?", (name,))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
+from grampus.ledger.runs.apply.datasets.handing_on import hand_on
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.succeeded_ticks.run_links import head_of, is_in_sub_run
@@ -43,6 +44,7 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
     """Does the same for one name: the workflow, or one of its tasks. A task has used only what was
     waited for before it."""
     db, (workflow, _, task) = tx.db, name.partition("/")
+    hand_on(tx, run, schedule, tick, name)
     # A run without a named schedule counts for all of them.
     db.execute(
         "DELETE FROM tick_link WHERE name = ? AND tick = ? AND (schedule = ? OR ?)",

@@ -23,6 +23,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.calls.rewinding import rewind
+from grampus.ledger.runs.apply.datasets.handing_on import forget_left
 from grampus.ledger.runs.apply.datasets.trial_effects import record_retry
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
 from grampus.ledger.runs.apply.maps import forget_elements
@@ -54,6 +55,7 @@ from grampus.ledger.runs.commands import (
     ResumeRun,
     RetryRun,
 )
+from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
 from grampus.ledger.runs.events import RunCancelling, RunPaused, RunResumed, RunRetried, TaskReset
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.transitions import run_step, task_step
@@ -135,7 +137,9 @@ def retry_run(
     names = [graph.tasks[index].name for index in reset]
     if cut is not None:
         names = rewind(tx, row.id, graph, cut)
-    _reset_tasks(tx, command.at, row.id, graph, reset)
+    _reset_tasks(tx, command.at, row.id, graph_of_run(tx.db, graph, row.id), reset)
+    if graph.has_datasets or graph.starts:
+        forget_left(tx, row.id, renewed if cut is None else cut.elements)
     reset_restarts(tx, command.at, row.id, sorted(graph.booked.intersection(reset)), renewed)
     for index in graph.maps:
         if index in renewed:

@@ -28,6 +28,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
 )
 from grampus.ledger.runs.apply.rows.work_rows import open_work as open_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
 from grampus.ledger.runs.graph import Graph
 
 #: Values of `task_run.mark`.
@@ -49,7 +50,7 @@ class Flow:
         self._tx = tx
         self._at = at
         self._row = row
-        self._graph = graph
+        self._graph = graph_of_run(tx.db, graph, row.id)
         #: Tasks that have ended, and whose downstream tasks are not updated yet.
         self._ended: deque[tuple[int, TaskState]] = deque()
         #: `waits` of the WAITING tasks that have an ended upstream task; None for tasks in other

@@ -17,6 +17,7 @@ from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
     AIRFLOW_VERSION,
     BOUND_CALL_VERSION,
+    DATASET_FLOW_VERSION,
     DATASET_VERSION,
     DYNAMIC_VERSION,
     FLOW_VERSION,
@@ -29,6 +30,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.attempts import inherit_versions
+from grampus.ledger.runs.apply.datasets.handing_on import order_new_run
 from grampus.ledger.runs.apply.datasets.trials import forget_run, record_trial, refuse_private_run
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
@@ -193,12 +195,13 @@ def _insert(tx: RunTransaction, command: SubmitRun, graph: Graph, reason: str, a
             alone,
         ),
     )  # fmt: skip
-    if graph.is_ruled:
+    ordered = order_new_run(tx, command.run, graph)
+    if graph.is_ruled or ordered is not graph:
         db.execute("UPDATE run SET ruled = 1 WHERE id = ?", (command.run,))
     db.executemany(
         "INSERT INTO task_run (run, idx, state, reason, attempt, failures, lost, waits)"
         " VALUES (?, ?, 'WAITING', '', 0, 0, 0, ?)",
-        [(command.run, index, len(ups)) for index, ups in enumerate(graph.upstream)],
+        [(command.run, index, len(ups)) for index, ups in enumerate(ordered.upstream)],
     )
 
 
@@ -350,6 +353,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "run_callee", "called_run")
     if tx.version >= DATASET_VERSION:
         forget_run(tx, at, run)
+    if tx.version >= DATASET_FLOW_VERSION:
+        newer = (*newer, "dataset_run", "dataset_reader", "dataset_left")
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

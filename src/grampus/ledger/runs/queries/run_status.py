@@ -22,6 +22,7 @@ from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Approve, Wait
 from grampus.ledger.runs.airflow_rows import read_element
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims, waiting_reason
+from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -185,7 +186,7 @@ def _read_task(
     task = current_task(db, graph, view.id, index)
     upstream: list[Upstream] = []
     if state == TaskState.WAITING and index < FIRST_ELEMENT:
-        for up in graph.upstream[index]:
+        for up in graph_of_run(db, graph, view.id).upstream[index]:
             up_state = db.value(
                 "SELECT state FROM task_run WHERE run = ? AND idx = ?", (view.id, up)
             )

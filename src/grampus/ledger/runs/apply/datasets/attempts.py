@@ -12,10 +12,15 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.runs.apply.datasets.handing_on import leave
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
+from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.selection import choose
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     has_version,
@@ -55,7 +60,8 @@ def give_versions(
     round = db.value("SELECT round FROM run WHERE id = ?", (run,))
     for name in sorted(task.writes):
         db.execute("INSERT INTO dataset_writer VALUES (?, ?, ?, ?)", (name, trial, *attempt))
-        _record_use(tx, run, index, latest_key(db, name, trial), (round, at, 1, *attempt))
+        key = _select(tx, run, graph, index, latest_key(db, name, trial))
+        _record_use(tx, run, index, key, (round, at, 1, *attempt))
     if trial and (task.writes or any(latest_key(db, name, trial).trial for name in task.reads)):
         forget_ticks(tx, trial)
     reader = reader_index(graph, index)
@@ -63,8 +69,20 @@ def give_versions(
         if _keeps_version(tx, run, graph, reader, name, round):
             continue
         db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, reader, name))
-        if (key := latest_key(db, name, trial)).version:
+        if (key := _select(tx, run, graph, reader, latest_key(db, name, trial))).version:
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
+
+
+def _select(
+    tx: RunTransaction, run: str, graph: Graph, index: int, latest: VersionKey
+) -> VersionKey:
+    if latest.name in graph.latest_of(index) or read_ordering(tx.db, graph, run) is None:
+        return latest
+    inputs = Inputs(tx.db, read_levels(tx.db, tx.find_graph, run, index))
+    key, warning = choose(tx.db, inputs, latest, writes=latest.name in graph.task(index).writes)
+    if warning:
+        add_warning(tx, run, warning, index=index, counts=False)
+    return key
 
 
 def _record_use(
@@ -80,8 +98,8 @@ def _record_use(
 def _keeps_version(
     tx: RunTransaction, run: str, graph: Graph, reader: int, name: str, round: int
 ) -> bool:
-    """Returns True if a reader has a version already. A new round of the run begins with the latest
-    one, unless it only completes a `map`, whose elements must all see the same."""
+    """Returns True if a reader has a version already. A new round of the run selects one
+    again, unless it only completes a `map`, whose elements must all see the same."""
     db = tx.db
     if (key := read_given(db, run, reader, name)) is None:
         return False
@@ -186,7 +204,7 @@ def commit_changes(
     for name in sorted(task.writes):
         key = run, index, name
         change = _CHANGE.decode(db.value(f"SELECT change FROM dataset_use WHERE {_CURRENT}", key))
-        wrote = None
+        wrote, base = None, read_given(db, *key)
         if change.content is not None:
             worker = db.value("SELECT name FROM session WHERE id = ?", (report.session,))
             source = Source(
@@ -197,3 +215,6 @@ def commit_changes(
             wrote = add_version(tx, name, trial_of(db, run), change.content, blobs, source)
         sql = f"UPDATE dataset_use SET wrote = ?, change = NULL WHERE {_CURRENT}"
         db.execute(sql, (wrote, *key))
+        if tx.version >= DATASET_FLOW_VERSION and base is not None:
+            left = base if wrote is None else VersionKey(name, trial_of(db, run), wrote)
+            leave(tx, run, index, left, base)

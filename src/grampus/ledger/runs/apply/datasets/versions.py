@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
+from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Content
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.runs.apply.datasets.handing_on import record_write
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import KEEP_RELEASED_MS, latest_key, read_content
 
@@ -52,6 +55,8 @@ def add_version(
     )  # fmt: skip
     tx.db.execute(f"INSERT INTO dataset_version VALUES ({', '.join('?' * len(row))})", row)
     _refer(tx, name, trial, version, set(blobs))
+    if tx.version >= DATASET_FLOW_VERSION and not trial and not is_records(name):
+        record_write(tx, name, version, source.run if source.task else "")
     return version
 
 

@@ -20,6 +20,7 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
+from grampus.ledger.runs.apply.datasets.handing_on import copy_left
 from grampus.ledger.runs.apply.reruns.checkpoints import inherit_from_call
 from grampus.ledger.runs.apply.reruns.planning import Rerun, read_history
 from grampus.ledger.runs.apply.reruns.reused_tasks import copy_output
@@ -242,6 +243,7 @@ class Offers:
         if continues:
             return False
         copy_output(tx, earlier, run, element)
+        copy_left(tx, earlier, run, element)
         copy_output(tx, (offer.source, partial_index(offer.element)), run, partial_index(element))
         self._db.execute(
             "INSERT INTO outcome (run, task, attempt, files, hash) SELECT ?, ?, 0, o.files, o.hash"

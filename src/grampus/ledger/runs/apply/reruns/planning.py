@@ -21,6 +21,12 @@ from grampus.ledger.runs.apply.expired_inputs import read_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.rows.booking_rows import read_checkpoints
 from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.dataset_flow.ordering import (
+    FindGraph,
+    Ordering,
+    plan_ordering,
+    read_ordering,
+)
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -46,7 +52,13 @@ class Rerun(NamedTuple):
     in_place: bool = False
 
 
-def plan_rerun(db: Database, rerun: Rerun) -> Plan:
+def ordering_of(db: Database, find_graph: FindGraph, rerun: Rerun) -> Ordering | None:
+    if rerun.in_place:
+        return read_ordering(db, rerun.graph, rerun.source)
+    return plan_ordering(db, find_graph, rerun.graph)
+
+
+def plan_rerun(db: Database, find_graph: FindGraph, rerun: Rerun) -> Plan:
     """Changes nothing. The earlier run must exist."""
     source, before, graph, selection, _, in_place = rerun
     state = db.value("SELECT state FROM run WHERE id = ?", (source,))
@@ -72,7 +84,9 @@ def plan_rerun(db: Database, rerun: Rerun) -> Plan:
             read_changed_params(db, rerun),
             in_place,
         )
-        plan = plan_graph(earlier, graph.tasks, graph.rules, _matches(before, graph), selection)
+        ordering = ordering_of(db, find_graph, rerun)
+        rules = graph.rules if ordering is None else ordering.rerun_rules
+        plan = plan_graph(earlier, graph.tasks, rules, _matches(before, graph), selection)
     if plan.obstacle is not None and plan.obstacle.is_unknown_name:
         text = f"{f'run {source}' if in_place else graph.workflow.name} {plan.obstacle.text}"
         return Plan(obstacle=plan.obstacle._replace(text=text))

@@ -8,6 +8,7 @@ from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.airflow_rows import SETTLED
+from grampus.ledger.runs.apply.datasets.handing_on import copy_left
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
 from grampus.ledger.runs.apply.reruns.checkpoints import inherit_checkpoints
 from grampus.ledger.runs.apply.reruns.dags import copy_endings, keep_timetable
@@ -18,6 +19,7 @@ from grampus.ledger.runs.apply.rows.rerun_rows import link_child, read_children
 from grampus.ledger.runs.apply.rows.run_rows import finish_tasks, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnings
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.views import AS_IN_RUN
 
@@ -30,7 +32,7 @@ def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan)
         if step.action in ("reuse", "continue") and step.earlier is not None
     }
     reused = {index: there for index, there in kept.items() if plan.steps[index].action == "reuse"}
-    copy_outcomes(tx, at, run, rerun.source, rerun.graph, reused)
+    copy_outcomes(tx, at, run, rerun.source, graph_of_run(tx.db, rerun.graph, run), reused)
     rerun = rerun._replace(selection=with_task_names(rerun.selection, rerun.graph.tasks))
     if rerun.graph.is_airflow:
         keep_timetable(tx.db, run, rerun.source)
@@ -44,6 +46,8 @@ def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan)
                 _reopen_elements(tx, run, rerun, index, selected)
         if index in rerun.graph.starts:
             _link_children(tx, run, rerun, index, there, continues=index not in reused)
+        if rerun.before.has_datasets or index in rerun.graph.starts:
+            copy_left(tx, (rerun.source, there), run, index)
         copy_warnings(tx, (rerun.source, there), run, index)
         if warning := plan.steps[index].warning:
             add_warning(tx, run, warning, index=index)

@@ -37,7 +37,7 @@ def plan_round(tx: RunTransaction, row: RunRow, graph: Graph, names: str) -> Rou
     """Changes nothing. `names` are the selected tasks, separated by commas."""
     selection = Selection(Selection.parse(names).names, unfinished=True)
     selection = with_task_names(selection, graph.tasks)
-    plan = plan_rerun(tx.db, Rerun(row.id, graph, graph, selection, in_place=True))
+    plan = plan_rerun(tx.db, tx.find_graph, Rerun(row.id, graph, graph, selection, in_place=True))
     if plan.obstacle is not None:
         return refusal_for(plan.obstacle)
     sql = "SELECT idx, state FROM task_run WHERE run = ? ORDER BY idx"

@@ -38,7 +38,7 @@ def prepare_rerun(
         text = f"run {source} is one of {row.workflow}, not of {graph.workflow.name}"
         return Refusal("conflict", text)
     rerun = Rerun(source, tx.graph(row.workflow, row.version), graph, selection, params)
-    plan = plan_rerun(tx.db, rerun)
+    plan = plan_rerun(tx.db, tx.find_graph, rerun)
     if plan.obstacle is not None:
         return refusal_for(plan.obstacle, prefix)
 

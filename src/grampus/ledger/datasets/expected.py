@@ -1,0 +1,107 @@
+"""Finds the versions that readers have yet to get, so that retention keeps them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache
+
+from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS
+from grampus.domain.flow.elements import task_index
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph, plan_ordering, read_ordering
+from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
+from grampus.storage.sqlite import Database
+
+#: For how many failed runs a dataset keeps what their retries need.
+KEPT_FAILURES = 30
+#: How many waiting readers of one run are looked at. They mostly need the same version.
+_MAX_READERS = 100
+_READING = """
+SELECT r.id, r.workflow, r.version FROM dataset_reader d CROSS JOIN run r ON r.id = d.run
+WHERE d.name = ? AND coalesce((SELECT trial FROM trial_run WHERE run = r.id), '') = ?
+"""
+_UNREPAIRED = f"""{_READING} AND r.state IN ('FAILED', 'CANCELLED')
+AND NOT EXISTS (SELECT 1 FROM rerun e WHERE source = r.id
+    AND NOT EXISTS (SELECT 1 FROM trial_run WHERE run = e.run))
+ORDER BY r.seq DESC LIMIT {KEPT_FAILURES}
+"""
+_WAITING = """
+SELECT idx FROM task_run WHERE run = ?1 AND (state != 'SUCCEEDED' AND mark != 'rule' OR ?2)
+UNION ALL SELECT idx FROM element WHERE ?2 AND run = ?1 AND state != 'SUCCEEDED' ORDER BY idx
+"""
+#: The dates whose dependents may come later: those of backfills and reruns, and the newest one.
+_RECENT_DATES = f"""
+SELECT DISTINCT t.used, t.date, t.date = (SELECT max(date) FROM tick_version WHERE used = t.used)
+    AS is_newest
+FROM dataset_version v CROSS JOIN tick_version t ON t.name = v.name AND t.version = v.version
+WHERE v.name = ? AND v.trial = '' AND v.at + coalesce(v.keep, {DEFAULT_KEEP_MS}) > ?
+AND (t.is_late OR is_newest)
+"""
+_DEPENDENTS = """
+SELECT schedule FROM follower_name WHERE name = ?1
+UNION SELECT schedule FROM tick_link WHERE used = ?1 AND last = first
+UNION SELECT schedule FROM tick_link WHERE used = ?1 AND last > first
+"""
+_USERS = """
+SELECT schedule, stale FROM tick_link WHERE used = ?1 AND last = first AND first = ?2 UNION
+SELECT schedule, stale FROM tick_link WHERE used = ?1 AND last > first AND last >= ?2
+AND first <= ?2
+"""
+
+
+def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, now: int) -> set[int]:
+    latest = latest_key(db, name, trial)
+    keys = set(_of_runs(db, find_graph, latest))
+    if not trial:
+        keys.update(_of_dates(db, find_graph, latest, now))
+    return {key.version for key in keys if key.trial == trial}
+
+
+def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[VersionKey]:
+    unfinished = db.query(f"{_READING} AND r.ended IS NULL", latest[:2])
+    for run, workflow, version in (*unfinished, *db.query(_UNREPAIRED, latest[:2])):
+        graph = find_graph(workflow, version)
+        if graph is None or (ordering := read_ordering(db, graph, run)) is None:
+            continue
+        readers = {index for index, each in ordering.usages.items() if latest.name in each.reads}
+        rows = db.query(_WAITING, (run, graph.is_dynamic))
+        for index in [index for (index,) in rows if task_index(index) in readers][:_MAX_READERS]:
+            yield find_expected(db, Inputs(db, read_levels(db, find_graph, run, index)), latest)
+
+
+def _of_dates(
+    db: Database, find_graph: FindGraph, latest: VersionKey, now: int
+) -> Iterator[VersionKey]:
+    @cache
+    def dependents(used: str) -> set[str]:
+        return {workflow_of(schedule) for (schedule,) in db.query(_DEPENDENTS, (used,))}
+
+    @cache
+    def leads_to_reader(workflow: str) -> bool:
+        reached = [workflow]
+        for each in reached:
+            reached += dependents(each).difference(reached)
+        return any(_reads(db, find_graph, each, latest.name) for each in reached)
+
+    for used, date, is_newest in db.query(_RECENT_DATES, (latest.name, now)):
+        users = () if is_newest else db.query(_USERS, (used, date))
+        done = {workflow_of(schedule) for schedule, _ in users}
+        done -= {workflow_of(schedule) for schedule, stale in users if stale > 0}
+        if any(map(leads_to_reader, dependents(used) - done)):
+            rows = db.query(
+                "SELECT max(version), workflow FROM tick_version"
+                " WHERE used = ? AND date = ? AND name = ? GROUP BY workflow",
+                (used, date, latest.name),
+            )
+            inputs = [Input(latest._replace(version=row[0]), row[1], date, "") for row in rows]
+            yield max(each.key for each in inputs)  # The next round finds the date by this one.
+            yield advance(db, inputs, latest)
+
+
+def _reads(db: Database, find_graph: FindGraph, workflow: str, name: str) -> bool:
+    version = db.value("SELECT version FROM workflow WHERE name = ?", (workflow,))
+    graph = find_graph(workflow, version or 0)
+    ordering = None if graph is None else plan_ordering(db, find_graph, graph)
+    return ordering is not None and name in ordering.reads

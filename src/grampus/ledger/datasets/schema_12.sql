@@ -1,0 +1,40 @@
+-- Which version a task gets, version 12. `top` is a run that is no sub-run. It stands for all of its
+-- sub-runs, and `workflow` and `tick` are its own.
+
+-- The runs that use datasets, also through sub-workflows, and were created under this version.
+-- usages: the `Usage` of each task that starts a workflow, by index, as JSON.
+CREATE TABLE dataset_run (run TEXT PRIMARY KEY, usages BLOB NOT NULL) STRICT;
+
+-- The datasets that those runs read.
+CREATE TABLE dataset_reader (
+    run TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (run, name)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_reader_by_name ON dataset_reader (name);
+
+-- Who added the newest real versions, even if they have expired. A put has no workflow. repair: the
+-- backfill or top run, if it wasn't the first try for its tick.
+CREATE TABLE dataset_write (
+    name TEXT NOT NULL, version INTEGER NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL,
+    top TEXT NOT NULL, run TEXT NOT NULL, repair TEXT NOT NULL,
+    PRIMARY KEY (name, version)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_write_by_workflow ON dataset_write (name, workflow, version);
+
+-- The last version that a task or call has left, with its elements and sub-runs, and the first one
+-- that it has built on. A rerun copies the rows of the tasks that it reuses.
+CREATE TABLE dataset_left (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, trial TEXT NOT NULL,
+    version INTEGER NOT NULL, base_trial TEXT NOT NULL, base INTEGER NOT NULL, top TEXT NOT NULL,
+    PRIMARY KEY (run, idx, name)
+) STRICT, WITHOUT ROWID;
+
+-- What the success of `used`, a workflow or task, hands on for the tick `date`: the last version
+-- that each workflow before it has left. schedule: as in `tick_link`. is_late: it comes from a
+-- backfill or rerun, so its dependents may not start by themselves.
+CREATE TABLE tick_version (
+    used TEXT NOT NULL, date INTEGER NOT NULL, schedule TEXT NOT NULL, name TEXT NOT NULL,
+    version INTEGER NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL, top TEXT NOT NULL,
+    is_late INTEGER NOT NULL,
+    PRIMARY KEY (used, date, schedule, name, workflow)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX tick_version_by_version ON tick_version (name, version);

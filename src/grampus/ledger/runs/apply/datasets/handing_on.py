@@ -1,0 +1,106 @@
+"""Records which versions tasks and dates leave for those after them. Needs apply version 12."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from grampus.domain.schedules.schedule_names import is_named
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.inputs import END, Inputs, Level, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import plan_ordering
+from grampus.ledger.runs.dataset_rows import VersionKey, reader_index, trial_of
+from grampus.ledger.runs.graph import Graph
+
+#: For how many versions of a dataset the ledger remembers who wrote them.
+MAX_WRITES = 10_000
+_LEAVE = """
+INSERT INTO dataset_left VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO UPDATE
+SET trial = excluded.trial, version = excluded.version, top = excluded.top
+WHERE excluded.version >= version
+"""
+#: A run's backfill, whether it is a retry or rerun, and whether its tick has succeeded before.
+_HISTORY = """
+SELECT t.backfill, r.round > 1 OR EXISTS (SELECT 1 FROM rerun WHERE run = r.id),
+    EXISTS (SELECT 1 FROM data WHERE name = t.workflow AND tick = t.tick AND run != r.id)
+FROM run r LEFT JOIN run_tick t ON t.run = r.id WHERE r.id = ?
+"""
+
+
+def order_new_run(tx: RunTransaction, run: str, graph: Graph) -> Graph:
+    """Fixes the ordering of a run, and returns its graph with the edges that this adds."""
+    if (ordering := plan_ordering(tx.db, tx.find_graph, graph)) is None:
+        return graph
+    tx.db.execute("INSERT INTO dataset_run VALUES (?, ?)", (run, ordering.stored))
+    rows = [(run, name) for name in ordering.reads]
+    tx.db.executemany("INSERT INTO dataset_reader VALUES (?, ?)", rows)
+    return ordering.graph if ordering.orders else graph
+
+
+def record_write(tx: RunTransaction, name: str, version: int, run: str) -> None:
+    """Records a new real version. `run` is "" for a put."""
+    row = "", 0, "", "", ""
+    if run:
+        top = read_levels(tx.db, tx.find_graph, run, END)[-1]
+        backfill, is_rerun, was_done = tx.db.one(_HISTORY, (top.run,))
+        repair = (backfill or top.run) if is_rerun or was_done else ""
+        row = top.graph.workflow.name, top.tick, top.run, run, repair
+    tx.db.execute("INSERT INTO dataset_write VALUES (?, ?, ?, ?, ?, ?, ?)", (name, version, *row))
+    sql = "DELETE FROM dataset_write WHERE name = ? AND version <= ?"
+    tx.db.execute(sql, (name, version - MAX_WRITES))
+
+
+def leave(tx: RunTransaction, run: str, index: int, key: VersionKey, base: VersionKey) -> None:
+    """Records the version that a writer's success has left, whether or not it is a new one."""
+    if key.version:
+        levels = read_levels(tx.db, tx.find_graph, run, index)
+        _leave(tx, levels, (*key, base.trial, base.version, levels[-1].run))
+
+
+def _leave(tx: RunTransaction, levels: list[Level], row: tuple[str | int, ...]) -> None:
+    for level in levels:
+        tx.db.execute(_LEAVE, (level.run, reader_index(level.graph, level.idx), *row))
+
+
+def copy_left(tx: RunTransaction, source: tuple[str, int], run: str, index: int) -> None:
+    """Gives a task what the task that it reuses has left."""
+    if tx.version < DATASET_FLOW_VERSION:
+        return
+    for name, trial, version, base_trial, base, top in tx.db.query(
+        "SELECT name, trial, version, base_trial, base, top FROM dataset_left"
+        " WHERE run = ? AND idx = ? ORDER BY name",
+        source,
+    ):
+        own = trial_of(tx.db, run)  # A new trial has copies of the private versions.
+        row = name, trial and own, version, base_trial and own, base, top
+        _leave(tx, read_levels(tx.db, tx.find_graph, run, index), row)
+
+
+def forget_left(tx: RunTransaction, run: str, indexes: Iterable[int]) -> None:
+    """Call it for the tasks and calls that start over."""
+    if tx.version >= DATASET_FLOW_VERSION:
+        rows = [(run, index) for index in sorted(indexes)]
+        tx.db.executemany("DELETE FROM dataset_left WHERE run = ? AND idx = ?", rows)
+
+
+def hand_on(tx: RunTransaction, run: str, schedule: str, tick: int, used: str) -> None:
+    """Records the versions behind the success of `used`, which is a run's workflow or task."""
+    db, task = tx.db, used.partition("/")[2]
+    if tx.version < DATASET_FLOW_VERSION or not db.one("SELECT 1 FROM dataset LIMIT 1"):
+        return
+    db.execute(
+        "DELETE FROM tick_version WHERE used = ? AND date = ? AND (schedule = ? OR ?)",
+        (used, tick, schedule, not is_named(schedule)),
+    )
+    levels = read_levels(db, tx.find_graph, run, END)
+    if not levels or (index := levels[0].graph.index.get(task) if task else END) is None:
+        return
+    before = Inputs(db, [levels[0]._replace(idx=index)], own=True).before
+    is_late = bool(before) and any(db.one(_HISTORY, (run,)))
+    rows = [
+        (used, tick, schedule, name, each.key.version, each.workflow, each.tick, each.top, is_late)
+        for name, inputs in before.items()
+        for each in inputs.values()
+        if not each.key.trial
+    ]
+    db.executemany("INSERT INTO tick_version VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)

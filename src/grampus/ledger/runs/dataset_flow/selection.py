@@ -1,0 +1,142 @@
+"""Selects the version that a task gets, and says where that may not be what its author expects."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from grampus.domain.datasets.versions import version_name
+from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs
+from grampus.ledger.runs.dataset_rows import VersionKey, has_version
+from grampus.storage.sqlite import Database
+
+_NEXT_WRITE = """
+SELECT min(version) FROM dataset_write WHERE name = ? AND workflow = ? AND version > ?
+"""
+_WRITERS_BETWEEN = """
+SELECT DISTINCT top, run FROM dataset_write
+WHERE name = ? AND workflow = ? AND version > ? AND version <= ?
+"""
+#: Each workflow that has written since, with the earliest tick that another repair has written.
+_PASSED_OVER = """
+SELECT workflow, min(tick) FILTER (WHERE repair != '' AND top NOT IN (?3, ?4) AND repair IS NOT (
+    SELECT repair FROM dataset_write WHERE name = ?1 AND version = ?5
+)) FROM dataset_write WHERE name = ?1 AND version > ?2 GROUP BY workflow ORDER BY workflow
+"""
+
+
+class Choice(NamedTuple):
+    key: VersionKey
+    warning: str = ""
+
+
+def find_expected(db: Database, inputs: Inputs, latest: VersionKey) -> VersionKey:
+    """Returns the version that a reader should get, even if it has expired."""
+    before, base = _before(inputs, latest), inputs.bases.get(latest.name)
+    if not before:
+        return latest if base is None else base.key
+    newest = _newest(before)
+    if any(each.writer and each.key == newest.key for each in before):
+        return newest.key
+    key = advance(db, before, latest)
+    return base.key if base and newest.key.version <= base.key.version < key.version else key
+
+
+def advance(db: Database, inputs: Collection[Input], latest: VersionKey) -> VersionKey:
+    """Returns the last version before one of these workflows wrote again, but none that is older
+    than an input."""
+    version = latest.version
+    for each in inputs:
+        if again := db.value(_NEXT_WRITE, (latest.name, each.workflow, each.key.version)):
+            version = min(version, again - 1)
+    return latest._replace(version=max(version, _newest(inputs).key.version))
+
+
+def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) -> Choice:
+    """A writer always gets the latest version, because an older one would lose others' rows."""
+    if writes:
+        return Choice(latest, _why_mixed(db, inputs, latest, "writes"))
+    name, key = latest.name, find_expected(db, inputs, latest)
+    if not latest.version:
+        return Choice(latest)
+    if not has_version(db, key):
+        why = f"{version_name(name, key.version)}, which it should read, is no longer kept"
+        if not key.version:
+            why = f"dataset {name} didn't exist before this run wrote it"
+        return Choice(latest, f"{why}, so it gets the latest version")
+    warning = _why_mixed(db, inputs, key, "reads")
+    if not warning and key != latest and not latest.trial:
+        if change := _find_passed_over(db, inputs, key):
+            warning = (
+                f"it reads {version_name(name, key.version)}, which belongs to its run, so it"
+                f" doesn't see {change} since then. To read the newest version, use {name}@latest"
+                " in `reads`"
+            )
+    return Choice(key, warning)
+
+
+def _why_mixed(db: Database, inputs: Inputs, key: VersionKey, option: str) -> str:
+    """Returns a warning if a workflow before the task has run again in the version `key`, or ""."""
+    for each in () if key.trial else _before(inputs, key):
+        if not _has_run_again(db, inputs, each, key):
+            continue
+        cause = f"a workflow that it depends on has written {key.name} again since its date"
+        fix = "rerun that date first"
+        if each.writer is not None:
+            cause = f"another run has written {key.name} since {_path(inputs, each)} did"
+            fix = f"rerun with --from {_first_writers(db, inputs, key.name)}"
+        return (
+            f"{cause}, and it gets that newer data. If each run replaces the data, {fix}. If runs"
+            f" only add to it, use {key.name}@latest in `{option}`"
+        )
+    return ""
+
+
+def _has_run_again(db: Database, inputs: Inputs, left: Input, key: VersionKey) -> bool:
+    own = inputs.levels[0].run
+    # The sub-runs of a `map` have the same top run, but can come between each other's writers.
+    has_siblings = own != inputs.top.run and left.writer is not None and left.writer.run == own
+    rows = db.query(_WRITERS_BETWEEN, (key.name, left.workflow, left.key.version, key.version))
+    return any(
+        top not in (left.top, inputs.top.run) or (has_siblings and run != own) for top, run in rows
+    )
+
+
+def _find_passed_over(db: Database, inputs: Inputs, key: VersionKey) -> str:
+    """Describes a change after `key` that the reader may want. Later dates are none."""
+    before = _before(inputs, key) or [inputs.bases[key.name]]
+    ticks = {inputs.workflow: inputs.top.tick} | {each.workflow: each.tick for each in before}
+    newest = _newest(before)
+    values = key.name, key.version, inputs.top.run, newest.top, newest.key.version
+    for workflow, repaired in db.query(_PASSED_OVER, values):
+        if workflow not in ticks:
+            return "what another workflow has written" if workflow else "what was put"
+        if repaired is not None and repaired <= ticks[workflow]:
+            return "the dates that were repaired"
+    return ""
+
+
+def _before(inputs: Inputs, key: VersionKey) -> list[Input]:
+    """Once a trial has private versions, the real ones of other dates no longer count."""
+    found = inputs.before.get(key.name, {}).values()
+    return [each for each in found if each.writer or not key.trial]
+
+
+def _newest(inputs: Collection[Input]) -> Input:
+    return max(inputs, key=lambda each: each.key.version)
+
+
+def _path(inputs: Inputs, left: Input) -> str:
+    assert left.writer is not None
+    depth = [level.run for level in inputs.levels].index(left.writer.run)
+    levels = *reversed(inputs.levels[depth + 1 :]), left.writer
+    return "/".join(level.graph.label(level.idx) for level in levels)
+
+
+def _first_writers(db: Database, inputs: Inputs, name: str) -> str:
+    """Returns the tasks of the top run from which a rerun repeats all that it has written."""
+    graph = inputs.top.graph
+    sql = "SELECT idx FROM dataset_left WHERE run = ? AND name = ? ORDER BY base, version, idx"
+    writers = [index for (index,) in db.query(sql, (inputs.top.run, name))]
+    covered = set(writers[1:] if graph.is_dynamic else graph.all_downstream(writers))
+    return ",".join(graph.label(index) for index in writers if index not in covered)
