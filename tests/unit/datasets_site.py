@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from grampus.domain.datasets.versions import Change, Content, pack_hashes
+from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ids import content_hash
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.datasets.commands import OfferChange, PutDataset
+from grampus.ledger.datasets.commands import ExpireVersions, OfferChange, PutDataset
 from grampus.ledger.datasets.queries import read_version, read_versions
+from grampus.ledger.links.commands import FoundLink, LinkWait
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     ReportAttempt,
@@ -16,7 +18,20 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     pack_definition,
 )
+from grampus.ledger.runs.flow_commands import (
+    AddItems,
+    CollectMap,
+    DecideTasks,
+    DecideWaits,
+    Decision,
+    FillMap,
+    NewRun,
+    SubmitPart,
+    WaitDecision,
+)
 from grampus.ledger.versions import newest
+from grampus.scheduler.core.inputs import WorkerConnected
+from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.workers.given_datasets import read_datasets
 from tests.world import World
 
@@ -40,9 +55,9 @@ def change(text, dataset="shop"):
 
 
 class Site(World):
-    def __init__(self, slots=8):
+    def __init__(self, slots=8, version=None):
         super().__init__(slots=slots)
-        self.do(RaiseVersion(self.now, newest()))
+        self.do(RaiseVersion(self.now, version or newest()))
 
     def do(self, *commands):
         answer = self.propose(*commands)[-1]
@@ -51,11 +66,60 @@ class Site(World):
 
     def publish(self, name, *tasks, **options):
         packed = pack_definition(Workflow(name, tasks, **options).content())
-        assert self.do(ApplyWorkflow2(self.now, name, newest(), packed))[1]
+        assert self.do(ApplyWorkflow2(self.now, name, self.ledger.apply_version, packed))[1]
 
     def submit(self, run, workflow):
         command = SubmitRun(self.now, run, workflow, 1, b"{}", run, 0, self.now)
         assert self.do(command) == "created"
+
+    def start(self, workflow, date):
+        """Starts a run for a date, which is a small number, and returns its ID."""
+        run = f"{workflow}-{date}-{len(self.log)}"
+        assert self.do(SubmitRun(self.now, run, workflow, 1, b"{}", run, 0, date)) == "created"
+        return run
+
+    def rerun(self, source, selection):
+        sql, run = "SELECT workflow, tick FROM run WHERE id = ?", f"rerun-{len(self.log)}"
+        workflow, date = self.ledger.database.one(sql, (source,))
+        command = SubmitPart(self.now, run, workflow, 1, b"{}", run, 0, date, source, selection)
+        assert self.do(command) == "created"
+        return run
+
+    def lead(self):
+        """Does the leader's work for maps, sub-workflows and waits for the same date."""
+        sql = (
+            "SELECT run, idx, opened, kind, workflow, version, tick FROM work JOIN run ON id = run"
+        )
+        entries = None
+        while entries != len(self.log):
+            entries = len(self.log)
+            for *key, kind, workflow, version, date in self.ledger.database.query(sql):
+                self._work(key, kind, self.queries().graph(workflow, version).task(key[1]), date)
+
+    def _work(self, key, kind, task, date):
+        head = self.now, self.scheduler.epoch
+        if kind == "wait":
+            sql, used = "SELECT 1 FROM data WHERE name = ? AND tick = ?", task.action.after
+            if self.ledger.database.one(sql, (used, date)):
+                link = LinkWait(self.now, FoundLink(*key[:2], used, date, date), key[2])
+                self.do(link, DecideWaits(*head, (WaitDecision(*key, "done"),)))
+        elif kind != "decide":
+            self.do(FillMap(*head, *key) if kind == "fill" else CollectMap(*head, *key, None))
+        elif task.map and key[1] < FIRST_ELEMENT:
+            items = AddItems(*head, *key, 0, ((len(task.map), str(task.map).encode()),))
+            self.do(items, DecideTasks(*head, (Decision(*key, "go", total=len(task.map)),)))
+        else:
+            outcome = "skip" if task.when else "go"
+            self.do(DecideTasks(*head, (Decision(*key, outcome, start=NewRun(1, b"{}")),)))
+
+    def expire(self, dataset="shop"):
+        self.do(ExpireVersions(self.now, dataset, ""))
+
+    def change_leader(self):
+        self.scheduler = Scheduler(self.scheduler.epoch)
+        connected = WorkerConnected(self.session, definitions=newest())
+        self.pending += [self.loader.load_state(), connected]
+        self.turn()
 
     def trial(self, run, *tasks, name="tried", **options):
         packed = pack_definition(Workflow(name, tasks, **options).content())
@@ -74,9 +138,11 @@ class Site(World):
 
     def given(self, run):
         """Returns the texts that the attempt of a run gets, or why it has to fail."""
-        queries = self.queries()
+        return self.given_to(self.attempt_of(run))
+
+    def given_to(self, key):
+        queries, run, index = self.queries(), self.attempts[key].run, self.attempts[key].index
         workflow, version, *_ = queries.run_inputs(run)
-        index = self.attempts[self.attempt_of(run)].index
         graph = queries.graph(workflow, version)
         found, refusal = read_datasets(queries, graph, run, index, {})
         return refusal or [each.content and each.content.data.decode() for each in found]

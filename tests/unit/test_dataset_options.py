@@ -45,6 +45,8 @@ def test_folders_are_normalized_and_survive_an_export(tmp_path, folder):
         ("writes: shop", '{"shop": "data"}'),
         ("writes: {shop: [a]}", "each dataset with its folder"),
         ("writes: {my-shop: data}", "not a valid name of a dataset"),
+        ("reads: {shop: a, shop@latest: b}", "keep one"),
+        ("reads: {shop@latest: a}, writes: {shop: b}", "remove shop from `reads`"),
         ("reads: {shop@3: data}", "without `@`"),
         ("reads: {" + ", ".join(f"d{n}: d{n}" for n in range(9)) + "}", "too many datasets"),
         ("writes: {shop: /data}", "inside the working directory"),

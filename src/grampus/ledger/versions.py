@@ -35,6 +35,7 @@ from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.datasets.handlers import DATASETS
 from grampus.ledger.datasets.trial_guard import TRIAL_GUARD, TRIAL_GUARD_OF_DEPENDENTS
+from grampus.ledger.datasets.turns import TURNS
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
 from grampus.ledger.deployments import handlers as deployments
@@ -96,7 +97,7 @@ SUBJECTS: tuple[Subject, ...] = (
     packages.PACKAGES,
     LINEAGE,
     RESTORES,
-    DATASETS, TRIAL_GUARD,
+    DATASETS, TRIAL_GUARD, TURNS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     ASSETS,
     SUCCEEDED_TICKS,

@@ -51,7 +51,8 @@ class VersionNotes:
                 if step.earlier is None or self._uses > _MAX_USES or len(self.notes) == _MAX_NOTES:
                     break
                 levels = read_levels(db, queries.graph, rerun.source, step.earlier)
-                inputs, latest = Inputs(db, levels, without=renewed), latest_key(db, name, trial)
+                inputs = Inputs(db, levels, without=renewed)
+                latest = latest_key(db, name, trial)
                 key, warning = choose(db, inputs, latest, writes=name in writes)
                 if warning:
                     self.notes.append(f"{path}{step.name}: {warning}.")

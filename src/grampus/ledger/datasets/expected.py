@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cache
 
 from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS
 from grampus.domain.flow.elements import task_index
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, read_levels
+from grampus.ledger.runs.dataset_flow.inputs import END, Input, Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph, plan_ordering, read_ordering
 from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
@@ -18,11 +18,11 @@ from grampus.storage.sqlite import Database
 KEPT_FAILURES = 30
 #: How many waiting readers of one run are looked at. They mostly need the same version.
 _MAX_READERS = 100
-_READING = """
-SELECT r.id, r.workflow, r.version FROM dataset_reader d CROSS JOIN run r ON r.id = d.run
+_USING = """
+SELECT r.id, r.workflow, r.version FROM dataset_user d CROSS JOIN run r ON r.id = d.run
 WHERE d.name = ? AND coalesce((SELECT trial FROM trial_run WHERE run = r.id), '') = ?
 """
-_UNREPAIRED = f"""{_READING} AND r.state IN ('FAILED', 'CANCELLED')
+_UNREPAIRED = f"""{_USING} AND r.state IN ('FAILED', 'CANCELLED')
 AND NOT EXISTS (SELECT 1 FROM rerun e WHERE source = r.id
     AND NOT EXISTS (SELECT 1 FROM trial_run WHERE run = e.run))
 ORDER BY r.seq DESC LIMIT {KEPT_FAILURES}
@@ -31,13 +31,15 @@ _WAITING = """
 SELECT idx FROM task_run WHERE run = ?1 AND (state != 'SUCCEEDED' AND mark != 'rule' OR ?2)
 UNION ALL SELECT idx FROM element WHERE ?2 AND run = ?1 AND state != 'SUCCEEDED' ORDER BY idx
 """
-#: The dates whose dependents may come later: those of backfills and reruns, and the newest one.
+#: The dates whose dependents have begun, or may come later: the newest one, and those of backfills
+#: and reruns.
 _RECENT_DATES = f"""
 SELECT DISTINCT t.used, t.date, t.date = (SELECT max(date) FROM tick_version WHERE used = t.used)
     AS is_newest
 FROM dataset_version v CROSS JOIN tick_version t ON t.name = v.name AND t.version = v.version
 WHERE v.name = ? AND v.trial = '' AND v.at + coalesce(v.keep, {DEFAULT_KEEP_MS}) > ?
-AND (t.is_late OR is_newest)
+AND (t.is_late OR is_newest
+    OR EXISTS (SELECT 1 FROM run_link WHERE used = t.used AND last = first AND first = t.date))
 """
 _DEPENDENTS = """
 SELECT schedule FROM follower_name WHERE name = ?1
@@ -60,7 +62,7 @@ def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, no
 
 
 def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[VersionKey]:
-    unfinished = db.query(f"{_READING} AND r.ended IS NULL", latest[:2])
+    unfinished = db.query(f"{_USING} AND r.ended IS NULL", latest[:2])
     for run, workflow, version in (*unfinished, *db.query(_UNREPAIRED, latest[:2])):
         graph = find_graph(workflow, version)
         if graph is None or (ordering := read_ordering(db, graph, run)) is None:
@@ -69,6 +71,16 @@ def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterato
         rows = db.query(_WAITING, (run, graph.is_dynamic))
         for index in [index for (index,) in rows if task_index(index) in readers][:_MAX_READERS]:
             yield find_expected(db, Inputs(db, read_levels(db, find_graph, run, index)), latest)
+        if not latest.trial and db.one("SELECT 1 FROM run_tick WHERE run = ?", (run,)):
+            inputs = Inputs(db, read_levels(db, find_graph, run, END))
+            yield from _handed_on(db, inputs.before.get(latest.name, {}).values(), latest)
+
+
+def _handed_on(db: Database, inputs: Collection[Input], latest: VersionKey) -> Iterator[VersionKey]:
+    """Yields what a date's dependents get, and the version by which `_RECENT_DATES` finds it."""
+    if inputs:
+        yield advance(db, inputs, latest)
+        yield max(each.key for each in inputs)
 
 
 def _of_dates(
@@ -96,8 +108,7 @@ def _of_dates(
                 (used, date, latest.name),
             )
             inputs = [Input(latest._replace(version=row[0]), row[1], date, "") for row in rows]
-            yield max(each.key for each in inputs)  # The next round finds the date by this one.
-            yield advance(db, inputs, latest)
+            yield from _handed_on(db, inputs, latest)
 
 
 def _reads(db: Database, find_graph: FindGraph, workflow: str, name: str) -> bool:

@@ -5,11 +5,11 @@
 -- usages: the `Usage` of each task that starts a workflow, by index, as JSON.
 CREATE TABLE dataset_run (run TEXT PRIMARY KEY, usages BLOB NOT NULL) STRICT;
 
--- The datasets that those runs read.
-CREATE TABLE dataset_reader (
+-- The datasets that those runs read or write.
+CREATE TABLE dataset_user (
     run TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (run, name)
 ) STRICT, WITHOUT ROWID;
-CREATE INDEX dataset_reader_by_name ON dataset_reader (name);
+CREATE INDEX dataset_user_by_name ON dataset_user (name);
 
 -- Who added the newest real versions, even if they have expired. A put has no workflow. repair: the
 -- backfill or top run, if it wasn't the first try for its tick.
@@ -38,3 +38,9 @@ CREATE TABLE tick_version (
     PRIMARY KEY (used, date, schedule, name, workflow)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX tick_version_by_version ON tick_version (name, version);
+
+-- The runs whose turn it is. A dataset has several if sub-runs take turns within their parent's.
+CREATE TABLE dataset_hold (
+    name TEXT NOT NULL, trial TEXT NOT NULL, run TEXT NOT NULL, PRIMARY KEY (name, trial, run)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_hold_by_run ON dataset_hold (run);

@@ -6,7 +6,11 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.domain.flow.elements import task_index
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, DATASET_VERSION
+from grampus.ledger.runs.dataset_flow.inputs import read_levels
+from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.turns import Hold, Turns
 from grampus.ledger.runs.dataset_rows import read_writer, trial_of
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -38,7 +42,10 @@ def find_cycle(
     if not queries.has_version(DATASET_VERSION):
         return ""
     with queries.database.transaction():
-        if not queries.database.one("SELECT 1 FROM dataset_writer LIMIT 1"):
+        sql = "SELECT 1 FROM dataset_writer"
+        if queries.has_version(DATASET_FLOW_VERSION):
+            sql += " UNION ALL SELECT 1 FROM dataset_hold"
+        if not queries.database.one(f"{sql} LIMIT 1"):
             return ""
         paths = {waiter: f"{waiter.run}/{waiter.task}"}
         todo = [waiter]
@@ -59,7 +66,7 @@ def _blockers(
 ) -> Iterator[tuple[Waiter, str, str]]:
     """Yields the tasks that have to end before `waiter` can, each with the words that lead to it,
     and with the dataset if it is in the way as its writer."""
-    db = queries.database
+    db, turns = queries.database, Turns(queries.database, queries.graph)
     for top in awaited.get(waiter, ()):
         for run, workflow, version in db.query(_FAMILY, (top,)):
             graph, is_visible = queries.graph(workflow, version), visible.has(workflow)
@@ -72,6 +79,15 @@ def _blockers(
             if not graph.has_datasets:
                 continue
             trial = trial_of(db, run)
+            for hold in dict.fromkeys(
+                hold
+                for (index,) in db.query(_READY, (run,))
+                for hold in turns.blockers(run, graph, index)
+            ):
+                step = f"{whose}, which waits for its turn at dataset {hold.name}, which"
+                for other in awaited:
+                    if _prolongs(queries, other, hold):
+                        yield other, step, hold.name
             ready = {
                 name: graph.label(index)
                 for (index,) in db.query(_READY, (run,))
@@ -85,3 +101,19 @@ def _blockers(
                 task = f"whose task {label} waits" if is_visible else "which waits"
                 step = f"{whose}, {task} to write dataset {name}, which"
                 yield Waiter(held.run, holding.label(held.idx)), step, name
+
+
+def _prolongs(queries: RunQueries, waiter: Waiter, hold: Hold) -> bool:
+    """Returns True if a turn lasts at least as long as the waiting task."""
+    db = queries.database
+    definition = db.one("SELECT workflow, version FROM run WHERE id = ?", (waiter.run,))
+    graph = definition and queries.graph(*definition)
+    if not graph or (index := graph.find(waiter.task)) is None:
+        return False
+    for level in read_levels(db, queries.graph, waiter.run, index):
+        if level.run == hold.run and (ordering := read_ordering(db, level.graph, level.run)):
+            task = task_index(level.idx)
+            later = {task, *ordering.graph.all_downstream([task])} & ordering.usages.keys()
+            writes = (ordering.usages[each].writes for each in later)
+            return level.graph.is_dynamic or any(hold.name in each for each in writes)
+    return False

@@ -203,6 +203,13 @@ class TaskReady(Event, frozen=True, tag="task.ready", kw_only=True):
     datasets: tuple[str, ...] | UnsetType = UNSET
 
 
+class TurnAwaited(Event, frozen=True, tag="turn.awaited", kw_only=True):
+    """These ready writers can't start until they are announced again, because it is another run's
+    turn at a dataset. This event is published, but not stored."""
+
+    indexes: tuple[int, ...]
+
+
 class TaskWork(Event, frozen=True, tag="task.work", kw_only=True):
     """The leader has to do something for a task, such as to evaluate its condition. The revision
     identifies that piece of work."""
@@ -523,6 +530,7 @@ AnyEvent = (
     | CallsChanged
     | SubRunUnwanted
     | DriverKept
+    | TurnAwaited
     | DriverSuspended
     | AttemptFinished
     | AttemptSucceededLate

@@ -47,6 +47,8 @@ _PARTIAL_DEFINITIONS = 8
 _DATA_DEFINITIONS = 9
 #: The same for `reads` and `writes`.
 _DATASET_DEFINITIONS = 11
+#: Earlier workers take `NAME@latest` in such a module for the name of another dataset.
+_LATEST_DEFINITIONS = 12
 
 
 class Graph:
@@ -80,7 +82,8 @@ class Graph:
         self.is_airflow = any(task.airflow for task in workflow.tasks)
         self.is_dynamic = any(task.dynamic for task in workflow.tasks)
         self.has_datasets = any(task.reads or task.writes for task in workflow.tasks)
-        if self.has_datasets:
+        self._has_latest = self.has_datasets and any(map(latest_of, workflow.tasks))
+        if self._has_latest:
             self.tasks = tuple(map(with_plain_names, workflow.tasks))
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
         self.booked = frozenset(i for i, task in enumerate(workflow.tasks) if is_booked(task))
@@ -306,7 +309,9 @@ class Graph:
             if self._has_data_options and isinstance(task.action, Python):
                 known = max(known, _DATA_DEFINITIONS)
             if self.has_datasets and isinstance(task.action, Python):
-                known = max(known, _DATASET_DEFINITIONS)
+                known = max(
+                    known, _LATEST_DEFINITIONS if self._has_latest else _DATASET_DEFINITIONS
+                )
             self._definitions[index] = known
         return known
 

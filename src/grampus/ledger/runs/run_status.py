@@ -122,6 +122,8 @@ class TaskStatus(Struct, frozen=True, kw_only=True):
     is_uncalled: bool = False
     #: For a parked driver: its state, and why it keeps its process.
     parking: tuple[Parked, str] | None = None
+    #: For a writer: the datasets that other runs keep, each with that run.
+    turns: tuple[tuple[str, str], ...] = ()
 
 
 class Occupant(Struct, frozen=True):

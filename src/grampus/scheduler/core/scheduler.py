@@ -42,6 +42,7 @@ from grampus.ledger.runs.events import (
     TaskCancelling,
     TaskFinished,
     TaskReady,
+    TurnAwaited,
     WorkerDraining,
     WorkerMarkedSilent,
     WorkerRegisteredAgain,
@@ -346,6 +347,9 @@ class Scheduler:
                 self.booked.walk_again()
             case CommandRefused():
                 self._on_command_refused(event)
+            case TurnAwaited():
+                for index in event.indexes:
+                    self.queue.remove(event.run, index)
             case RunLoaded():
                 self.queue.remove_run(event.run)
                 for task in event.ready:

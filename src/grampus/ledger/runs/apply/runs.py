@@ -354,7 +354,7 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
     if tx.version >= DATASET_VERSION:
         forget_run(tx, at, run)
     if tx.version >= DATASET_FLOW_VERSION:
-        newer = (*newer, "dataset_run", "dataset_reader", "dataset_left")
+        newer = (*newer, "dataset_run", "dataset_user", "dataset_left")
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

@@ -69,12 +69,9 @@ def read_levels(db: Database, find_graph: FindGraph, run: str, index: int) -> li
 class Inputs:
     """What comes before one task: in its run, in its parents, and in the dates that they use."""
 
-    def __init__(
-        self, db: Database, levels: list[Level], *, without: Container[int] = (), own: bool = False
-    ) -> None:
-        """`without` are tasks of its run that are about to start over. With `own`, what the task
-        itself has left counts too."""
-        self._db, self.levels, self._own = db, levels, own
+    def __init__(self, db: Database, levels: list[Level], *, without: Container[int] = ()) -> None:
+        """`without` are tasks of its run that are about to start over."""
+        self._db, self.levels = db, levels
         self.top = levels[-1]
         self.workflow = self.top.graph.workflow.name
         #: For each dataset: the newest input from each workflow.
@@ -148,7 +145,9 @@ class Inputs:
         if level.idx == END:
             return _Position(lambda _: True, lambda _: False)
         task = task_index(level.idx)
-        bits = ancestors_in_run(self._db, level.graph, level.run)[task] | self._own << task
+        bits = ancestors_in_run(self._db, level.graph, level.run)[task]
+        if level is self.levels[0]:
+            bits |= 1 << task  # Its earlier elements count too.
         return _Position(lambda other: bool(bits >> task_index(other) & 1), task.__ne__)
 
     def _position_of_call(self, level: Level) -> _Position:

@@ -6,6 +6,7 @@ run is created, and because runs from before apply version 12 don't have them.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from functools import cached_property, lru_cache
 
@@ -36,6 +37,14 @@ class Ordering:
         self.usages = declared.usages | msgspec.json.decode(stored, type=dict[int, Usage])
         self.reads = sorted({name for each in self.usages.values() for name in each.reads})
         self.orders = [] if declared.is_dynamic else list(find_orders(declared.rules, self.usages))
+
+    @cached_property
+    def repeated(self) -> list[str]:
+        """The datasets that a run may write more than once."""
+        counts, maps = Counter[str](), set(self._declared.maps)
+        for index, usage in self.usages.items():
+            counts.update(dict.fromkeys(usage.writes, 2 if index in maps else 1))
+        return sorted(name for name, count in counts.items() if count > 1)
 
     @cached_property
     def rerun_rules(self) -> FlowRules:

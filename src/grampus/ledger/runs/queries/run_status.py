@@ -8,6 +8,7 @@ those that rules have skipped. Call it within one transaction, so that the resul
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -23,6 +24,7 @@ from grampus.domain.workflow import Approve, Wait
 from grampus.ledger.runs.airflow_rows import read_element
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims, waiting_reason
 from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
+from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -249,6 +251,7 @@ def _read_task(
         claims=task.claims + scheduler_claims(db, graph, view.id, index),
         call=_describe_call(db, view.id, index) if graph.is_dynamic else "",
         parking=read_parking(db, view.id) if graph.is_dynamic and index == DRIVER else None,
+        turns=tuple(Turns(db, partial(graphs.get, db)).blockers(view.id, graph, index)),
         is_uncalled=graph.is_dynamic and index in graph.maps and state == TaskState.WAITING,
     )  # fmt: skip
 

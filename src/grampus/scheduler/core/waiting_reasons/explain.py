@@ -27,6 +27,7 @@ from grampus.scheduler.core.waiting_reasons.endpoints import answers, starts_aga
 from grampus.scheduler.core.waiting_reasons.other_dags import waiting_in_all_slots
 from grampus.scheduler.core.waiting_reasons.other_worker import explain_elements
 from grampus.scheduler.core.waiting_reasons.placement import explain_placement, is_retrying
+from grampus.scheduler.core.waiting_reasons.pools import waits_for_turn
 from grampus.scheduler.core.waiting_reasons.teams import explain_next_element
 from grampus.scheduler.core.waiting_reasons.workers import MAX_NAMES, cannot_start, plural
 
@@ -220,6 +221,8 @@ def _explain_open_task(
             yield Reason(
                 code="no-master", text="no scheduler runs on this server now: nothing starts"
             )
+        elif task.state != TaskState.WAITING and task.turns:
+            yield from (waits_for_turn(*turn) for turn in task.turns[:MAX_NAMES])
         elif task.state != TaskState.WAITING:
             yield from explain_placement(scheduler, status, task, now, count)
 

@@ -24,6 +24,14 @@ def waits_for_places(
     return [reason for reason in found if reason is not None]
 
 
+def waits_for_turn(dataset: str, run: str) -> Reason:
+    text = (
+        f"runs take turns at dataset {dataset}, and run {run} keeps it until its last writer has"
+        " ended. Pausing that run makes it give way after its running tasks"
+    )
+    return Reason(code="pool-full", text=text, names=(run,))
+
+
 def _kept_for_others(
     pools: Pools, queue: ReadyQueue, status: RunStatus, task: TaskStatus, claim: PoolClaim
 ) -> Reason | None:

@@ -21,6 +21,7 @@ from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.selection import choose
+from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     has_version,
@@ -41,7 +42,11 @@ def check_writers(
     tx: RunTransaction, run: str, graph: Graph, indexes: Iterable[int]
 ) -> Refusal | None:
     """Refuses attempts that start together, unless each would be the only writer."""
-    names = [name for index in indexes for name in sorted(graph.task(index).writes)]
+    names, turns = list[str](), Turns(tx.db, tx.find_graph)
+    for index in indexes:
+        names += sorted(graph.task(index).writes)
+        if holds := turns.blockers(run, graph, index):
+            return Refusal("no-place", f"it is another run's turn at dataset {holds[0].name}")
     trial = trial_of(tx.db, run) if names else ""
     for name in names:
         if names.count(name) > 1 or read_writer(tx.db, name, trial) is not None:

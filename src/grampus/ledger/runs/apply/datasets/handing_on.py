@@ -32,8 +32,9 @@ def order_new_run(tx: RunTransaction, run: str, graph: Graph) -> Graph:
     if (ordering := plan_ordering(tx.db, tx.find_graph, graph)) is None:
         return graph
     tx.db.execute("INSERT INTO dataset_run VALUES (?, ?)", (run, ordering.stored))
-    rows = [(run, name) for name in ordering.reads]
-    tx.db.executemany("INSERT INTO dataset_reader VALUES (?, ?)", rows)
+    names = set(ordering.reads).union(*(each.writes for each in ordering.usages.values()))
+    rows = [(run, name) for name in sorted(names)]
+    tx.db.executemany("INSERT INTO dataset_user VALUES (?, ?)", rows)
     return ordering.graph if ordering.orders else graph
 
 
@@ -95,7 +96,7 @@ def hand_on(tx: RunTransaction, run: str, schedule: str, tick: int, used: str) -
     levels = read_levels(db, tx.find_graph, run, END)
     if not levels or (index := levels[0].graph.index.get(task) if task else END) is None:
         return
-    before = Inputs(db, [levels[0]._replace(idx=index)], own=True).before
+    before = Inputs(db, [levels[0]._replace(idx=index)]).before
     is_late = bool(before) and any(db.one(_HISTORY, (run,)))
     rows = [
         (used, tick, schedule, name, each.key.version, each.workflow, each.tick, each.top, is_late)

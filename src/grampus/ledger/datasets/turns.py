@@ -1,0 +1,188 @@
+"""Begins and ends the turns of runs at datasets, in the transaction that causes it.
+
+A writer whose turn hasn't come stays READY, but `TurnAwaited` takes it out of the scheduler's
+queue, and another `TaskReady` puts it back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from grampus.domain.flow.calls import DRIVER
+from grampus.domain.run import RunState, TaskState
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.runs.apply.calls.open_maps import read_history
+from grampus.ledger.runs.apply.rows.run_rows import RunRow, emit_ready, read_run
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.turns import Turns
+from grampus.ledger.runs.dataset_rows import trial_of
+from grampus.ledger.runs.events import (
+    AttemptFinished,
+    AttemptStarted,
+    CallsChanged,
+    Event,
+    RunFinished,
+    RunPaused,
+    TaskBegun,
+    TaskFinished,
+    TaskReady,
+    TaskWork,
+    TurnAwaited,
+)
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.subject import Subject, on_events
+
+#: After one of these, a run may have finished writing, or have nothing to do but wait.
+_PROGRESS = frozenset(
+    {AttemptFinished, CallsChanged, RunFinished, RunPaused, TaskBegun, TaskFinished, TaskWork}
+)
+_READY = """
+SELECT idx, state, attempt, due, reason FROM task_run
+WHERE run = ?1 AND state IN ('READY', 'RETRYING')
+UNION ALL SELECT idx, state, attempt, due, reason FROM element
+WHERE run = ?1 AND state IN ('READY', 'RETRYING') ORDER BY idx
+"""
+_UNFINISHED = """
+SELECT idx FROM task_run WHERE run = ? AND state IN ('WAITING', 'READY', 'RETRYING', 'RUNNING')
+"""
+_LIVE = "SELECT task FROM attempt INDEXED BY attempt_live WHERE ended IS NULL AND run = ?"
+_ACTIVE = """
+SELECT r.id FROM run r CROSS JOIN dataset_run d ON d.run = r.id
+WHERE r.state IN ('RUNNING', 'CANCELLING') ORDER BY r.seq
+"""
+_SUB_RUNS = """
+SELECT r.id FROM sub_run s CROSS JOIN run r ON r.id = s.child
+WHERE s.run = ? AND r.state IN ('RUNNING', 'PAUSED', 'CANCELLING') ORDER BY s.idx
+"""
+
+
+def pass_turns(tx: RunTransaction, events: list[object]) -> None:
+    observed = [
+        event
+        for event in events
+        if isinstance(event, Event) and (type(event) in _PROGRESS or getattr(event, "datasets", ()))
+    ]
+    changed = set[str]()
+    for event in observed:
+        if isinstance(event, AttemptStarted):
+            changed |= _take(tx, event)
+    if not observed or not (rows := tx.db.query("SELECT run FROM dataset_hold")):
+        return
+    holders, at = {run for (run,) in rows}, observed[-1].at
+    for holder in dict.fromkeys(
+        level.run
+        for run in dict.fromkeys(event.run for event in observed)
+        for level in read_levels(tx.db, tx.find_graph, run, END)
+        if level.run in holders
+    ):
+        changed |= _release_finished(tx, holder)
+        while giver := _who_gives_way(tx, holder):
+            sql = "DELETE FROM dataset_hold WHERE run = ? RETURNING name"
+            changed.update(name for (name,) in tx.db.query(sql, (giver,)))
+    turns = Turns(tx.db, tx.find_graph)
+    for event in observed:
+        if isinstance(event, TaskReady):
+            if turns.blockers(event.run, _read(tx, event.run)[1], event.index):
+                tx.emit(TurnAwaited, at=at, keep=False, run=event.run, indexes=(event.index,))
+    for (run,) in tx.db.query(_ACTIVE) if changed else ():
+        own = (each.writes for each in _read(tx, run)[1].usages.values())
+        if not all(map(changed.isdisjoint, (*own, *turns.repeated_by(run).values()))):
+            _update_queue(tx, at, turns, run)
+
+
+def _read(tx: RunTransaction, run: str) -> tuple[RunRow, Graph]:
+    row = read_run(tx, run)
+    assert row is not None
+    return row, tx.graph(row.workflow, row.version)
+
+
+def _take(tx: RunTransaction, event: AttemptStarted) -> set[str]:
+    """Returns the datasets whose turn has begun."""
+    holds = Turns(tx.db, tx.find_graph).taken_by(event.run, _read(tx, event.run)[1], event.index)
+    rows = [(name, trial_of(tx.db, run), run) for name, run in holds]
+    tx.db.executemany("INSERT INTO dataset_hold VALUES (?, ?, ?)", rows)
+    return {each.name for each in holds}
+
+
+def _release_finished(tx: RunTransaction, run: str) -> set[str]:
+    """Ends the turns at the datasets whose writers have all ended, and returns those."""
+    ordering = read_ordering(tx.db, _read(tx, run)[1], run)
+    assert ordering is not None
+    names = {name for (name,) in tx.db.query("SELECT name FROM dataset_hold WHERE run = ?", (run,))}
+    for (index,) in tx.db.query(_UNFINISHED, (run,)):
+        if index in ordering.usages:
+            names.difference_update(ordering.usages[index].writes)
+    rows = [(name, run) for name in sorted(names)]
+    tx.db.executemany("DELETE FROM dataset_hold WHERE name = ? AND run = ?", rows)
+    return names
+
+
+def _who_gives_way(tx: RunTransaction, holder: str) -> str:
+    """Returns the holder if it only waits for something other than a turn, the youngest run of a
+    cycle in which it waits for turns, or else ""."""
+    if not tx.db.one("SELECT 1 FROM dataset_hold WHERE run = ?", (holder,)):
+        return ""
+    turns, paths, seen = Turns(tx.db, tx.find_graph), [[holder]], {holder}
+    for path in paths:
+        if (awaited := _awaited_holders(tx, turns, path[-1])) is None:
+            continue
+        if not awaited:
+            return path[-1]
+        if holder in awaited:
+            sql = "SELECT seq FROM run WHERE id = ?"
+            return max(path, key=lambda run: tx.db.value(sql, (run,)))
+        paths += [[*path, run] for run in sorted(awaited - seen)]
+        seen |= awaited
+    return ""
+
+
+def _awaited_holders(tx: RunTransaction, turns: Turns, holder: str) -> set[str] | None:
+    """Returns None while a run or one of its sub-runs has work to do. Otherwise, it returns the
+    runs whose turns they wait for."""
+    awaited = set[str]()
+    for row, graph in _family(tx, holder):
+        if any(_is_work(tx, row, graph, index) for (index,) in tx.db.query(_LIVE, (row.id,))):
+            return None
+        if row.state == RunState.PAUSED:
+            continue
+        if tx.db.one("SELECT 1 FROM work WHERE run = ? AND kind != 'wait'", (row.id,)):
+            return None
+        for index, *_ in tx.db.query(_READY, (row.id,)):
+            if blockers := turns.blockers(row.id, graph, index):
+                awaited.update(each.run for each in blockers)
+            elif _is_work(tx, row, graph, index):
+                return None
+    return awaited
+
+
+def _family(tx: RunTransaction, run: str) -> Iterator[tuple[RunRow, Graph]]:
+    yield _read(tx, run)
+    for (child,) in tx.db.query(_SUB_RUNS, (run,)):
+        yield from _family(tx, child)
+
+
+def _is_work(tx: RunTransaction, row: RunRow, graph: Graph, index: int) -> bool:
+    """A sensor only waits, and so does a workflow function that has open calls or timers."""
+    if graph.is_dynamic and index == DRIVER:
+        return not read_history(tx, row.id).open
+    return not graph.is_looking(index)
+
+
+def _update_queue(tx: RunTransaction, at: int, turns: Turns, run: str) -> None:
+    """Holds back the writers that have to wait, and queues the others."""
+    (row, graph), held = _read(tx, run), []
+    for index, state, attempt, due, reason in tx.db.query(_READY, (run,)):
+        if turns.blockers(run, graph, index):
+            held.append(index)
+        elif graph.task(index).writes:
+            emit_ready(
+                tx, at, row, graph, index, attempt + 1, due, TaskState(state), reason, again=True,
+                keep=False,
+            )  # fmt: skip
+    if held:
+        tx.emit(TurnAwaited, at=at, keep=False, run=run, indexes=tuple(held))
+
+
+TURNS = Subject(DATASET_FLOW_VERSION, wraps=[on_events(pass_turns)])

@@ -1,0 +1,71 @@
+"""Reads whose turn it is at a dataset, and who has to wait for that."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from grampus.domain.flow.elements import task_index
+from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph, read_ordering
+from grampus.ledger.runs.dataset_rows import trial_of
+from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
+
+#: A run writes within the turns of its parents, and of the runs whose tasks have started it.
+_OTHER_HOLDERS = """
+WITH RECURSIVE above (id) AS (
+    SELECT ?1 UNION SELECT owner FROM above CROSS JOIN origin ON run = id
+    UNION SELECT sender FROM above CROSS JOIN started_run ON run = id
+)
+SELECT run FROM dataset_hold WHERE name = ?2 AND trial = ?3 AND run NOT IN above ORDER BY run
+"""
+
+
+class Hold(NamedTuple):
+    name: str
+    run: str
+
+
+class Turns:
+    """Remembers its answers, so it is only valid until a turn begins or ends."""
+
+    def __init__(self, db: Database, find_graph: FindGraph) -> None:
+        self._db, self._find_graph = db, find_graph
+        self._blockers: dict[tuple[str, int], list[Hold]] = {}
+
+    def repeated_by(self, run: str) -> dict[str, list[str]]:
+        """Returns the datasets that a run, and each of its parents, may write more than once."""
+        return {
+            level.run: ordering.repeated
+            for level in read_levels(self._db, self._find_graph, run, END)
+            if (ordering := read_ordering(self._db, level.graph, level.run))
+        }
+
+    def taken_by(self, run: str, graph: Graph, index: int) -> list[Hold]:
+        """Returns the turns that begin with a writer. A run takes all of its turns together."""
+        return [
+            Hold(name, holder)
+            for holder, names in self.repeated_by(run).items()
+            if not graph.task(index).writes.keys().isdisjoint(names)
+            if not self._db.one("SELECT 1 FROM dataset_hold WHERE run = ?", (holder,))
+            for name in names
+        ]
+
+    def blockers(self, run: str, graph: Graph, index: int) -> list[Hold]:
+        """Returns the turns that have to end before a task or element can start."""
+        if not graph.has_datasets or not graph.task(index).writes:
+            return []
+        key = run, task_index(index)
+        if key not in self._blockers:
+            self._blockers[key] = self._read_blockers(run, graph, index)
+        return self._blockers[key]
+
+    def _read_blockers(self, run: str, graph: Graph, index: int) -> list[Hold]:
+        if read_ordering(self._db, graph, run) is None:
+            return []
+        taken, trial = self.taken_by(run, graph, index), trial_of(self._db, run)
+        return [
+            Hold(name, holder)
+            for name in sorted({*graph.task(index).writes, *(each.name for each in taken)})
+            for (holder,) in self._db.query(_OTHER_HOLDERS, (run, name, trial))
+        ]

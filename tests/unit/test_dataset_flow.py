@@ -1,0 +1,247 @@
+"""Which version a task gets and whose turn it is, in the cases that the model doesn't generate."""
+
+from __future__ import annotations
+
+import pytest
+
+from grampus.api.definitions.datasets import describe_order
+from grampus.api.reruns.preview import preview_rerun
+from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.reruns.selection import UNFINISHED, Selection
+from grampus.domain.run import AttemptState
+from grampus.domain.workflow import Approve, Schedule, StartWorkflow, Task, Wait, Workflow
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.runs.commands import (
+    CancelRun,
+    DeleteRun,
+    PauseRun,
+    ResumeRun,
+    RetryRun,
+    StartAttempts,
+    SubmitRun,
+)
+from tests.unit.datasets_site import Site, change, reader, writer
+from tests.unit.runs_book import refused
+from tests.unit.test_ledger_dataset_runs import PLAIN, cycle, decide, from_task, reasons
+
+FAILED = AttemptState.FAILED
+CLEAN = writer("clean", after=("plain",))
+
+
+@pytest.fixture
+def site():
+    return Site()
+
+
+def play(site, workflow, date, *outcomes):
+    """Each outcome is a text that a writer leaves, None for a reader's success, or FAILED."""
+    run = site.start(workflow, date)
+    for outcome in outcomes:
+        site.lead()
+        if outcome == FAILED:
+            site.end(run, state=FAILED)
+        else:
+            site.end(run, *([change(outcome)] if outcome else []))
+    site.lead()
+    return run
+
+
+def retry(site, run, names=""):
+    """Returns the notes of its plan."""
+    selection = Selection.parse(f"{names},{UNFINISHED}")
+    plan = preview_rerun(site.queries(), run, 1, selection, None, ALL_NAMES)
+    site.do(RetryRun(site.now, run, names, "ann"))
+    return " ".join(plan.versions.notes)
+
+
+def test_a_late_retry_reads_its_own_date_and_the_plan_says_so(site):
+    site.publish("w", writer(), reader())
+    monday = play(site, "w", 1, "monday", FAILED)
+    play(site, "w", 2, "tuesday", None)
+    assert "report reads shop@1" in retry(site, monday)
+    assert (site.given(monday), site.warnings(monday)) == (["monday"], [])
+
+
+@pytest.mark.parametrize("cause", ["was put", "another workflow", "repaired", "no longer kept"])
+def test_plan_and_run_warn_of_what_a_reader_may_miss(site, cause):
+    site.publish("w", writer(), reader())
+    site.publish("other", writer())
+    play(site, "w", 1, "monday", None)
+    run = play(site, "w", 2, "tuesday", None)
+    for text in "abc":
+        if cause == "was put":
+            site.put(text)
+        else:
+            play(site, "other" if cause == "another workflow" else "w", 1, text)
+    if cause == "no longer kept":
+        site.expire()
+    assert cause in retry(site, run, "report")
+    assert cause in site.warnings(run)[0]
+    assert site.given(run) == ["c" if cause == "no longer kept" else "tuesday"]
+
+
+@pytest.mark.parametrize("name", ["shop", "shop@latest"])
+def test_a_writer_warns_if_another_date_has_come_between(site, name):
+    site.publish("w", writer(), writer("clean", name, after=("load",)))
+    monday = play(site, "w", 1, "monday", FAILED)
+    play(site, "w", 2, "raw", "tuesday")
+    texts = retry(site, monday), str(site.warnings(monday))
+    assert ["--from load." in text for text in texts] == [name == "shop"] * 2
+    assert site.given(monday) == ["tuesday"]
+    site.end(monday, state=FAILED)
+    assert retry(site, monday, "load") == ""
+
+
+def test_a_writer_is_rerun_with_its_readers_but_not_with_later_writers(site):
+    site.publish("w", writer(), writer("more"), reader(), on_failure="continue")
+    run = play(site, "w", 1, FAILED, "more")
+    assert site.state(run) == "FAILED"
+    for names in ("", "load"):
+        assert site.do(RetryRun(site.now, run, names, "ann"))[1] == ["load", "report"]
+        assert "waits for load (RUNNING)" in reasons(site, run)
+        site.end(run, change(f"again {names}"))
+        assert site.given(run) == [f"again {names}"]
+        site.end(run)
+
+
+def test_starting_over_forgets_the_earlier_base(site):
+    site.put("old")
+    site.publish("w", reader(), writer(after=("report",)))
+    run = play(site, "w", 1, None, "new")
+    assert (retry(site, run, "report"), site.given(run)) == ("", ["new"])
+
+
+@pytest.mark.parametrize(
+    "tasks",
+    [(writer(when="{{ false }}"), reader()), (writer(group="none"), reader(dataset="shop@latest"))],
+)
+def test_a_reader_needs_no_skipped_writer_and_latest_needs_none(site, tasks):
+    site.put("old")
+    site.publish("w", *tasks)
+    assert site.given(play(site, "w", 1)) == ["old"]
+
+
+def test_a_failed_writer_does_not_stop_a_reader_that_cleans_up(site):
+    site.put("old")
+    site.publish("w", PLAIN, writer(), reader(cleanup="plain"))
+    assert site.given(play(site, "w", 1, None, FAILED)) == ["old"]
+
+
+def test_a_wait_for_a_task_gets_what_that_task_has_left(site):
+    site.publish("w", writer(), writer("clean"))
+    site.publish("inner", Task("ready", Wait(after="w/load")), reader(after=("ready",)))
+    site.publish("outer", Task("sub", StartWorkflow("inner")))
+    play(site, "w", 1, "raw", "clean")
+    play(site, "outer", 1)
+    assert site.given(*site.running()) == ["raw"]
+
+
+def test_repaired_dates_are_kept_until_their_followers_have_read_them(site):
+    site.publish("w", writer())
+    site.publish("mail", reader(), schedule=Schedule(after=("w",)))
+    dates = range(1, 7)
+    for text in ("wrong", "right"):
+        for date in dates:
+            site.do(DeleteRun(site.now, play(site, "w", date, f"{text}{date}")))
+    for date in dates:
+        site.expire()
+        run = play(site, "mail", date)
+        assert (site.given(run), site.warnings(run)) == ([f"right{date}"], [])
+        site.end(run)
+    site.expire()
+    assert site.versions() == [10, 11, 12]
+
+
+def test_a_run_from_before_the_upgrade_keeps_the_old_rules():
+    site = Site(version=11)
+    site.put("old")
+    site.publish("w", writer(), PLAIN, reader(after=("plain",)))
+    run = site.start("w", 1)
+    site.do(RaiseVersion(site.now, 12))
+    site.end(run, change("own"))
+    site.put("newer")
+    site.end(run)
+    assert site.given(run) == ["newer"]
+    site.end(run)
+    assert site.state(run) == "SUCCEEDED"
+
+
+def test_publishing_names_the_order_that_datasets_add(site):
+    def notes(*tasks):
+        return " ".join(describe_order(site.queries(), Workflow("w", tasks)))
+
+    assert notes(writer(), reader()).endswith("report after load")
+    assert "report is listed before load" in notes(reader(), writer())
+    assert notes(reader(), writer(after=("report",))) == ""
+    assert notes(writer(), reader(after=("load",))) == ""
+
+
+def hold(site, action=PLAIN.action):
+    """Returns a run between its two writers, and another that wants to write."""
+    site.publish("w", writer(), Task("plain", action, ("load",)), CLEAN)
+    site.publish("other", writer())
+    holder, other = site.start("w", 1), site.start("other", 1)
+    site.end(holder, change("raw"))
+    return holder, other
+
+
+def test_a_run_keeps_its_turn_between_its_writers(site):
+    holder, other = hold(site)
+    site.change_leader()
+    assert site.running() == [holder]
+    assert f"run {holder} keeps it" in reasons(site, other)
+    start = StartAttempts(site.now, site.scheduler.epoch, site.session, other, [(0, 1)])
+    assert "turn" in refused(site.do(start), "no-place")
+    assert "its turn at dataset shop" in cycle(site, f"{holder}/plain", {f"{holder}/plain": other})
+    site.end(holder)
+    site.end(holder, change("clean"))
+    assert site.given(other) == ["clean"]
+
+
+@pytest.mark.parametrize("action", [Wait(after="other"), Wait(file="/ready"), Approve("OK?")])
+def test_a_run_gives_way_while_it_only_waits(site, action):
+    _, other = hold(site, action)
+    if isinstance(action, Approve):
+        decide(site, reason="OK?")
+    assert site.given(other) == ["raw"]
+
+
+@pytest.mark.parametrize("command", [PauseRun, CancelRun])
+def test_a_paused_or_cancelled_run_gives_way(site, command):
+    holder, other = hold(site)
+    site.do(command(site.now, holder, "ann"))
+    if command is PauseRun:
+        site.end(holder)
+        site.do(ResumeRun(site.now, holder, "ann"))
+    assert site.running() == [other]
+
+
+def test_trials_and_the_runs_that_a_holder_starts_do_not_wait_for_it(site):
+    holder, _ = hold(site)
+    site.trial("t", writer())
+    from_task(site, holder, SubmitRun(site.now, "own", "other", 1, b"{}", "x", 0, site.now))
+    assert site.running() == [holder, "t", "own"]
+
+
+def test_the_younger_of_two_runs_that_wait_for_each_other_gives_way(site):
+    for own, other in ("ab", "ba"):
+        middle = writer("plain", other, after=("load",))
+        site.publish(own, writer("load", own), middle, writer("clean", own, after=("plain",)))
+        site.submit(own, own)
+    for run in "ab":
+        site.end(run, change("first", run))
+    for run, dataset in ("ab", "aa", "ba", "bb"):
+        assert site.running() == [run]
+        site.end(run, change(f"by {run}", dataset))
+    assert (site.state("a"), site.state("b")) == ("SUCCEEDED", "SUCCEEDED")
+
+
+def test_mapped_sub_workflows_take_turns(site):
+    site.publish("inner", writer(), writer("clean"))
+    site.publish("outer", Task("sub", StartWorkflow("inner"), map=[0, 1]))
+    run, order = play(site, "outer", 1), []
+    for text in "abcd":
+        order += site.running()
+        site.end(order[-1], change(text))
+    assert order[0] == order[1] != order[2] == order[3]
+    assert site.warnings(run) == []
