@@ -129,7 +129,7 @@ def test_other_options_work_with_datasets(ground):
     tasks = {
         "fill": {
             "shell": "pwd; echo 1 > data/rows; echo plot > data/plot.txt; echo x > top.txt",
-            "writes": {"shop": "data"}, "cwd": "sub", "files": ["data/plot.txt", "top.txt"],
+            "writes": {"shop@latest": "data"}, "cwd": "sub", "files": ["data/plot.txt", "top.txt"],
         },
         "secret": {
             "shell": 'cat out/data/rows; wc -c < "$F"; ls /var/lib /var/run/ >/dev/null',
@@ -142,7 +142,7 @@ def test_other_options_work_with_datasets(ground):
         "rendered": {"shell": "cat out/data/{{ 'ROWS' | lower }}", **shop},
         "cached": {"shell": "cat out/data/*s sub/note", "cache": True, **shop},
         "each": {"shell": "echo {{ item }} >> log/items", "map": [1, 1], "writes": {"log": "log"}},
-        "count": {"shell": "cat log/items", "reads": {"log": "log"}, "after": "each"},
+        "count": {"shell": "cat log/items", "reads": {"log": "log"}},
         "plain": {"shell": f"test ! -e {WORK_PATH}", "after": "count"},
         "dlt": {"shell": "test -w /var" if os.access("/var", os.W_OK) else "true", **shop},
         "hidden": {"shell": f"test ! -e {ground.data}/token", **shop},
@@ -209,10 +209,10 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
     shop, damage = {"shop": "data"}, "echo bad >> data/rows; touch data/new; "
     tasks = {
         "fill": {"shell": "mkdir x; echo good > x/rows; rmdir data; mv x data", "writes": shop},
+        "reader": {"shell": f"{damage}touch state.json", "reads": shop, "after": "fill"},
         "fails": {"shell": f"{damage}exit 1", **writes},
         "late": {"shell": f"{damage}sleep 600", "timeout": "1s", **writes},
         "unkept": {"shell": f"{damage}echo $T > x", "files": ["x"], **writes},
-        "reader": {"shell": f"{damage}touch state.json", "reads": shop, "after": "fill"},
     }
     for name, (command, _) in REFUSED.items():
         tasks[name] = {"shell": damage + command, "retry": 2, **writes}

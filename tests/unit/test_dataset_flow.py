@@ -11,6 +11,7 @@ from grampus.domain.reruns.selection import UNFINISHED, Selection
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Approve, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.links.commands import CloseLink
 from grampus.ledger.runs.commands import (
     CancelRun,
     DeleteRun,
@@ -134,6 +135,17 @@ def test_a_wait_for_a_task_gets_what_that_task_has_left(site):
     play(site, "w", 1, "raw", "clean")
     play(site, "outer", 1)
     assert site.given(*site.running()) == ["raw"]
+
+
+def test_a_follower_of_a_period_reads_what_all_its_dates_have_left(site):
+    site.publish("w", writer())
+    site.publish("daily", reader(), schedule=Schedule(after=("w",), per="day"))
+    for date in (2, 1, 3):
+        play(site, "w", date, f"up to {date}")
+    run = site.start("daily", 0)
+    assert (site.running(), site.loader.load_run(run).ready) == ([], ())
+    site.do(CloseLink(site.now, run, 0, 2))
+    assert (site.given(run), site.warnings(run)) == (["up to 1"], [])
 
 
 def test_repaired_dates_are_kept_until_their_followers_have_read_them(site):

@@ -199,7 +199,7 @@ def test_a_dynamic_rerun_has_no_data_of_the_calls_that_it_replaces(site, rerun):
         site.do(SubmitPart(site.now, "fit", "steps", 1, b"{}", "fit", 0, site.now, "old", "look.1"))
     drive(site, rerun, ["look", "extend", "look"], first=3 if rerun == "old" else 0)
     runs = register(site, rerun, "look.1")
-    assert {name for run in runs for name in run.datasets} == {"shop@2", "shop@5"}
+    assert {name for run in runs for name in run.datasets} == {"shop@2", "shop@3"}
     assert {name for run in runs for name in run.wrote} == {"shop@2", "shop@3"}
 
 

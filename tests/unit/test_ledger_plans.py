@@ -55,7 +55,7 @@ from tests.world import World
 SMALL = (
     "service", "meta", "workflow", "session", "schedule", "alert_rule", "alert_mute",
     "alert_channel", "pool", "pool_version", "passing", "candidate", "reserved_group", "quota",
-    "service_probation", "gateway", "dataset_writer",
+    "service_probation", "gateway", "dataset_writer", "dataset_hold",
 )  # fmt: skip
 #: Run rarely, on a thread of its own: count all runs and notifications for `/metrics`.
 RARE = (

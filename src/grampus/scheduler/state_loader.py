@@ -24,6 +24,7 @@ from grampus.ledger.runs.airflow_waits import current_task, pool_claims
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
+from grampus.ledger.runs.dataset_flow.inputs import lacks_period
 from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import RunRetried, RunStarted
@@ -388,13 +389,19 @@ class StateLoader:
 
     def _ready(self, tail: str, *args: str) -> tuple[ReadyTask, ...]:
         """Returns the tasks that can start, then the elements of `maps`."""
-        ready, turns = [], Turns(self._db, partial(self._graphs.get, self._db))
+        find_graph = partial(self._graphs.get, self._db)
+        ready, turns = [], Turns(self._db, find_graph)
         for table in ("task_run", "element") if self._has_flows() else ("task_run",):
             rows = self._db.query(_READY.format(table=table) + tail, args)
             for run, index, attempt, due, retrying, workflow, version, priority, paused in rows:
                 graph = self._graphs.get(self._db, workflow, version)
                 assert graph is not None
-                if (paused and not graph.is_looking(index)) or turns.blockers(run, graph, index):
+                if paused and not graph.is_looking(index):
+                    continue
+                if graph.has_datasets and (
+                    turns.blockers(run, graph, index)
+                    or lacks_period(self._db, find_graph, run, graph, index)
+                ):
                     continue
                 task = _ready_task(
                     self._db, graph, run, index, attempt, due, bool(retrying), priority

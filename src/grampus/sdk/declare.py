@@ -406,7 +406,8 @@ def task(
     `task_group`: a name such as "load", or "load.checks" for a group inside another. The console
         folds the tasks of a group into one box, and `--from` selects them all. Default: none.
     `reads`: datasets to read, each with its folder in the working directory, such as
-        {"shop": "data"}. The task gets a private copy of the latest version. Default: none.
+        {"shop": "data"}. The task gets a private copy of what the writers before it left, or of
+        the newest version with "shop@latest". Default: none.
     `writes`: datasets to change, in the same form. Writers take turns. A success adds a version,
         and a failed attempt changes nothing in the folder. Default: none.
     `description`: defaults to the first line of the docstring.

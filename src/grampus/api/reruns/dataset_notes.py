@@ -36,7 +36,7 @@ class VersionNotes:
         """Adds the tasks of a run or sub-run."""
         db, graph = queries.database, rerun.graph
         steps = plan.steps if graph.is_dynamic else [plan.steps[i] for i in graph.rules.order()]
-        renewed = {step.earlier for step in steps if step.action == "run"}
+        renewed = {x.earlier for x in steps if x.action == "run" and x.earlier is not None}
         trial = trial_of(db, rerun.source)
         for step in steps:
             index = graph.index.get(step.name.partition(".")[0])

@@ -11,7 +11,7 @@ from grampus.domain.training.gangs import member_address, member_index
 from grampus.domain.workflow import Task
 from grampus.ledger.bookings.commands import Placed, StartBooked
 from grampus.ledger.runs.apply.attempts import Room, check_run, check_worker, start_attempt
-from grampus.ledger.runs.apply.datasets.attempts import check_writers
+from grampus.ledger.runs.apply.datasets.attempts import check_starts
 from grampus.ledger.runs.apply.pool_places import take_places
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, table_of
@@ -45,7 +45,7 @@ def start_booked(tx: RunTransaction, command: StartBooked) -> list[int] | Refusa
         rooms.append(room)
     if why := _refuse_members(task, command.members, restart):
         return Refusal("no-slot", why)
-    if refusal := check_writers(tx, command.run, graph, [command.index]):
+    if refusal := check_starts(tx, command.run, graph, [command.index]):
         return refusal
     if task.claims and (refusal := take_places(tx, task.claims)):
         return refusal

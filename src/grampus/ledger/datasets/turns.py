@@ -7,6 +7,7 @@ queue, and another `TaskReady` puts it back.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TypeGuard
 
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.run import RunState, TaskState
@@ -59,11 +60,7 @@ WHERE s.run = ? AND r.state IN ('RUNNING', 'PAUSED', 'CANCELLING') ORDER BY s.id
 
 
 def pass_turns(tx: RunTransaction, events: list[object]) -> None:
-    observed = [
-        event
-        for event in events
-        if isinstance(event, Event) and (type(event) in _PROGRESS or getattr(event, "datasets", ()))
-    ]
+    observed = list(filter(_concerns_turns, events))
     changed = set[str]()
     for event in observed:
         if isinstance(event, AttemptStarted):
@@ -90,6 +87,12 @@ def pass_turns(tx: RunTransaction, events: list[object]) -> None:
         own = (each.writes for each in _read(tx, run)[1].usages.values())
         if not all(map(changed.isdisjoint, (*own, *turns.repeated_by(run).values()))):
             _update_queue(tx, at, turns, run)
+
+
+def _concerns_turns(event: object) -> TypeGuard[Event]:
+    if isinstance(event, (AttemptStarted, TaskReady)):
+        return bool(event.datasets)
+    return type(event) in _PROGRESS
 
 
 def _read(tx: RunTransaction, run: str) -> tuple[RunRow, Graph]:
@@ -171,18 +174,25 @@ def _is_work(tx: RunTransaction, row: RunRow, graph: Graph, index: int) -> bool:
 
 
 def _update_queue(tx: RunTransaction, at: int, turns: Turns, run: str) -> None:
-    """Holds back the writers that have to wait, and queues the others."""
+    """Holds back the writers that have to wait, and queues the other tasks with datasets."""
     (row, graph), held = _read(tx, run), []
     for index, state, attempt, due, reason in tx.db.query(_READY, (run,)):
         if turns.blockers(run, graph, index):
             held.append(index)
-        elif graph.task(index).writes:
+        elif graph.datasets_of(index):
             emit_ready(
                 tx, at, row, graph, index, attempt + 1, due, TaskState(state), reason, again=True,
                 keep=False,
             )  # fmt: skip
     if held:
         tx.emit(TurnAwaited, at=at, keep=False, run=run, indexes=tuple(held))
+
+
+def queue_after_period(tx: RunTransaction, at: int, run: str) -> None:
+    """Announces the tasks that `lacks_period` has kept from starting."""
+    if tx.version >= DATASET_FLOW_VERSION and read_run(tx, run) is not None:
+        for row, _ in _family(tx, run):
+            _update_queue(tx, at, Turns(tx.db, tx.find_graph), row.id)
 
 
 TURNS = Subject(DATASET_FLOW_VERSION, wraps=[on_events(pass_turns)])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.datasets.turns import queue_after_period
 from grampus.ledger.links.commands import (
     AcceptDates,
     CloseLink,
@@ -103,6 +104,7 @@ def close_link(tx: RunTransaction, command: CloseLink) -> None:
         (command.first, command.last, command.run),
     )
     _keep_if_newest(tx, command.run)
+    queue_after_period(tx, command.at, command.run)
 
 
 def _keep_if_newest(tx: RunTransaction, run: str) -> None:

@@ -9,9 +9,9 @@ from functools import cached_property
 
 from grampus.domain.airflow.tasks import limit_claims, mapped_group_of, run_claim
 from grampus.domain.datasets.options import latest_of, with_plain_names
-from grampus.domain.datasets.order import Usage, find_ancestors
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
+from grampus.domain.flow.dataset_order import Usage, find_ancestors
 from grampus.domain.flow.elements import (
     FIRST_ELEMENT,
     MAX_ELEMENTS,

@@ -113,7 +113,7 @@ def start_attempts(tx: RunTransaction, command: StartAttempts) -> list[int] | Re
     if graph.booked and any(task_index(index) in graph.booked for index, _ in command.tasks):
         return Refusal("not-due", f"{command.run}: a booked task needs a booking")
     if graph.has_datasets and (
-        refusal := datasets.check_writers(tx, row.id, graph, (index for index, _ in command.tasks))
+        refusal := datasets.check_starts(tx, row.id, graph, (index for index, _ in command.tasks))
     ):
         return refusal
     claims = [

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.flow.elements import task_index
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, ancestors_in_run
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph, ancestors_in_run, read_ordering
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
@@ -66,6 +66,15 @@ def read_levels(db: Database, find_graph: FindGraph, run: str, index: int) -> li
     return levels
 
 
+def lacks_period(db: Database, find_graph: FindGraph, run: str, graph: Graph, index: int) -> bool:
+    """Returns True if a task with datasets can't start yet, because the leader has yet to compute
+    which dates its run follows."""
+    if not graph.datasets_of(index) or read_ordering(db, graph, run) is None:
+        return False
+    top = read_levels(db, find_graph, run, index)[-1].run
+    return db.one("SELECT 1 FROM run_link WHERE run = ? AND open != ''", (top,)) is not None
+
+
 class Inputs:
     """What comes before one task: in its run, in its parents, and in the dates that they use."""
 
@@ -109,13 +118,11 @@ class Inputs:
 
     def _of_dates(self) -> Iterator[Input]:
         links = self._db.query(
-            "SELECT via, used, first, last, open FROM run_link WHERE run = ?"
-            " ORDER BY via, used, first",
+            "SELECT via, used, first, last FROM run_link WHERE run = ? ORDER BY via, used, first",
             (self.top.run,),
         )
-        for via, used, first, last, is_open in links:
-            # Until the leader has computed a period, only its end is known.
-            rows = self._db.query(_OF_DATES, (used, 0 if is_open else first, last))
+        for via, used, first, last in links:
+            rows = self._db.query(_OF_DATES, (used, first, last))
             if not rows or not self._follows(via):
                 continue
             is_own = used.partition("/")[0] == self.workflow

@@ -12,7 +12,7 @@ from functools import cached_property, lru_cache
 
 import msgspec
 
-from grampus.domain.datasets.order import Usage, find_ancestors, find_orders
+from grampus.domain.flow.dataset_order import Usage, find_ancestors, find_orders
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.apply_versions import DATASET_FLOW_VERSION

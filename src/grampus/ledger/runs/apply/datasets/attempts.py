@@ -18,7 +18,7 @@ from grampus.ledger.runs.apply.datasets.versions import Source, add_version, for
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
-from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
+from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.selection import choose
 from grampus.ledger.runs.dataset_flow.turns import Turns
@@ -38,13 +38,15 @@ _CHANGE = msgspec.msgpack.Decoder(Change)
 _CURRENT = "run = ? AND idx = ? AND name = ? AND wrote IS NULL"
 
 
-def check_writers(
+def check_starts(
     tx: RunTransaction, run: str, graph: Graph, indexes: Iterable[int]
 ) -> Refusal | None:
-    """Refuses attempts that start together, unless each would be the only writer."""
+    """Refuses attempts that start together, unless each can have its datasets now."""
     names, turns = list[str](), Turns(tx.db, tx.find_graph)
     for index in indexes:
         names += sorted(graph.task(index).writes)
+        if lacks_period(tx.db, tx.find_graph, run, graph, index):
+            return Refusal("not-due", f"the dates that run {run} follows aren't known yet")
         if holds := turns.blockers(run, graph, index):
             return Refusal("no-place", f"it is another run's turn at dataset {holds[0].name}")
     trial = trial_of(tx.db, run) if names else ""
