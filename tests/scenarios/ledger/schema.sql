@@ -263,8 +263,21 @@ CREATE TABLE dataset_blob (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_blob_by_hash ON dataset_blob (hash);
 
+CREATE TABLE dataset_hold (
+    name TEXT NOT NULL, trial TEXT NOT NULL, run TEXT NOT NULL, PRIMARY KEY (name, trial, run)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_hold_by_run ON dataset_hold (run);
+
+CREATE TABLE dataset_left (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, trial TEXT NOT NULL,
+    version INTEGER NOT NULL, base_trial TEXT NOT NULL, base INTEGER NOT NULL, top TEXT NOT NULL,
+    PRIMARY KEY (run, idx, name)
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE dataset_released (hash TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_released_by_time ON dataset_released (at);
+
+CREATE TABLE dataset_run (run TEXT PRIMARY KEY, usages BLOB NOT NULL) STRICT;
 
 CREATE TABLE dataset_use (
     run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, trial TEXT NOT NULL,
@@ -273,6 +286,11 @@ CREATE TABLE dataset_use (
     PRIMARY KEY (run, idx, name, trial, version)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_use_by_version ON dataset_use (name, trial, version);
+
+CREATE TABLE dataset_user (
+    run TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (run, name)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_user_by_name ON dataset_user (name);
 
 CREATE TABLE dataset_version (
     name TEXT NOT NULL, trial TEXT NOT NULL, version INTEGER NOT NULL, base INTEGER NOT NULL,
@@ -283,6 +301,13 @@ CREATE TABLE dataset_version (
     data BLOB,
     PRIMARY KEY (name, trial, version)
 ) STRICT, WITHOUT ROWID;
+
+CREATE TABLE dataset_write (
+    name TEXT NOT NULL, version INTEGER NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL,
+    top TEXT NOT NULL, run TEXT NOT NULL, repair TEXT NOT NULL,
+    PRIMARY KEY (name, version)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_write_by_workflow ON dataset_write (name, workflow, version);
 
 CREATE TABLE dataset_writer (
     name TEXT NOT NULL, trial TEXT NOT NULL, session INTEGER NOT NULL, n INTEGER NOT NULL,
@@ -863,6 +888,14 @@ CREATE TABLE tick_link (
 CREATE INDEX tick_link_of_range ON tick_link (used, last, stale) WHERE last > first;
 CREATE INDEX tick_link_of_tick ON tick_link (used, first, last, stale) WHERE last = first;
 CREATE INDEX tick_link_stale ON tick_link (schedule, tick, last) WHERE stale > 0;
+
+CREATE TABLE tick_version (
+    used TEXT NOT NULL, date INTEGER NOT NULL, schedule TEXT NOT NULL, name TEXT NOT NULL,
+    version INTEGER NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL, top TEXT NOT NULL,
+    is_late INTEGER NOT NULL,
+    PRIMARY KEY (used, date, schedule, name, workflow)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX tick_version_by_version ON tick_version (name, version);
 
 CREATE TABLE topic_event (
     revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
