@@ -18,7 +18,8 @@ from functools import partial
 from typing import NamedTuple
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
-from grampus.domain.datasets.options import DATASET_OPTIONS, latest_of
+from grampus.domain.datasets.latest import latest_of
+from grampus.domain.datasets.options import DATASET_OPTIONS
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project

@@ -12,7 +12,8 @@ from grampus.api.definitions.code import Code, read_code
 from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
 from grampus.datasets.index import Index
 from grampus.domain.access.reservations import refuse_dataset
-from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of, written_by
+from grampus.domain.datasets.latest import written_by
+from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.flow.dataset_order import find_early_readers
 from grampus.domain.workflow import Workflow

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.access.visible import Visible
-from grampus.domain.datasets.options import written_by
+from grampus.domain.datasets.latest import written_by
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.workflow import StartWorkflow, Task

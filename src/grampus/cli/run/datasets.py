@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from grampus.cli.output import note, print_table
-from grampus.domain.datasets.options import written_by
+from grampus.domain.datasets.latest import written_by
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import DatasetUse, Run

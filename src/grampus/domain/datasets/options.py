@@ -8,11 +8,10 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from grampus.domain.datasets.latest import LATEST
 from grampus.domain.workflow import Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
-#: After a name, it asks for the newest version, whatever the tasks before it have written.
-LATEST = "@latest"
 
 
 class DatasetUse(NamedTuple):
@@ -31,27 +30,6 @@ def uses_of(task: Task) -> Iterator[DatasetUse]:
     for option in DATASET_OPTIONS:
         for dataset, folder in getattr(task, option).items():
             yield DatasetUse(option, dataset.removesuffix(LATEST), folder)
-
-
-def latest_of(task: Task) -> set[str]:
-    """Returns the datasets that a task names as `NAME@latest`."""
-    names = *task.reads, *task.writes
-    return {name.removesuffix(LATEST) for name in names if name.endswith(LATEST)}
-
-
-def written_by(task: Task) -> list[str]:
-    return [name.removesuffix(LATEST) for name in task.writes]
-
-
-def with_plain_names(task: Task) -> Task:
-    """Removes `@latest`, which only matters for selecting a version."""
-    if not latest_of(task):
-        return task
-    reads, writes = (
-        {name.removesuffix(LATEST): folder for name, folder in given.items()}
-        for given in (task.reads, task.writes)
-    )
-    return replace(task, reads=reads, writes=writes)
 
 
 def has_datasets(workflow: Workflow) -> bool:

@@ -7,13 +7,8 @@ from collections.abc import Container, Iterator
 from itertools import combinations
 from pathlib import PurePosixPath
 
-from grampus.domain.datasets.options import (
-    DATASET_OPTIONS,
-    DatasetUse,
-    bundle_path,
-    uses_of,
-    written_by,
-)
+from grampus.domain.datasets.latest import written_by
+from grampus.domain.datasets.options import DATASET_OPTIONS, DatasetUse, bundle_path, uses_of
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS
 from grampus.domain.task_options import is_set

@@ -8,7 +8,7 @@ from copy import copy
 from functools import cached_property
 
 from grampus.domain.airflow.tasks import limit_claims, mapped_group_of, run_claim
-from grampus.domain.datasets.options import latest_of, with_plain_names
+from grampus.domain.datasets.latest import latest_of, with_plain_names
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.flow.dataset_order import Usage, find_ancestors
