@@ -20,10 +20,18 @@ from grampus.ledger.ledger import Ledger
 from grampus.server.bootstrap.founding import Survivor, inspect_survivor, recover
 from grampus.storage.generation import Generation
 from grampus.storage.wal.log import DurableLog
-from grampus.storage.wal.record import RECORD_HEAD_BYTES, SECTOR_BYTES, Kind, LogCorrupt, scan
+from grampus.storage.wal.record import (
+    HEADER_BYTES,
+    RECORD_HEAD_BYTES,
+    SECTOR_BYTES,
+    Kind,
+    LogCorrupt,
+    scan,
+)
 from grampus.storage.wal.segment import Segment
 from grampus.testing.cluster.server import SimServer
 from grampus.testing.cluster.simulation import SimCluster
+from grampus.testing.world.file_damage import harm_file
 from tests.simulation.cluster_ground import puts, roles, three
 
 pytestmark = pytest.mark.raft
@@ -125,6 +133,16 @@ def test_an_entry_that_rots_is_noticed_after_a_pause(tmp_path: Path) -> None:
         cluster.kill(follower.machine.member.id)
         with pytest.raises(LogCorrupt, match="in durable data"):
             rot(follower.machine.folder, Kind.ENTRY)
+
+
+def test_a_log_that_has_lost_all_its_records_is_noticed(tmp_path: Path) -> None:
+    with three(tmp_path) as cluster:
+        _, follower, _ = roles(cluster)
+        cluster.kill(follower.machine.member.id)
+        log = Generation.current(follower.machine.folder).log
+        harm_file(max(log.glob("*.log")), "truncate", HEADER_BYTES)
+        with pytest.raises(LogCorrupt, match="lost its end"):
+            DurableLog.open(log)
 
 
 def image(server: SimServer, tmp_path: Path) -> Callable[[SimCluster], None]:

@@ -95,7 +95,7 @@ def puts_a_snapshot_beside_the_old_wal(patch: Patch) -> None:
     ) -> None:
         present = Generation(generation.folder, generation.number - 1)
         os.replace(ledger, present.ledger / snapshots.LEDGER_FILE)
-        for file in present.log.glob("*.log"):
+        for file in present.log.iterdir():
             file.unlink()
         DurableLog.create(present.log, base, hard, disk=disk)
 

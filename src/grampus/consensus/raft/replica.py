@@ -143,6 +143,7 @@ class RaftReplica:
                     generation.log,
                     segment_size=retention.segment_bytes,
                     disk=disk,
+                    marks_end=True,
                 ),
             )
             await loop.run_in_executor(threads[0], receiver.clear)

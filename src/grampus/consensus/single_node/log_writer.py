@@ -137,7 +137,7 @@ class LogWriter:
         durable_log: DurableLog | None = None
         failure: BaseException | None = None
         try:
-            durable_log = DurableLog.open(self._folder)
+            durable_log = DurableLog.open(self._folder, marks_end=True)
             self._replay(durable_log)
             while (part := self._next_part(durable_log)) is not None:
                 current = self._collect_batch(part)

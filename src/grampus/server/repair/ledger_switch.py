@@ -9,6 +9,7 @@ from pathlib import Path
 from grampus.consensus.raft.snapshots import SnapshotInstalled, move_ledger
 from grampus.server.repair.files import link_or_copy
 from grampus.storage.generation import Generation
+from grampus.storage.wal import end_mark
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
 
@@ -36,6 +37,8 @@ class LedgerReady(SnapshotInstalled):
         for segment in sorted(old.log.glob("*.log")):
             link_or_copy(segment, new.log / segment.name)
             disk.sync_file(new.log / segment.name)
+        if (mark := old.log / end_mark.FILE).exists():
+            link_or_copy(mark, new.log / mark.name)
         new.make_current(disk)
 
     def _log_continues(self, disk: Disk) -> bool:

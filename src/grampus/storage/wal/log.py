@@ -15,6 +15,7 @@ from pathlib import Path
 from grampus.storage.sqlite import StorageFailed
 from grampus.storage.sqlite.errors import AFTER_DAMAGE, storage_failed
 from grampus.storage.wal.disk import Disk
+from grampus.storage.wal.end_mark import EndMark
 from grampus.storage.wal.record import (
     HEADER_BYTES,
     RECORD_HEAD_BYTES,
@@ -54,18 +55,27 @@ class DurableLog:
         #: known.
         self._witnessed_vote: tuple[int, int] | None = None
         self._failure: StorageFailed | None = None
+        self._end_mark: EndMark | None = None
 
     @classmethod
     def open(
-        cls, folder: Path, *, segment_size: int = SEGMENT_SIZE, disk: Disk | None = None
+        cls,
+        folder: Path,
+        *,
+        segment_size: int = SEGMENT_SIZE,
+        disk: Disk | None = None,
+        marks_end: bool = False,
     ) -> DurableLog:
         """Reads and checks all segments, or makes the first one in an empty folder.
 
         Removes an incomplete write at the end. Raises StorageFailed, or LogCorrupt if durable data
-        is damaged or missing."""
+        is damaged or missing. A caller that acknowledges its appends sets `marks_end`."""
         log = cls(disk or Disk(), folder, segment_size)
         try:
             log._load()
+            if marks_end:
+                log._end_mark = EndMark(folder)
+                log._mark_end()
         except BaseException:
             log._close_files()
             raise
@@ -244,6 +254,12 @@ class DurableLog:
                 self._last_term = term
         self._hard = hard or self._hard
         self._has_witness = False
+        self._mark_end()
+
+    def _mark_end(self) -> None:
+        if self._end_mark is not None:
+            newest = self._segments[-1]
+            self._end_mark.write(newest.header.number, newest.end)
 
     def write_witness(self) -> None:
         """Writes a witness, a record which proves that everything before it was durable, unless the
@@ -331,6 +347,8 @@ class DurableLog:
     def _close_files(self) -> None:
         for segment in self._segments:
             segment.close()
+        if self._end_mark is not None:
+            self._end_mark.close()
 
     def _path(self, number: int) -> Path:
         return self._folder / f"{number:016d}.log"

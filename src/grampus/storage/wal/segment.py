@@ -12,6 +12,7 @@ from pathlib import Path
 
 from grampus.storage.sqlite.errors import AFTER_DAMAGE, storage_failed
 from grampus.storage.wal.disk import Disk
+from grampus.storage.wal.end_mark import read_marked_end
 from grampus.storage.wal.record import (
     HEADER_BYTES,
     RECORD_HEAD_BYTES,
@@ -84,11 +85,12 @@ class Segment:
         None for the newest one.
 
         Raises StorageFailed, or LogCorrupt if durable bytes are damaged."""
+        marked = read_marked_end(path.parent, int(path.stem))
         try:
             data = path.read_bytes()
         except OSError as error:
             raise storage_failed("read", path, error) from error
-        header, records, end = read_records(path, data, until)
+        header, records, end = read_records(path, data, until, marked)
         segment = cls(disk, path, disk.open(path), header, end, len(data))
         segment.has_successor = data[_HAS_SUCCESSOR_AT:HEADER_BYTES] == HAS_SUCCESSOR
         if until is None:
@@ -170,8 +172,10 @@ class Segment:
             self._disk.close(fd)
 
 
-def read_records(path: Path, data: bytes, until: int | None) -> tuple[Header, list[Record], int]:
-    """Returns the header, the records and their end. See `Segment.load`."""
+def read_records(
+    path: Path, data: bytes, until: int | None, marked: int
+) -> tuple[Header, list[Record], int]:
+    """Returns the header, the records and their end, at least `marked`. See `Segment.load`."""
     try:
         header = Header.decode(data)
         records = list(scan(data, header.number))
@@ -190,5 +194,10 @@ def read_records(path: Path, data: bytes, until: int | None) -> tuple[Header, li
         raise LogCorrupt(
             f"log segment {path} is damaged at byte {end}, in durable data, as byte {seen}"
             f" proves: nothing was changed; {AFTER_DAMAGE}"
+        )
+    if end < marked:
+        raise LogCorrupt(
+            f"log segment {path} has lost its end, from byte {end} to {marked}: nothing was"
+            f" changed; {AFTER_DAMAGE}"
         )
     return header, records, end

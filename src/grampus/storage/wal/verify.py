@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from grampus.storage.sqlite.damage_reports import report
+from grampus.storage.wal.end_mark import read_marked_end
 from grampus.storage.wal.record import LogCorrupt
 from grampus.storage.wal.segment import Segment, read_records
 
@@ -17,7 +18,8 @@ def verify_segment(path: Path) -> None:
         try:
             following = path.with_stem(f"{int(path.stem) + 1:016d}")
             until = Segment.read_header(following).previous_end if following.exists() else None
-            read_records(path, path.read_bytes(), until)
+            marked = read_marked_end(path.parent, int(path.stem))  # First, because both grow.
+            read_records(path, path.read_bytes(), until, marked)
         except FileNotFoundError:
             return
         except LogCorrupt as error:
