@@ -1,6 +1,9 @@
 """Damage to a SQLite file is an error at the read, wherever it is."""
 
+import _sqlite3
 import pickle
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
@@ -133,3 +136,19 @@ def test_a_copy_that_is_larger_than_the_cache_has_all_its_checksums(path, had):
     with reader_of(path.with_name("copy.db")) as copy:
         assert copy.has_checksums
         copy.check()
+
+
+WITHOUT_EXTENSIONS = """
+import sqlite3
+from unittest.mock import Mock, patch
+from grampus.experiments.checksums import load_extension
+
+with patch("sqlite3.connect", return_value=Mock(["close"])):
+    assert load_extension()
+sqlite3.connect(":memory:").execute("SELECT verify_checksum(x'00')")
+"""
+
+
+@pytest.mark.skipif(not hasattr(_sqlite3, "__file__"), reason="SQLite is built into this Python")
+def test_a_python_that_cannot_load_extensions_gets_checksums_from_its_library():
+    subprocess.run([sys.executable, "-c", WITHOUT_EXTENSIONS], check=True)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import _sqlite3
 import ctypes
 import logging
+import os
 import sqlite3
 import struct
 from collections.abc import Iterator
@@ -38,9 +39,29 @@ def load_extension() -> bool:
             sql.enable_load_extension(True)
             sql.load_extension(EXTENSION)
     except (AttributeError, sqlite3.OperationalError) as error:
-        log.info("this Python can't give the copy of the experiments checksums: %s", error)
+        if _load_through_library():
+            return True
+        log.warning("this Python can't give the copy of the experiments checksums: %s", error)
         return False
     return True
+
+
+def _library() -> ctypes.CDLL:
+    return ctypes.CDLL(getattr(_sqlite3, "__file__", None))
+
+
+def _load_through_library() -> bool:
+    """By default, Python is built without the method, although its SQLite has the function."""
+    library, handle = _library(), c_void_p()
+    if not hasattr(library, "sqlite3_load_extension"):
+        return False
+    failure = (
+        library.sqlite3_open(b":memory:", ctypes.byref(handle))
+        or library.sqlite3_enable_load_extension(handle, 1)
+        or library.sqlite3_load_extension(handle, os.fsencode(EXTENSION), None, None)
+    )
+    library.sqlite3_close(handle)
+    return not failure
 
 
 def has_checksums(path: Path) -> bool:
@@ -65,7 +86,7 @@ def create_empty(path: Path) -> None:
 def connect(path: Path, factory: type[sqlite3.Connection]) -> sqlite3.Connection:
     """Opens the file in WAL mode. If this Python hides SQLite's functions, reads get only the
     checks of cksumvfs, without those of `checked_reads`."""
-    library = ctypes.CDLL(getattr(_sqlite3, "__file__", None))
+    library = _library()
     with _new_handles(library) as handles:
         sql = sqlite3.connect(path, isolation_level=None, factory=factory)
     sql.executescript("PRAGMA journal_mode = WAL; PRAGMA user_version")
