@@ -14,6 +14,7 @@ from grampus.errors import FolderError
 from grampus.storage.generation import Generation
 from grampus.storage.sqlite.damage_reports import receiving
 from grampus.storage.sqlite.errors import Damaged, FolderDamaged
+from grampus.storage.sqlite.open_files import OpenFiles
 from grampus.system.side_work import contained
 
 #: Seconds between two looks at the folder.
@@ -35,12 +36,15 @@ async def watch_folder(
     generation: Generation, check_keys: Callable[[], None] = lambda: None
 ) -> NoReturn:
     """Raises Damaged. Open files keep working after their deletion, so nothing else notices it."""
+    ledger = OpenFiles(generation.ledger / LEDGER_FILE)
 
     def check() -> None:
         check_folder(generation.folder)
         check_keys()
-        require(generation.ledger / LEDGER_FILE, Damaged)
+        ledger.check()
+        ledger.pin_index()
 
+    ledger.check()
     while True:
         await asyncio.sleep(INTERVAL_S)
         with contained("watching the data folder", (Damaged,)):
