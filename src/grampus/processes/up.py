@@ -73,6 +73,7 @@ from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.standalone_listing import StandaloneListing
 from grampus.server.repair.ledger_care import read_facts
+from grampus.server.repair.secret_sums import check_secrets
 from grampus.server.repair.single_node import open_ledger, without_other_copy
 from grampus.server.repair.watch import stop_at_report, watch_folder
 from grampus.server.upkeep.service import Upkeep
@@ -153,6 +154,8 @@ class StandaloneNode:
         self._keys = keys
         self._version: Callable[[], int] = lambda: ledger.apply_version
         self._blobs = LocalBlobStore(config.data / "blobs")
+        secret_files = ("token", SEED_FILE, WORKER_CREDENTIAL)
+        check_secrets(config.data, secret_files)
         # Shown by the worker of this node, and by workers that join with a copy of the file.
         self._credential = read_or_create_secret(config.data / WORKER_CREDENTIAL)
         renewals = read_renewals(connections.loop_reader)
@@ -164,6 +167,7 @@ class StandaloneNode:
         self._token = follow_node_token(tokens.derive, renewals, replica)
         # The first token is not written again: its file may be mounted read-only.
         keep_stored(self._token, partial(write_token_file, config.data, unless=stored))
+        keep_stored(self._token, lambda _: check_secrets(config.data, secret_files))
         history = folder.identity.bucket_folder(ledger.history or folder.identity.history)
         hide_data = keep_data_hidden(config, connections.loop_reader, replica, history)
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
