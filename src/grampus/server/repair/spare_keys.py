@@ -56,8 +56,12 @@ class SpareKeys:
     def __init__(self, data: Path) -> None:
         self._data = data
         self.spare = read_record(data / SPARE_FILE, Spare)
+        if (spare := self.spare) is None:
+            return
         with suppress(FolderError, OSError):
-            if self.spare and self.spare.identity.history != read_folder_identity(data).history:
+            found = read_folder_identity(data)
+            is_rejoining = spare.successor is not None and spare.successor.node == found.node
+            if spare.identity.history != found.history and not is_rejoining:
                 self.spare = None  # An earlier release has recovered the cluster here.
 
     def remember(self, identity: Identity, me: Member) -> None:
