@@ -156,7 +156,7 @@ def test_a_folder_of_a_newer_version_or_in_use_is_refused_in_one_line(ground: Gr
         assert re.search(r"^error: .* is in use by process \d+$", said, re.M)
         busy.kill()
     toml = ground.data / "node.toml"
-    toml.write_text(toml.read_text().replace("format = 1", "format = 2"))
+    toml.write_text(toml.read_text().replace("format = 2", "format = 3"))
     node = ground.start()
     code, said = node.ended()
     node.kill()

@@ -1,27 +1,34 @@
 """The parts of a repair that need no cluster."""
 
 import asyncio
+import os
 import shutil
 from contextlib import closing
-from unittest.mock import patch
+from functools import partial
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
 from grampus.clock import SystemClock
 from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
+from grampus.errors import FolderError
 from grampus.ledger import versions
 from grampus.ledger.apply_versions import CHECKSUM_VERSION
 from grampus.ledger.ledger import Ledger
+from grampus.processes.folder_guard import FolderGuard
 from grampus.protocol import LogPart, NamedLogPart, ReadLogCopy
 from grampus.rpc.tls_folder import TlsFolder
+from grampus.server.bootstrap.founding import raft_id
+from grampus.server.bootstrap.rejoining import Rejoin
 from grampus.server.repair import files
 from grampus.server.repair.ledger_care import LedgerCare, LedgerFacts
+from grampus.server.repair.secret_sums import check_secrets
 from grampus.server.repair.single_node import open_ledger
 from grampus.server.repair.spare_keys import KeyDamaged, SpareKeys
 from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.storage.damage_notes import read_damage
-from grampus.storage.data_folder import DataFolder
+from grampus.storage.data_folder import DataFolder, is_bound_to, read_folder_identity
 from grampus.storage.generation import Generation
 from grampus.storage.sqlite import Database, StorageFailed
 from grampus.storage.sqlite.errors import Damaged, FolderDamaged
@@ -145,3 +152,62 @@ def test_damaged_output_is_dropped_instead_of_shown(tmp_path):
 
     asyncio.run(scenario())
     assert [note.is_repaired for note in read_damage(tmp_path)] == [True]
+
+
+@pytest.mark.parametrize("node", ["new", "migrated", "server"])
+def test_earlier_releases_are_kept_from_a_ledger_with_checksums(folder, node):
+    path, identity = folder.ledger / "ledger.db", folder.path / "node.toml"
+    care, generation = LedgerCare(folder.path, Disk()), Generation(folder.path, 0)
+    care.open(generation, Ledger).close()
+    assert "format = 1" in identity.read_text()
+    if node != "migrated":
+        path.unlink()
+    make = partial(Ledger, checksums=True)
+    with closing(care.open(generation, make)) if node == "server" else opened(folder):
+        assert "format = 2" in identity.read_text()
+    assert is_bound_to(folder.path, read_folder_identity(folder.path))
+
+
+@pytest.mark.parametrize("harm", HARMS)
+def test_a_damaged_token_is_refused_and_an_edited_one_is_not(tmp_path, harm):
+    for time, text in enumerate(("the first token", "the user's own")):
+        (tmp_path / "token").write_text(text)
+        os.utime(tmp_path / "token", (time, time))
+        check_secrets(tmp_path, ["token", "absent"])
+        harm_file(tmp_path / "token", harm, 1)
+        for _ in range(2):
+            with pytest.raises(FolderError, match="token is damaged"):
+                check_secrets(tmp_path, ["token"])
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        "server.bootstrap.rejoining.ask_server",
+        "storage.data_folder._settle",
+        "storage.data_folder._begin_log",
+        "storage.data_folder._check_log",
+        "server.bootstrap.rejoining.write_initial_members",
+        "server.bootstrap.rejoining.forget_stamps",
+        "storage.wal.disk.Disk.remove",
+    ],
+)
+def test_a_killed_rejoin_continues_with_the_same_id(folder, step, monkeypatch):
+    data, me = folder.path, Member(1, "a", "h", 1, 2)
+    members = Members(servers=(me, Member(2, "b", "h", 3, 4)))
+    facts = LedgerFacts(0, 1, members, "the ledger's history", 0, CHECKSUM_VERSION)
+    TlsFolder(data).found(folder.cluster, "a", [], SystemClock().now())
+    (keys := SpareKeys(data)).remember(folder.identity, me)
+    folder.close()
+    ask = AsyncMock(return_value=Mock(members=members.encode()))
+    monkeypatch.setattr("grampus.server.bootstrap.rejoining.ask_server", ask)
+    with patch(f"grampus.{step}", side_effect=MemoryError), pytest.raises(MemoryError):
+        asyncio.run(Rejoin(data, keys.spare, facts, LogCorrupt("its log is lost")).run())
+    guard = FolderGuard(Mock(data=data))
+    with pytest.raises(FolderDamaged, match="its log is lost") as raised:
+        guard.check_keys()
+    assert asyncio.run(guard.rejoin_after(raised.value))
+    FolderGuard(Mock(data=data)).check_keys()
+    with DataFolder.open(data, machine="m", entropy=bytes(30)) as renewed:
+        assert renewed.identity.node != folder.identity.node
+        assert {x.args[2].me.id for x in ask.call_args_list} == {raft_id(renewed.identity.node)}

@@ -133,7 +133,7 @@ def test_a_newer_format_is_refused(tmp_path: Path) -> None:
     path = found(tmp_path / "d")
     file = path / "node.toml"
     file.write_text(file.read_text().replace("format = 1", f"format = {FORMAT_VERSION + 1}"))
-    with pytest.raises(FolderError, match=r"has format 2, this Grampus knows 1"):
+    with pytest.raises(FolderError, match=r"has format 3, this Grampus knows 2"):
         take(path)
 
 

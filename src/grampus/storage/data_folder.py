@@ -31,7 +31,9 @@ from grampus.storage.wal.log import DurableLog
 log = logging.getLogger("grampus.storage")
 
 #: Increased when an older Grampus could misread the folder.
-FORMAT_VERSION = 1
+FORMAT_VERSION = 2
+#: The format of a folder until its ledger has checksums.
+_FIRST_FORMAT = 1
 #: Random bytes that `open` needs for the ids of a new folder.
 ENTROPY = 30
 _LOG = "log"
@@ -78,7 +80,7 @@ class Identity(Struct, frozen=True):
     def toml(self) -> str:
         return (
             "# The identity of this node, made by Grampus. A copy is not this node.\n"
-            f"format = {FORMAT_VERSION}\n"
+            f"format = {_FIRST_FORMAT}\n"
             f'cluster = "{self.cluster}"\nhistory = "{self.history}"\nnode = "{self.node}"\n'
             f"checksum = {self.checksum}\n"
             f'machine = "{self.machine}"\nplace = "{self.place}"\n'
@@ -194,6 +196,17 @@ def read_node_id(path: Path) -> str:
 def read_folder_identity(path: Path) -> Identity:
     """Raises FolderError and OSError."""
     return _read(path / _IDENTITY)
+
+
+def raise_format(path: Path) -> None:
+    """Keeps releases without checksums from opening the ledger. They would refuse it too, but move
+    its WAL into the file when they close it, and those pages would count as damaged."""
+    old, new = (b"\nformat = %d\n" % each for each in (_FIRST_FORMAT, FORMAT_VERSION))
+    file = path / _IDENTITY
+    if file.exists() and (at := file.read_bytes().find(old)) >= 0:
+        with file.open("r+b") as opened:  # In place, because its inode identifies the folder.
+            os.pwrite(opened.fileno(), new, at)
+            os.fsync(opened.fileno())
 
 
 def is_bound_to(path: Path, identity: Identity) -> bool:

@@ -23,6 +23,7 @@ from grampus.ledger.apply_versions import CHECKSUM_VERSION
 from grampus.ledger.ledger import Ledger
 from grampus.server.repair.files import FACTS_FILE, begin_repair, read_record, write_record
 from grampus.storage.damage_notes import read_damage, record_damage, record_repair
+from grampus.storage.data_folder import raise_format
 from grampus.storage.generation import Generation
 from grampus.storage.sqlite.database import damaged
 from grampus.storage.sqlite.errors import Damaged, without_advice
@@ -84,6 +85,8 @@ class LedgerCare:
         """Raises Damaged, Diverged, and the other errors of `Ledger`."""
         ledger = make(path := ledger_file(generation))
         try:
+            if ledger.database.has_checksums:
+                raise_format(self._folder)
             check_after_damage(self._folder, path, ledger)
             if ledger.members:
                 self._describe = describe = partial(

@@ -20,7 +20,9 @@ from grampus.scheduler.version_upgrade import VersionUpgrade
 from grampus.server.backups.advice import restore_advice
 from grampus.server.repair.ledger_care import check_after_damage
 from grampus.storage.damage_notes import record_damage
+from grampus.storage.data_folder import raise_format
 from grampus.storage.sqlite.errors import Damaged, StorageFailed, without_advice
+from grampus.storage.sqlite.open_files import WalDeleted
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import Entry, HardState
@@ -37,6 +39,7 @@ async def open_ledger(data: Path, path: Path) -> Ledger:
     try:
         check_after_damage(data, path, ledger)
         if ledger.database.has_checksums:
+            raise_format(data)
             return ledger
         await _raise_version(data / "log", ledger)
         is_copied = _copy(ledger, copy)
@@ -45,6 +48,7 @@ async def open_ledger(data: Path, path: Path) -> Ledger:
         raise
     ledger.close()
     if is_copied:
+        raise_format(data)
         _replace(path, copy)
     shutil.rmtree(copy.parent, ignore_errors=True)
     return Ledger(path)
@@ -103,5 +107,7 @@ def _replace(path: Path, copy: Path) -> None:
 def without_other_copy(config: Config, error: Damaged) -> Damaged:
     """Returns the error with which the only server stops."""
     record_damage(error.path or config.data / "log", is_repaired=False, data=config.data)
+    if isinstance(error, WalDeleted):
+        return Damaged(f"{error}: start the node again, and it recovers from its log", error.path)
     advice = f"No other server has a copy. Keep what is left of {config.data}, and"
     return Damaged(f"{without_advice(error)}. {advice} {restore_advice(config)}", error.path)
