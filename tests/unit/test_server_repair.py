@@ -21,6 +21,7 @@ from grampus.protocol import LogPart, NamedLogPart, ReadLogCopy
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.bootstrap.founding import raft_id
 from grampus.server.bootstrap.rejoining import Rejoin
+from grampus.server.maintenance.tls import ServerTls
 from grampus.server.repair import files
 from grampus.server.repair.ledger_care import LedgerCare, LedgerFacts
 from grampus.server.repair.secret_sums import check_secrets
@@ -211,3 +212,12 @@ def test_a_killed_rejoin_continues_with_the_same_id(folder, step, monkeypatch):
     with DataFolder.open(data, machine="m", entropy=bytes(30)) as renewed:
         assert renewed.identity.node != folder.identity.node
         assert {x.args[2].me.id for x in ask.call_args_list} == {raft_id(renewed.identity.node)}
+
+
+def test_the_check_of_dates_names_damaged_keys_in_one_line(tmp_path, caplog):
+    tls, key = ServerTls(tmp_path, "c", "a", "127.0.0.1", SystemClock()), "tls/ca-key.pem"
+    harm_file(tmp_path / key, "zero", 0)
+    tls.check_dates()
+    (tmp_path / key).unlink()
+    tls.check_dates()
+    assert caplog.text.count(f"cannot check the certificates in {tmp_path}") == 2

@@ -1,12 +1,15 @@
 """A log notices that it has lost its last batch, which no later record proves."""
 
+import asyncio
 from contextlib import closing
 
 import pytest
 
+from grampus.consensus.single_node.replica import SingleNodeReplica
+from grampus.ledger.ledger import Ledger
 from grampus.storage.wal import end_mark
 from grampus.storage.wal.log import DurableLog
-from grampus.storage.wal.record import Entry, HardState, LogCorrupt
+from grampus.storage.wal.record import HEADER_BYTES, Entry, HardState, LogCorrupt
 from grampus.storage.wal.verify import verify_segment
 from grampus.testing.world.file_damage import BLOCK, HARMS, harm_file
 
@@ -48,3 +51,14 @@ def test_a_damaged_mark_is_ignored(tmp_path, harm):
     harm_file(tmp_path / end_mark.FILE, harm, 12)
     with closing(DurableLog.open(tmp_path)) as log:
         assert log.hard_state == VOTE
+
+
+def test_a_single_node_marks_its_end(tmp_path):
+    async def start_and_stop():
+        with closing(Ledger(tmp_path / "ledger.db")) as ledger:
+            await (await SingleNodeReplica.open(tmp_path, ledger)).close()
+
+    asyncio.run(start_and_stop())
+    harm_file(max(tmp_path.glob("*.log")), "truncate", HEADER_BYTES)
+    with pytest.raises(LogCorrupt, match="lost its end"):
+        DurableLog.open(tmp_path)

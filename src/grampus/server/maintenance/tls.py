@@ -10,6 +10,7 @@ authority, and the other servers get its key when they join. So each of them can
 from __future__ import annotations
 
 import asyncio
+import logging
 import ssl
 from functools import partial
 from pathlib import Path
@@ -17,13 +18,16 @@ from pathlib import Path
 from grampus.clock import Clock
 from grampus.cluster.certificate_issuers import by_own_authority
 from grampus.domain.cluster.expiry import Expiring
+from grampus.errors import FolderError
 from grampus.rpc.address import names_of
-from grampus.rpc.certificates import validity
+from grampus.rpc.certificates import BadCertificate, validity
 from grampus.rpc.renewal import Renewal
 from grampus.rpc.tls import Https, NodeTls
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.maintenance.browser_certificate import BrowserCertificate
 from grampus.system.side_work import keep_running
+
+log = logging.getLogger("grampus.server")
 
 #: Time between two checks of the dates, in seconds. The clock may be corrected at any time.
 CHECK_S = 10.0
@@ -91,8 +95,11 @@ class ServerTls:
 
     def check_dates(self) -> None:
         now = self._clock.now()
-        if self._folder.refresh_authority(now) or self._folder.date_problem(now):
-            self._replace_own()
+        try:
+            if self._folder.refresh_authority(now) or self._folder.date_problem(now):
+                self._replace_own()
+        except (BadCertificate, FolderError) as error:
+            log.error("cannot check the certificates in %s: %s", self._folder.path, error)
 
     async def _keep_valid(self) -> None:
         while True:
