@@ -11,7 +11,7 @@ from grampus.domain.reruns.selection import UNFINISHED, Selection
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Approve, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.links.commands import CloseLink
+from grampus.ledger.links.commands import CloseLink, FoundLink, LinkWait
 from grampus.ledger.runs.commands import (
     CancelRun,
     DeleteRun,
@@ -21,6 +21,7 @@ from grampus.ledger.runs.commands import (
     StartAttempts,
     SubmitRun,
 )
+from grampus.ledger.runs.flow_commands import DecideWaits, WaitDecision
 from tests.unit.datasets_site import Site, change, reader, writer
 from tests.unit.runs_book import refused
 from tests.unit.test_ledger_dataset_runs import PLAIN, cycle, decide, from_task, reasons
@@ -257,3 +258,30 @@ def test_mapped_sub_workflows_take_turns(site):
         site.end(order[-1], change(text))
     assert order[0] == order[1] != order[2] == order[3]
     assert site.warnings(run) == []
+
+
+def test_a_sub_run_warns_if_its_sibling_has_come_between_its_writers(site):
+    site.publish("inner", writer(), writer("clean"))
+    site.publish("outer", Task("sub", StartWorkflow("inner"), map=[0, 1]))
+    play(site, "outer", 1)
+    (first,) = site.running()
+    site.do(PauseRun(site.now, first, "ann"))
+    for text in "abc":
+        site.end(*site.running(), change(text))
+    site.do(ResumeRun(site.now, first, "ann"))
+    assert "since sub.0/load did" in site.warnings(first)[0]
+
+
+def test_a_wait_for_the_previous_date_hands_on_only_what_that_wrote_itself(site):
+    site.publish("rates", writer(dataset="rates"))
+    both = Task("look", PLAIN.action, ("ready",), reads={"rates": "r", "shop": "s"})
+    site.publish("w", Task("ready", Wait(after="rates")), both, writer(after=("look",)))
+    site.put("opening")
+    for date in (1, 2):
+        site.end(site.start("rates", date), change(f"rate{date}", "rates"))
+        play(site, "w", date, None, f"balance{date}")
+    run = site.start("w", 3)
+    key = site.ledger.database.one("SELECT run, idx, opened FROM work")
+    site.do(LinkWait(site.now, FoundLink(run, 0, "w", 1, 1), key[2]))
+    site.do(DecideWaits(site.now, site.scheduler.epoch, (WaitDecision(*key, "done"),)))
+    assert site.given(run) == ["rate2", "balance1"]
