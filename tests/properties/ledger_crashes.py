@@ -15,6 +15,8 @@ from typing import Any
 import apsw
 from consensus_crashes import File, RecordingDisk, play
 
+from grampus.storage.sqlite.checksums import load_extension
+
 NAME = "recording"
 _CHANGES = (
     "open", "write", "truncate", "sync", "rename", "remove", "sync_folder",
@@ -95,6 +97,7 @@ class _Vfs(apsw.VFS):
 @contextmanager
 def recorded(disk: LedgerDisk) -> Iterator[None]:
     """Places every database that is opened meanwhile on `disk`."""
+    load_extension()  # It wraps the default VFS for good, which must not be this temporary one.
     vfs = _Vfs(disk)
     try:
         yield

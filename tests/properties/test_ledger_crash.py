@@ -71,8 +71,8 @@ def on(disk: RecordingDisk, monkeypatch: pytest.MonkeyPatch) -> None:
 
     class Recorded:
         @staticmethod
-        def open(folder: Path) -> DurableLog:
-            return DurableLog.open(folder, segment_size=600, disk=disk)
+        def open(folder: Path, marks_end: bool) -> DurableLog:
+            return DurableLog.open(folder, segment_size=600, disk=disk, marks_end=marks_end)
 
     monkeypatch.setattr(log_writer, "DurableLog", Recorded)
 
