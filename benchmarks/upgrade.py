@@ -41,6 +41,7 @@ def put(http: httpx.Client, leader: psutil.Process, count: int) -> str:
     return (
         f"{1000 * statistics.median(costs):.2f} ms of processor time,"
         f" p99 {1000 * statistics.quantiles(durations, n=100)[-1]:.0f} ms,"
+        f" at most {1000 * max(durations):.0f} ms,"
         f" {leader.memory_info().rss >> 20} MiB"
     )
 
@@ -82,6 +83,13 @@ def main() -> None:
             leader = psutil.Process(processes.pid(0))
             version = client.cluster().apply_version
             print(f"{phase} (version {version}): {put(http, leader, given.puts)}")
+    # In a new cluster, because the upgraded servers are about to rewrite their ledgers.
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        processes, client = stack.enter_context(cluster(folder, sys.executable, {}))
+        http = stack.enter_context(connect_to_leader(folder, client))
+        leader = psutil.Process(processes.pid(int(str(client.cluster().leader).removeprefix("n"))))
+        print(f"a new cluster: {put(http, leader, given.puts)}")
         tls, term = (
             ssl.create_default_context(cafile=folder / "0/tls/ca.pem"),
             client.cluster().term,
