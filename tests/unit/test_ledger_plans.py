@@ -258,6 +258,7 @@ def test_commands_without_endpoints_do_what_they_did_before_there_were_services(
 
         flow = Workflow("w", (Task("a", Shell("x"), retry=Retry(1)), Task("b", Shell("x"))))
         world.propose(ApplyWorkflow(1, "w", pack_definition(flow.content())))
+        world.ledger._graphs.get(world.ledger.database, "w", 1)  # Only a first run reads it.
         world.ledger.database._connection.exec_trace = note  # type: ignore[assignment]
         for state in (AttemptState.FAILED, AttemptState.SUCCEEDED, AttemptState.LOST):
             world.propose(SubmitRun(world.now, f"run-{state}", "w", 1, b"{}", "r", 0, world.now))
