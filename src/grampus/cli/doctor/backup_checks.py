@@ -32,7 +32,9 @@ def judge_backups(found: UpkeepInfo, has_own_snapshots: bool) -> Iterator[Findin
     text, advice = "automatic backups are off", "remove the setting `backups`"
     if active:
         text = f"no automatic backup leaves the machine: they go to {active[0].destination}"
-        advice = "set backup_dir to a network disk, or use a bucket: grampus cluster storage set URL"
+        advice = (
+            "set backup_dir to a network disk, or use a bucket: grampus cluster storage set URL"
+        )
     if remote := [each.destination for each in active if each.leaves_machine]:
         yield Finding("backups", "ok", f"they go to {remote[0]}")
     elif has_own_snapshots:
