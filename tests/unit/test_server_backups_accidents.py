@@ -60,8 +60,8 @@ def test_a_blob_that_was_set_aside_is_never_left_to_the_scrub(server, monkeypatc
 
 
 def test_a_blob_that_was_damaged_since_the_last_backup_is_replaced(server):
-    hash = server.store(data := b"x" * 3_000_000)
-    server.total, server.elsewhere = 25_000_000, {hash: data}
+    hash = server.store(data := b"x" * 6_000_000)
+    server.total, server.elsewhere = 50_000_000, {hash: data}
     server.back_up()
     harm_file(server.blobs.path(hash), "flip", 0)
     assert server.restore(server.back_up()).missing == ()
