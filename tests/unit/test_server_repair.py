@@ -38,6 +38,8 @@ from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import HardState, LogCorrupt
 from grampus.testing.world.file_damage import HARMS, harm_file
 
+pytestmark = pytest.mark.raft
+
 
 @pytest.fixture
 def folder(tmp_path):
