@@ -13,6 +13,7 @@ from grampus.errors import NoQuorum
 from grampus.protocol import GetBlob
 from grampus.scheduler.workers.blob_handler import Relay
 from grampus.storage.blob_threads import on_blob_thread
+from grampus.system.syscalls import memfd_create
 
 #: The largest blob that is held in memory. For others, clients turn to their next server.
 MAX_FILE_BYTES = 64 << 20
@@ -39,7 +40,7 @@ async def relayed_pieces(
 
 async def relayed_file(relay: Relay, hash: str, failure: NoRoomForCopy) -> BinaryIO:
     with ExitStack() as stack:
-        file = stack.enter_context(os.fdopen(os.memfd_create("blob"), "r+b"))
+        file = stack.enter_context(os.fdopen(memfd_create("blob"), "r+b"))
         async for piece in relayed_pieces(relay, hash, failure, MAX_FILE_BYTES):
             await on_blob_thread(file.write, piece)
         file.seek(0)
