@@ -96,7 +96,7 @@ def _scalar_before(text: str, place: tuple[int, int], loader: Any) -> Any:
     found = None
     try:
         for token in yaml.scan(text, Loader=loader):
-            if (token.start_mark.line, token.start_mark.column) >= place:
+            if token.start_mark and (token.start_mark.line, token.start_mark.column) >= place:
                 break
             if isinstance(token, yaml.ScalarToken):
                 found = token
