@@ -1,0 +1,29 @@
+# Runs .ci/run for every pull request, and for every push to main.
+name: Test
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # .ci/run installs Debian's packages, and tests create namespaces and mounts.
+    container:
+      image: node:22-bookworm
+      options: --privileged --init --tmpfs /dev/shm:exec,size=8g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
