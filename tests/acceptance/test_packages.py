@@ -91,6 +91,12 @@ def test_wheels_make_a_cluster_where_there_is_no_rust(
     (raft,) = wheels.glob("grampus_raft-*.whl")
     assert re.search(r"-cp311-abi3-.*manylinux_2_17_\w+\.whl", raft.name)
     assert (2, 2) <= newest_glibc(raft) <= (2, 17)
+    with zipfile.ZipFile(grampus) as files:
+        names = files.namelist()
+    assert [name for name in names if name.startswith("grampus/testing/")] == []
+    assert [name for name in names if name.endswith(".md")] == [
+        "grampus/console/static/licenses.md"
+    ]
 
     monkeypatch.chdir(tmp_path)
     site = Installed(tmp_path / "site", "abc", path="/nowhere")
