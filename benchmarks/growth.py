@@ -1,7 +1,7 @@
 """Measures how the processor time grows with ten times the work: loading a project in format 2, and
 listing an experiment. With a commit, it also compares `grampus submit -- true` with that one.
 
-    python -m benchmarks.growth [63174165]
+    python -m benchmarks.growth [COMMIT]
 
 The experiment is in tables with the columns and indexes of MLflow's that the list uses.
 """

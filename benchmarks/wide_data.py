@@ -1,9 +1,9 @@
 """Measures what large results cost when they pass between two workers.
 
-    python -m benchmarks.wide_data 63174165 [--results 8] [--megabytes 250] [--only bucket]
+    python -m benchmarks.wide_data [COMMIT] [--results 8] [--megabytes 250] [--only bucket]
 
 Three servers and two workers use TLS on loopback. One worker makes the results, and the other reads
-them. This checkout and the given commit each run once with the servers' disks, and once with
+them. This checkout and any given commit each run once with the servers' disks, and once with
 SeaweedFS as their bucket if `weed` is found. Processor time is counted until every copy is stored.
 It includes the nodes' movers, but not the tasks. A second run with a quarter of the results gives
 the latency of `kv put`. Its control is measured while the same bytes are copied and synced.
@@ -238,7 +238,7 @@ def copy_seconds(results: int, megabytes: int) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit")
+    parser.add_argument("commit", nargs="?", help="also measure this commit, and compare")
     parser.add_argument("--results", type=int, default=8)
     parser.add_argument("--megabytes", type=int, default=250)
     parser.add_argument("--only", choices=("disks", "bucket"))
@@ -246,7 +246,8 @@ def main() -> None:
     size = given.results, given.megabytes
     print(f"{given.results} results of {given.megabytes} MB")
     with tempfile.TemporaryDirectory() as folder:
-        pythons = {given.commit: python_of(given.commit, Path(folder)), "this": sys.executable}
+        pythons = {given.commit: python_of(given.commit, Path(folder))} if given.commit else {}
+        pythons["this"] = sys.executable
         for storage in [given.only] if given.only else ["disks", "bucket"]:
             if storage == "bucket" and not seaweed.WEED:
                 print("bucket: skipped; put SeaweedFS's `weed` on PATH, or its path in WEED")
@@ -260,6 +261,8 @@ def main() -> None:
                     f" {each.put_p99 * 1e3:.0f} ms (beside a copy: {each.control_p99 * 1e3:.0f})",
                     flush=True,
                 )
+            if not given.commit:
+                continue
             new, old = found["this"], found[given.commit]
             print(
                 f"{storage:6} ratios: run {new.run / old.run:.2f}, nodes"
