@@ -23,7 +23,9 @@ def test_holders_are_listed(site: Site, tabs: Tabs) -> None:
     with site.client() as client, client.kv.session("host-<b>7", ttl=600) as session:
         session.lock("nightly")
         client.kv.put("/members/web/1", "10.0.0.7:80", session=session)
+        client.kv.put("/members/db/1", '{"address":"10.0.0.8:80","zone":"b"}', session=session)
         page = tabs.open("/keys")
+        expect(page.get_by_role("cell", name='10.0.0.8:80 zone: "b"', exact=True)).to_be_visible()
         shown = {"Locks": "nightly", "Registrations": "10.0.0.7:80", "Sessions": "/members/web/1"}
         for title, text in shown.items():
             row = page.get_by_role("region", name=title).get_by_role("row").filter(has_text=text)

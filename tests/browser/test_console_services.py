@@ -195,3 +195,25 @@ def test_an_executed_notebook_has_text_and_pictures_but_no_markup(site: Site, ta
         shown.get_by_role("button", name="Download notebook").click()
     assert download.value.suggested_filename == "note-notebook.ipynb"
     assert download.value.path().read_text() == notebook
+
+
+def test_long_ids_and_output_names_of_records_stay_in_their_place(
+    tabs: Tabs, services: Services
+) -> None:
+    services.apply("recorded", "sleep 600")
+    start, end = "2026-01-01T00:00:00.000Z", "2026-01-01T00:01:00.000Z"
+    record = {"id": "x" * 300, "time": start, "version": "", "status": 200, "output": "42"}
+    records = {"sample": 1, "stored": 1, "size": 1, "dropped": 0, "items": [record]}
+    points = [{"start": start, "end": end, "value": 1}]
+    outputs = [{"output": letter * 200, "version": "m@1", "points": points} for letter in "ab"]
+    page = tabs.open("/runs")
+    page.route("**/records?*", lambda route: route.fulfill(json=records))
+    page.route("**/records/outputs", lambda route: route.fulfill(json={"items": outputs}))
+    page.goto("/#/services/recorded")
+
+    first, second = (page.get_by_text(each["output"]) for each in outputs)
+    expect(second).to_be_visible()
+    right_edge = "element => element.getBoundingClientRect().right"
+    assert first.evaluate(right_edge) <= second.bounding_box()["x"]
+    last_cell = page.get_by_role("cell", name="42", exact=True)
+    assert last_cell.evaluate(right_edge) <= page.viewport_size["width"]

@@ -19,6 +19,13 @@ export function Grow({ cluster }: { cluster: Cluster }) {
       <h2>How to add servers</h2>
       <p>Three servers survive the loss of one, five the loss of two.</p>
       <ol>
+        <li>
+          <p>
+            Install the extension <code>grampus_raft</code> on every machine that will be a server.
+            It needs a C compiler. In a checkout of Grampus, run:
+          </p>
+          <Command text="pip install . ./raft" />
+        </li>
         {isNode(cluster) && (
           <li>
             <p>

@@ -10,6 +10,7 @@ import { ProblemText } from "../parts/problem_text"
 import { duration } from "../parts/time"
 import { href } from "../routes/hash"
 import { keysRoute } from "./listing"
+import { addressAndData } from "./registration"
 import "./holders.css"
 
 export function Holders() {
@@ -40,7 +41,7 @@ export function Holders() {
           <KeyLink key="name" name={`/members/${each.name}/${each.id}`} text={each.name} />,
           <Who key="who" session={each.session} />,
           each.session && <Ago key="since" time={each.session.opened} />,
-          each.address,
+          <Address key="address" value={each.address} />,
         ]}
       />
       <List<ListedSession>
@@ -122,6 +123,16 @@ function Who({ session }: { session: SessionHolder | null }) {
       {session.name}
       {session.user && <span className="quiet"> ({session.user})</span>}
       {session.revoked && <b> is ending: lock broken</b>}
+    </div>
+  )
+}
+
+function Address({ value }: { value: string }) {
+  const [where, data] = addressAndData(value)
+  return (
+    <div>
+      {where}
+      {data && <div className="quiet">{data}</div>}
     </div>
   )
 }

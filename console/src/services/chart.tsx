@@ -64,7 +64,9 @@ export function Chart({ title, series, format, least, from, to, pointed, onPoint
   return (
     <figure className="chart" ref={ref}>
       <figcaption>
-        <b>{title}</b>
+        <b className="cut-text" title={title}>
+          {title}
+        </b>
         {series.map((each) => (
           <span key={each.name} className={`chart-legend chart-${each.look}`}>
             {each.name} <span className="number">{shown(each)}</span>

@@ -68,7 +68,11 @@ function Recent({ name }: { name: string }) {
             const [model, version] = each.version.split("@")
             return (
               <tr key={`${each.id} ${each.time} ${each.duration_ms}`}>
-                <td className="id">{each.id}</td>
+                <td className="id">
+                  <div className="records-id cut-text" title={each.id}>
+                    {each.id}
+                  </div>
+                </td>
                 <td>{moment(each.time, now)}</td>
                 <td>
                   {model && version && (
