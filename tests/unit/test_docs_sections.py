@@ -33,3 +33,14 @@ def test_examples_that_have_slipped_are_noticed():
     blocks = iter(["", *(found[0] for found in BLOCK.finditer(page))])
     slipped = BLOCK.sub(lambda _: next(blocks), page)
     assert ("Automatic backups", "recover") in unexplained(slipped)
+
+
+def test_each_requirement_names_tests_that_exist():
+    page = (DOCS / "background/requirements.md").read_text()
+    rows = re.findall(r"^\| (?!Requirement).*", page, re.MULTILINE)
+    existing = {path.name for path in (DOCS.parent / "tests").rglob("test_*.py")}
+    assert rows
+    for row in rows:
+        named = set(re.findall(r"`(.+?)`", row.split("|")[-2]))
+        assert named, row
+        assert named <= existing, row
