@@ -70,6 +70,9 @@ class ConnectedWorker(Struct, frozen=True, array_like=True):
     heartbeat: int | None = None
     #: See `Register.definitions`.
     definitions: int = 0
+    #: As in `Register`.
+    isolation: str | None = None
+    isolation_gap: str = ""
 
 
 class ConnectedWorkersResponse(Struct, frozen=True, array_like=True, tag="present"):

@@ -42,6 +42,8 @@ class ForwardedWorkers:
                 worker.stuck,
                 worker.heartbeat,
                 worker.definitions,
+                worker.isolation,
+                worker.isolation_gap,
             )
             for worker in answer.workers
         }

@@ -99,7 +99,7 @@ class LeaderHandler:
                 return ConnectedWorkersResponse([
                     ConnectedWorker(
                         session, load.cpu, load.memory, load.containment, load.trouble, load.stuck,
-                        load.heartbeat, load.definitions,
+                        load.heartbeat, load.definitions, load.isolation, load.isolation_gap,
                     )
                     for session, load in self._status.connected().items()
                 ])  # fmt: skip
