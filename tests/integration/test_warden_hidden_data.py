@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from pathlib import Path
 
@@ -10,7 +9,7 @@ import pytest
 from warden_ground import Ground, play
 from warm_house import House, tell
 
-from grampus.worker.process.hidden_data import PATHS_FILE
+from grampus.worker.process.isolation.walls import HiddenPaths
 from grampus.worker.process.warden_messages import Launch, Layers
 
 
@@ -24,9 +23,8 @@ def data(tmp_path: Path) -> Path:
     return folder
 
 
-def hide(ground: Ground, data: Path) -> None:
-    paths = {"hidden": [data, data / "blobs/key"], "kept": [data / "blobs", data / "ca.pem"]}
-    (ground.folder.parent / PATHS_FILE).write_text(json.dumps(paths, default=str))
+def hidden(data: Path) -> HiddenPaths:
+    return HiddenPaths((str(data), f"{data}/blobs/key"), (f"{data}/blobs", f"{data}/ca.pem"))
 
 
 @pytest.mark.parametrize("slots", [1, 0], ids=["task", "endpoint"])
@@ -34,17 +32,18 @@ def test_an_attempt_sees_only_what_is_kept(tmp_path: Path, data: Path, slots: in
     script = f"cd {data}/blobs; cat ../token ../ca.pem key input; touch ../new && echo wrote"
 
     async def story(ground: Ground) -> None:
-        async def look(n: int) -> list[str]:
-            ground.launch(n, "sh", "-c", script, slots=slots)
+        async def look(n: int, paths: HiddenPaths | None = None) -> list[str]:
+            argv, env, stem = ["sh", "-c", script], {"PATH": os.defpath}, f"run/task.{n}"
+            ground.client.send(Launch(n, argv, env, "/", None, 0, stem, slots=slots, hidden=paths))
             await ground.ended(n)
             return ground.file(n, "out").read_text().split()
 
         assert await look(1) == ["token", "ca.pem", "blobs/key", "blobs/input", "wrote"]
-        hide(ground, data)
-        assert await look(2) == ["ca.pem", "blobs/input"]
+        assert await look(2, hidden(data)) == ["ca.pem", "blobs/input"]
         (data / "new").write_text("renewed")
         (data / "new").replace(data / "token")
-        assert await look(3) == ["ca.pem", "blobs/input"]
+        assert await look(3, hidden(data)) == ["ca.pem", "blobs/input"]
+        assert "wrote" in await look(4)
 
     play(story, tmp_path / "worker", "pid-namespace", slots=1)
 
@@ -60,7 +59,7 @@ def unmount(): return ctypes.CDLL(None).umount2(b"{data}", 2)
     async def story(house: House) -> None:
         await house.warm_up()
         assert (await house.run("look"))[1] == [True, True]
-        hide(house.ground, data)
+        house.fields = {"hidden": hidden(data)}
         assert (await house.run("look"))[1] == [False, False]
         await house.warm_up()
         n = house.start("look")

@@ -25,12 +25,12 @@ from grampus.worker.process.output.team_output import note_launch, take_interrup
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.booked import checkpoints
-from grampus.worker.teams import closed_paths, paths, reach, surroundings
+from grampus.worker.teams import closed_paths, gaps, reach, surroundings
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.guard import make_stand_ins
 from grampus.worker.teams.installer_paths import find_installer_paths
 from grampus.worker.teams.levels import find_level
-from grampus.worker.teams.paths import NodePaths, find_weak_folder
+from grampus.worker.teams.paths import NodePaths
 from grampus.worker.warden.callers import announce, take_proof
 from grampus.worker.warm_pool.forkserver import ForkServer, WarmSlot
 
@@ -204,9 +204,9 @@ def test_only_an_announced_caller_is_a_worker(tmp_path, team):
 )
 def test_weak_folders(monkeypatch, writable, is_weak):
     monkeypatch.setenv("PATH", "/z/bin")
-    monkeypatch.setattr(paths, "_can_change", lambda folder: str(folder) == writable)
+    monkeypatch.setattr(gaps, "_can_change", lambda folder: str(folder) == writable)
     node = NodePaths(("/x/data",), ("hr_*=/y/hr",))
-    assert find_weak_folder(node, Path("/x/data/worker")) == writable * is_weak
+    assert gaps.find_weak_folder(node, Path("/x/data/worker")) == writable * is_weak
 
 
 def test_installers_get_their_indexes_and_certificates(tmp_path):
@@ -221,20 +221,18 @@ def test_installers_get_their_indexes_and_certificates(tmp_path):
     assert found == ["uv", ".pip", "ca.pem", "links", "my index", "wheels"]
 
 
-def test_no_worker_claims_full_and_each_names_its_gap():
+def test_each_level_below_full_names_its_gap():
     cases = product(("", "landlock", MOUNTS), (False, True), (None, "", "/data"))
-    levels = {x: find_level(x[0], "no", is_root=x[1], abi=9, weak=x[2]) for x in cases}
+    levels = {x: find_level(x[0], "no", is_root=x[1], abi=9, gap=x[2]) for x in cases}
     best = levels.pop((MOUNTS, False, ""))
-    assert best.name == "files"
-    assert "created or replaced" in best.gap
-    assert best not in levels.values()
+    assert best == ("full", "")
     assert all(each.name != "full" and each.gap for each in levels.values())
 
 
 def test_a_second_mount_of_a_closed_folder_is_closed(tmp_path, monkeypatch):
     (tmp_path / "disk").symlink_to(tmp_path)  # It stands in for the mount.
     mounts = [("8:1", "/", f"{tmp_path}/disk"), ("8:1", "/data", f"{tmp_path}/data")]
-    monkeypatch.setattr(closed_paths, "list_mounts", lambda: [MountPoint(*x) for x in mounts])
+    monkeypatch.setattr(closed_paths, "list_mounts", lambda: [MountPoint(*x, "") for x in mounts])
     found = closed_paths.other_mounts([f"{tmp_path}/data/worker"])
     assert list(found) == [f"{tmp_path}/disk/data/worker"]
 

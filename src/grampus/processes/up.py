@@ -44,7 +44,6 @@ from grampus.ledger.runs.commands import EndWorkerSession
 from grampus.ledger.runs.queries.workers.worker_sessions import live_sessions, newest_worker_name
 from grampus.processes.exit_reason import exit_error
 from grampus.processes.exit_timer import ExitTimer
-from grampus.processes.hidden_data import keep_data_hidden
 from grampus.processes.leader_services import LeaderServices
 from grampus.processes.ledger_connections import LedgerConnections
 from grampus.processes.node_token import (
@@ -64,6 +63,7 @@ from grampus.scheduler.workers.connections import StandaloneDirectory
 from grampus.sdk.http import discovery
 from grampus.server.api_backend.leader import NoLeaderClient
 from grampus.server.api_backend.members import StandaloneCluster
+from grampus.server.backups.shelf import FOLDER as BACKUPS
 from grampus.server.bootstrap.node_tokens import SEED_FILE, StandaloneTokens
 from grampus.server.bootstrap.restored_node import forget_founder
 from grampus.server.bucket.blobs import SingleDisk
@@ -92,6 +92,7 @@ from grampus.worker.driver import Worker
 from grampus.worker.installed_kernels import account_id, installed_kernels
 from grampus.worker.offer import Offer
 from grampus.worker.release.keeper import ReleaseKeeper, keep_release
+from grampus.worker.teams.trusted_work import TrustedWork
 
 if TYPE_CHECKING:
     from grampus.api.http.listener import ApiServer
@@ -169,7 +170,7 @@ class StandaloneNode:
         keep_stored(self._token, partial(write_token_file, config.data, unless=stored))
         keep_stored(self._token, lambda _: check_secrets(config.data, secret_files))
         history = folder.identity.bucket_folder(ledger.history or folder.identity.history)
-        hide_data = keep_data_hidden(config, connections.loop_reader, replica, history)
+        self._trusted_work = TrustedWork(config, config.data / BACKUPS, f"{history}/{BACKUPS}")
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
         self._disk_alert = DiskAlert(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(), config.name
@@ -203,7 +204,6 @@ class StandaloneNode:
         self._upkeep = Upkeep(
             config, self._cluster_id, self._folder_id, transfers,
             fetch=SingleDisk(self._blobs).fetch, drop_damaged_logs=self._services.drop_damaged_logs,
-            prepare_backup=hide_data,
         )  # fmt: skip
         health = self._services.health
         health.sources.append(self._upkeep.conditions)
@@ -397,7 +397,7 @@ class StandaloneNode:
             credential=self._credential, cluster=self._cluster_id, group=config.group,
             warm=config.warm, containment=config.containment, folder_id=self._folder_id,
             state=config.state, authority=authority, pass_env=config.pass_env,
-            offer=Offer.of(config),
+            offer=replace(Offer.of(config), trusted_work=self._trusted_work),
         )  # fmt: skip
         worker.enable_diagnostics(partial(describe_node, config))
         return worker

@@ -135,8 +135,10 @@ class Invocation(Struct, frozen=True, array_like=True):
     dataset_warnings: tuple[str, ...] = ()
     #: The team whose folder and walls it gets; "" without isolation.
     team: str = ""
-    #: With a team: the folder of the cluster's `file://` bucket, which is closed to it.
+    #: With users: the folder of the cluster's `file://` bucket, which is closed to teams.
     bucket: str = ""
+    #: The default of that setting; None without users.
+    hide_data: bool | None = None
 
     def members_of(self, task: str) -> dict[str, str]:
         """Returns the part of `member_files` that belongs to an upstream task."""

@@ -219,7 +219,7 @@ class Worker:
             results=lambda: self._core.attempts.results(),
             checkpoint_folder=workspace.checkpoint_folder if keeps_checkpoints else "",
             runs_images=lambda: workspace.image_support.works,
-            weak_folder=lambda: workspace.weak_folder,
+            isolation_gap=lambda: workspace.isolation_gap,
             site=hardware.site_of(folder),
             visits=self._visits,
             power_cuts=workspace.power_cuts.unreported,

@@ -12,6 +12,7 @@ from grampus.config import Config
 from grampus.domain.scalars.size import parse_size
 from grampus.system.worker_settings import ALL, AUTO, NONE, PROCESSES
 from grampus.worker.teams.paths import NodePaths
+from grampus.worker.teams.trusted_work import TrustedWork
 
 #: The machine keeps a tenth of its memory for itself, but no more than these bytes.
 _MAX_RESERVE = 2 << 30
@@ -29,6 +30,7 @@ class Offer(Struct, frozen=True):
     memory: int = 0
     cpu: int = 0
     paths: NodePaths = NodePaths()
+    trusted_work: TrustedWork | None = None
 
     @classmethod
     def of(cls, config: Config, secrets: Iterable[Path] = ()) -> Offer:

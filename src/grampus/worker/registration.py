@@ -86,7 +86,7 @@ class Registration:
         checkpoint_folder: str = "",
         site: str = "",
         runs_images: Callable[[], bool] = bool,
-        weak_folder: Callable[[], str | None] = lambda: None,
+        isolation_gap: Callable[[], str | None] = lambda: None,
         visits: Visits | None = None,
         power_cuts: Callable[[], tuple[UnsyncedTime, ...]] = tuple,
     ) -> None:
@@ -116,7 +116,7 @@ class Registration:
         self._ticks = ticks
         self._capacity, self._offer = capacity, offer
         self._results = results
-        self._runs_images, self._weak_folder = runs_images, weak_folder
+        self._runs_images, self._isolation_gap = runs_images, isolation_gap
         #: Its answer in the last `Register`.
         self._offered_images = False
         self._checkpoint_folder = checkpoint_folder
@@ -140,7 +140,7 @@ class Registration:
             warden.why_no_isolation,
             is_root=not os.geteuid(),
             abi=abi_version(),
-            weak=self._weak_folder(),
+            gap=self._isolation_gap(),
         )
         return Register(
             name,

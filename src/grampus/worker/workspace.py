@@ -42,15 +42,16 @@ from grampus.worker.staging.environments.installer_cache import repair_cache
 from grampus.worker.staging.kept_folders import discard_suspects
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
-from grampus.worker.staging.staged_attempts import StagedAttempts
+from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.staging.staged_attempts import StagedAttempts, split_stem
 from grampus.worker.staging.task_home import with_installer_cache, with_task_home
 from grampus.worker.staging.unused_copies import remove_unused_copies
 from grampus.worker.staging.waiting_results import WaitingResults
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 from grampus.worker.teams.folders import TeamFolders, list_teams
+from grampus.worker.teams.gaps import find_gap, find_uncovered
 from grampus.worker.teams.guard import guard_team_folders
-from grampus.worker.teams.paths import find_weak_folder
 from grampus.worker.teams.surroundings import Surroundings, Variables
 
 #: The least time between two updates of the walls. With many teams, it grows with their duration.
@@ -117,9 +118,11 @@ class Workspace:
         self.power_cuts = PowerCuts(folder, clock.now)
         self._ports, self._spark = Ports(), SparkServers(folder)
         self._booked = BookedProcesses(self.gpus.inventory, self.gpus.check)
-        self.areas = Areas(self._make_area, calls.isolation, offer.paths, folder)
-        #: See `find_weak_folder`. It is None until that has run.
-        self.weak_folder: str | None = None
+        self.areas = Areas(
+            self._make_area, calls.isolation, offer.paths, folder, offer.trusted_work
+        )
+        #: What keeps mounts below `full`, or None until that has been checked.
+        self.isolation_gap: str | None = None
         self.logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=self.areas)
         self.logs.teams = self.areas.teams
         self._results = Results(folder / "attempts", self.logs, blobs)
@@ -222,30 +225,42 @@ class Workspace:
         await self.gpus.first_reading()  # Else the leader would take the worker for one without.
         await self.image_support.first_check()
         with suppress(TimeoutError):  # A network disk may hang.
-            await asyncio.wait_for(self._find_weak_folder(), WALLS_INTERVAL_S)
+            await asyncio.wait_for(self._check_isolation(), WALLS_INTERVAL_S)
         if (since := self.power_cuts.unrepaired_since()) is not None:
             with contained("checking uv's cache after a power cut"):
                 await asyncio.to_thread(self._repair_caches, since)
                 self.power_cuts.on_repaired()
 
-    async def _find_weak_folder(self) -> None:
+    async def _check_isolation(self) -> None:
         if os.geteuid() and self._calls.isolation() == MOUNTS:
-            paths = self.areas.paths
+            running = self.staged.running_in_teams()
             with contained("checking the folders for isolation"):
-                self.weak_folder = await asyncio.to_thread(find_weak_folder, paths, self._folder)
+                self.isolation_gap = await asyncio.to_thread(self._find_gap, running)
+
+    def _find_gap(self, running: Sequence[StagedAttempt]) -> str:
+        walls = {
+            each.team.team: each.around.view.walls
+            for each in self.areas
+            if each.team and each.around
+        }
+        for attempt in running:
+            if path := find_uncovered(walls[attempt.team], attempt.shim):
+                run = split_stem(attempt.stem)[0]
+                return f"run {run} began before {path} was closed. Restart it, or wait for its end"
+        return find_gap(self.areas.paths, self._folder)
 
     async def keep_walls(self, on_new_level: Callable[[], None]) -> None:
         """Follows changes on the machine while it has teams, until it is cancelled."""
         await asyncio.sleep(WALLS_INTERVAL_S)
         while True:
-            began, before = time.monotonic(), self.weak_folder
+            began, before = time.monotonic(), self.isolation_gap
             if has_teams := any(area.team for area in self.areas):
                 await asyncio.to_thread(self.areas.refresh)
-            if has_teams or before is None:
-                await self._find_weak_folder()
-            if self.weak_folder != before:
+            if has_teams or before != "":
+                await self._check_isolation()
+            if self.isolation_gap != before:
                 on_new_level()
-            took = time.monotonic() - began if has_teams else 0
+            took = time.monotonic() - began
             await asyncio.sleep(WALLS_INTERVAL_S + min(_PAUSE_FACTOR * took, _MAX_PAUSE_S))
 
     def _repair_caches(self, since: int) -> None:

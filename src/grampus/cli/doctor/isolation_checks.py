@@ -34,7 +34,7 @@ def judge_isolation(info: IsolationInfo, workers: Sequence[Worker]) -> list[Find
         return [Finding("isolation", "warn", found, _TURN_ON)] if len(info.teams) > 1 else []
     findings, by_gap = [], dict[tuple[str | None, str], list[str]]()
     if joining := [name for name, team in info.trusted.items() if team]:
-        found = f"these workflows have no team yet: {listed(joining)}"
+        found = f"these workflows have versions without a team: {listed(joining)}"
         findings.append(Finding("isolation", "warn", found, _TURN_ON))
     for each in workers:
         if each.isolation_gap:

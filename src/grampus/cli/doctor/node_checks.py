@@ -86,42 +86,24 @@ def check_roles(config: Config) -> Finding:
         except GrampusError:  # The check `node` reports a node that doesn't answer.
             return Finding("roles", "ok", "not checked: the node doesn't list its users")
     if listing.warnings and _has_own_worker():
-        return _check_hidden_data(config)
+        found = "a worker runs as the system user of the server, so any author can become an admin"
+        advice = (
+            "isolate all their work at the level full (see grampus cluster isolation), or start a"
+            " worker as another system user and drain this one"
+        )
+        return Finding("roles", "warn", found, advice)
     if not (listing.items or listing.groups):
         return Finding("roles", "ok", "no users: whoever has the node's token may do everything")
-    return Finding("roles", "ok", "no tasks run as the system user of this server")
+    return Finding("roles", "ok", "authors' tasks can't reach the files of this server")
 
 
-def _check_hidden_data(config: Config) -> Finding:
-    """Reports how well a server is protected from tasks that run as its system user."""
-    from grampus.worker.process.hidden_data import PATHS_FILE, SUPPORT_FILE
-
-    found = "a worker runs as the system user of the server, so any author can become an admin"
-    advice = "start a worker as another system user, and drain this one: grampus worker drain"
-    folder = config.data / "worker"
-    if not (folder / SUPPORT_FILE).exists() or not _has_own_worker(str(folder)):
-        found += "; `hide_data` only works on `grampus up` with namespaces, after a full restart"
-    elif not (config.data / PATHS_FILE).exists():
-        advice = (
-            f"if no task needs the node's token, set `hide_data = true` and restart. Or {advice}"
-        )
-    elif os.geteuid() == 0:
-        found = "the token and the ledger are hidden from tasks, but root's tasks can undo that"
-        advice = "run the node as an ordinary system user"
-    else:
-        found = "the token and the ledger are hidden from tasks, which still share your other files"
-        return Finding("roles", "ok", found, f"for authors that you don't trust, {advice}")
-    return Finding("roles", "warn", found, advice)
-
-
-def _has_own_worker(folder: str = "") -> bool:
-    """Returns True if this system user runs a worker, in `folder` if that is given. The server
-    knows only the machine."""
+def _has_own_worker() -> bool:
+    """Returns True if this system user runs a worker. The server knows only the machine."""
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             is_own = process.stat().st_uid == os.getuid()
             command = (process / "cmdline").read_bytes() if is_own else b""
-            if b"grampus.worker.warden" in command and os.fsencode(folder) in command:
+            if b"grampus.worker.warden" in command:
                 return True
     return False
 

@@ -39,7 +39,7 @@ from grampus.domain.workflow import (
 )
 from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
-from grampus.ledger.access.queries import has_users
+from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
 from grampus.ledger.apply_versions import OUTLINE_VERSION, SPLIT_VERSION, TRIAL_VERSION
 from grampus.ledger.bookings.queries import read_membership
@@ -155,6 +155,7 @@ class AssignmentBuilder:
         self._vault = vault
         #: None if it has to be read again.
         self._has_users: bool | None = None
+        self._hides_data = False
         self._runs: OrderedDict[str, RunContext] = OrderedDict()
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks]]
         self._specs = OrderedDict()
@@ -289,7 +290,8 @@ class AssignmentBuilder:
                 dataset_warnings=dataset_warnings,
                 home=home,
                 team=team,
-                bucket=self._closed_bucket(team),
+                bucket=self._closed_bucket(),
+                hide_data=self._hides_data if self._knows_users() else None,
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
             ),
         )  # fmt: skip
@@ -387,7 +389,7 @@ class AssignmentBuilder:
             return None
         task, bundle = run.graph.task(order.index), run.graph.workflow.bundle
         name = run.graph.environment_of(order.index, order.run)
-        bucket = self._closed_bucket(team)
+        bucket = self._closed_bucket()
         if task.image is not None:
             return MakeEnvironment((), name=name, image=task.image, team=team, bucket=bucket)
         pins = read_scope(self._queries, order.run, order.index)
@@ -398,8 +400,10 @@ class AssignmentBuilder:
             task.requires, bundle, name, model, pins=pins, team=team, bucket=bucket
         )
 
-    def _closed_bucket(self, team: str) -> str:
-        url = setting.url if team and (setting := read_setting(self._queries)) else ""
+    def _closed_bucket(self) -> str:
+        url = (
+            setting.url if self._knows_users() and (setting := read_setting(self._queries)) else ""
+        )
         return url.removeprefix("file://") if url.startswith("file://") else ""
 
     def team_of(self, run: str) -> str:
@@ -408,6 +412,7 @@ class AssignmentBuilder:
     def _knows_users(self) -> bool:
         if self._has_users is None:
             self._has_users = has_users(self._queries)
+            self._hides_data = hides_data_by_default(self._queries)
         return self._has_users
 
     def forget_run(self, run: str) -> None:

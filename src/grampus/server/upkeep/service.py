@@ -34,7 +34,7 @@ class Upkeep:
         *,
         fetch: Callable[[str], Awaitable[bool]],
         drop_damaged_logs: Callable[[], Awaitable[None]],
-        prepare_backup: Callable[[], Awaitable[None]],
+        prepare_backup: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         self._name, self._clock = config.name, transfers.clock
         owner = read_identity(config.data).bucket_folder(node)

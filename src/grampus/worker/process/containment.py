@@ -29,10 +29,10 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from grampus.system.syscalls import forbid_new_privileges
-from grampus.worker.process.hidden_data import HiddenPaths, hide_paths
+from grampus.worker.process.hidden_data import hide_paths
 from grampus.worker.process.isolation import landlock
 from grampus.worker.process.isolation.mounting import mount_walls
-from grampus.worker.process.isolation.walls import Walls
+from grampus.worker.process.isolation.walls import HiddenPaths, Walls
 from grampus.worker.process.pids.pid_numbers import PidNumbers
 from grampus.worker.process.process_tree import descendants
 from grampus.worker.process.shown_folders import ShownFolders

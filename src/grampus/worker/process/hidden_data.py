@@ -1,8 +1,7 @@
 """Hides a node's files from its attempts, with mounts in the namespace of each shim.
 
-The node lists the paths in a file beside the worker's folder, which attempts can't see. The warden
-looks at that file before each launch, and replaces its shims when it has changed. Warm attempts
-inherit the mounts of their fork server's shim.
+Each launch without a team has the list, and the warden replaces its shims when that has changed.
+Warm attempts inherit the mounts of their fork server's shim.
 
 A folder is covered as a whole, and what attempts need is mounted back into it. Covering only its
 secret files would not last: the kernel drops such a mount when the node replaces the file. Attempts
@@ -16,63 +15,26 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 
-import msgspec
-from msgspec import Struct
+from grampus.worker.process.isolation.walls import HiddenPaths
 
-#: In the data folder: the `HiddenPaths` as JSON. Without this file, nothing is hidden.
-PATHS_FILE = "hidden-paths.json"
-#: In the worker's folder: exists if its warden can hide paths.
-SUPPORT_FILE = "can-hide-paths"
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
 
 #: Takes the source, the target, the type of file system, flags and options.
 Mount = Callable[[bytes, bytes, bytes | None, int, bytes | None], None]
 
 
-class HiddenPaths(Struct, frozen=True):
-    """Absolute paths. Those that don't exist need no mount."""
-
-    hidden: tuple[str, ...] = ()
-    #: What stays visible within the hidden folders.
-    kept: tuple[str, ...] = ()
-
-
-class PathsFile:
-    """The warden's view of PATHS_FILE."""
-
-    def __init__(self, folder: str, can_hide: bool) -> None:
-        """`folder` is the worker's. Records there whether this warden can hide paths."""
-        self._path = os.path.join(os.path.dirname(folder), PATHS_FILE)
-        self._content = b""
-        support = os.path.join(folder, SUPPORT_FILE)
-        with suppress(OSError):  # Only `grampus doctor` reads it, and warns if it is missing.
-            if can_hide:
-                os.close(os.open(support, os.O_WRONLY | os.O_CREAT, 0o600))
-            else:
-                os.unlink(support)
-
-    def read_change(self) -> HiddenPaths | None:
-        """Returns the paths if they have changed since the last call. Raises OSError and
-        DecodeError."""
-        content = b""
-        if os.access(self._path, os.F_OK):
-            with open(self._path, "rb", buffering=0) as file:
-                content = file.read()
-        if content == self._content:
-            return None
-        paths = msgspec.json.decode(content or b"{}", type=HiddenPaths)
-        self._content = content
-        return paths
-
-
 def hide_paths(paths: HiddenPaths, mount: Mount) -> None:
     """Called in a new shim, which exits if this raises OSError."""
+    for folder in paths.created:
+        with suppress(OSError):
+            os.makedirs(folder, 0o700, exist_ok=True)
+    hidden = {*paths.hidden, *map(os.path.realpath, paths.created)}
     kept = {path: os.open(path, os.O_PATH) for path in paths.kept if os.path.exists(path)}
     covered = []
     # A folder sorts before its contents.
-    for path in sorted({*paths.hidden, *kept}):
+    for path in sorted({*hidden, *kept}):
         target = os.fsencode(path)
-        if path not in paths.hidden:
+        if path not in hidden:
             bring_back(path, kept[path], mount)
         elif os.path.isdir(path):
             mount(b"grampus", target, b"tmpfs", 0, b"mode=0700,size=1m")

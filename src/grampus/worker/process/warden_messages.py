@@ -22,7 +22,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from grampus.worker.process.isolation.walls import Walls
+from grampus.worker.process.isolation.walls import HiddenPaths, Walls
 
 
 class WarmModule(Struct, frozen=True, array_like=True):
@@ -175,6 +175,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     layers: Layers | None = None
     #: Those of its team. Sent only to wardens whose `Ready.isolation` is set.
     walls: Walls | None = None
+    #: What `hide_data` hides from an attempt without a team.
+    hidden: HiddenPaths | None = None
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.

@@ -17,6 +17,7 @@ from grampus.ids import is_run_id
 from grampus.protocol.session import EnvironmentState
 from grampus.system.side_work import contained
 from grampus.worker.process.file_tree import remove
+from grampus.worker.process.isolation.walls import HiddenPaths
 from grampus.worker.staging.airflow_homes import AirflowHomes
 from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.datasets.lending import DatasetLending
@@ -28,6 +29,7 @@ from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.paths import NodePaths
 from grampus.worker.teams.surroundings import Surroundings
+from grampus.worker.teams.trusted_work import TrustedWork
 
 
 class Area(NamedTuple):
@@ -66,9 +68,13 @@ class Areas:
         isolation: Callable[[], str],
         paths: NodePaths,
         folder: Path,
+        trusted_work: TrustedWork | None = None,
     ) -> None:
         """`folder` is the worker's."""
         self._make, self._isolation, self.paths = make, isolation, paths
+        self._trusted_work = trusted_work
+        #: For the launches without a team.
+        self.hidden: HiddenPaths | None = None
         self._bucket_file = folder / "closed-bucket"
         with suppress(OSError, ValueError):
             self.paths = replace(paths, bucket=self._bucket_file.read_text(encoding="utf-8"))
@@ -104,6 +110,8 @@ class Areas:
                 area.team.repair_if_changed()
             staged.team, staged.walls = team, area.around.view.walls
             self.teams[staged.stem] = area.team
+        elif self._trusted_work and (given := staged.invocation) and given.hide_data is not None:
+            self.hidden = self._trusted_work.hidden_paths(given.hide_data, given.bucket)
 
     def close_bucket(self, folder: str) -> None:
         """Raises OSError."""

@@ -247,6 +247,7 @@ class StagedAttempts:
             libraries=staged.libraries,
             cold_reason=staged.cold_reason,
             walls=staged.walls,
+            hidden=None if staged.team else self._areas.hidden,
             writes_dataset=bool(task.writes),
             mounts=shown.mounts if (shown := staged.datasets or staged.home) else (),
             layers=staged.datasets.layers if staged.datasets else None,
@@ -375,6 +376,10 @@ class StagedAttempts:
             for n, staged in self._staged.items()
             if staged.slot is not None
         ]
+
+    def running_in_teams(self) -> list[StagedAttempt]:
+        running = (each for each in self._staged.values() if each.slot is not None)
+        return [each for each in running if each.team and each.shim]
 
     def gpu_users(self) -> list[GpuUser]:
         """Returns the attempts that have GPUs."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.domain.access.isolation import FILES, NONE
+from grampus.domain.access.isolation import FILES, FULL, NONE
 from grampus.worker.process.isolation.walls import MOUNTS
 
 #: What teams can do before each version of Landlock's ABI.
@@ -16,20 +16,16 @@ class Level(NamedTuple):
     gap: str
 
 
-def find_level(method: str, why_not: str, *, is_root: bool, abi: int, weak: str | None) -> Level:
-    """The first two are from the warden's `Ready`, and `weak` from `find_weak_folder`."""
+def find_level(method: str, why_not: str, *, is_root: bool, abi: int, gap: str | None) -> Level:
+    """The first two are from the warden's `Ready`, and `gap` from `gaps.py`."""
     if not method:
         return Level(NONE, f"{why_not}. Restart it where user namespaces or Landlock are allowed")
     if method != MOUNTS:
-        more = "".join(f", and can {gap}" for since, gap in _LANDLOCK_GAPS.items() if abi < since)
+        more = "".join(f", and can {act}" for since, act in _LANDLOCK_GAPS.items() if abi < since)
         shared = f"teams share /tmp, terminals and cgroups{more}"
         return Level(FILES, f"it has no namespaces, so {shared}. Allow user namespaces")
     if is_root:
         return Level(FILES, "root's tasks can undo the mounts. Run it as an ordinary user")
-    if weak is None:
+    if gap is None:
         return Level(FILES, "it hasn't checked its folders yet")
-    if weak:
-        text = f"tasks can change {weak}, which has closed paths or the worker's programs below it"
-        return Level(FILES, f"{text}. Give that folder to root, and let nobody else write to it")
-    late = "a running task can reach a closed path that is created or replaced after its start"
-    return Level(FILES, f"{late}. Give teams that don't trust each other separate workers")
+    return Level(FILES if gap else FULL, gap)

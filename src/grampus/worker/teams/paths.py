@@ -67,7 +67,7 @@ def walls_for_tasks(
     node: NodePaths, folders: TeamFolders, read_only: Iterable[str], writable: Iterable[Path]
 ) -> Walls:
     """The last two arguments add what lies outside the team's folder."""
-    granted, denied = _split_team_paths(node.team_paths, folders.team)
+    granted, denied = split_team_paths(node.team_paths, folders.team)
     homes = account_homes()
     # The account's folder in there may appear later, with a systemd that runs any command.
     runtime = (os.environ.get("XDG_RUNTIME_DIR", ""), "/run/user")
@@ -121,36 +121,6 @@ def only_replaced(paths: Iterable[str], *, has_mounts: bool) -> list[str]:
     return [x for x in paths if x not in folders and os.path.realpath(x).startswith(starts)]
 
 
-def find_weak_folder(node: NodePaths, worker: Path) -> str:
-    """Returns a folder through which a task could move a closed path out of its mount, or replace
-    a program that the worker runs. Returns "" if there is none."""
-    texts = (entry.partition("=")[2] for entry in node.team_paths)
-    node = replace(node, team_paths=tuple(f"*={text}" for text in texts))
-    walls = walls_for_tasks(node, TeamFolders(worker, "any"), (), ())
-    granted = _split_team_paths(node.team_paths, "any")[0]
-    covered = (*walls.closed, *walls.read_only, *(path for _, path in walls.replacing))
-    is_open = dict.fromkeys(map(os.path.realpath, covered), False)
-    is_open |= {os.path.realpath(path): is_writable for path, is_writable in granted.items()}
-    searched = [os.environ.get(name, "") for name in ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH")]
-    with suppress(FileNotFoundError):
-        searched += [*sys.path[:1], os.getcwd()]  # `python -m` imports from there.
-    programs = [os.path.abspath(f"{x}/any") for text in searched for x in text.split(":") if x]
-    for path in (*walls.closed, *walls.read_only, *granted, *programs):
-        for parent in (*Path(path).parents, *Path(os.path.realpath(path)).parents):
-            real = Path(os.path.realpath(parent))
-            rules = (is_open[x] for x in map(str, (real, *real.parents)) if x in is_open)
-            if next(rules, True) and _can_change(real):
-                return str(real)
-    return ""
-
-
-def _can_change(folder: Path) -> bool:
-    with suppress(OSError):
-        if not os.statvfs(folder).f_flag & os.ST_RDONLY:
-            return folder.stat().st_uid == os.geteuid() or os.access(folder, os.W_OK)
-    return False
-
-
 def walls_for_installers(tasks: Walls, folders: TeamFolders, programs: Iterable[str]) -> Walls:
     """They have another home, so that no task can change their settings or their cache."""
     logins = (f"{home}/.netrc" for home in account_homes())
@@ -178,7 +148,7 @@ def account_homes() -> list[str]:
     ]
 
 
-def _split_team_paths(setting: Iterable[str], team: str) -> tuple[dict[str, bool], list[str]]:
+def split_team_paths(setting: Iterable[str], team: str) -> tuple[dict[str, bool], list[str]]:
     """Returns the team's paths, each with True if it is writable, and those of other teams."""
     granted, denied = dict[str, bool](), list[str]()
     for entry in setting:

@@ -31,7 +31,7 @@ from grampus.worker.process.cgroup import own_folders
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import Containment, PidNamespace, Subreaper
 from grampus.worker.process.event_loop import EventLoop, monotonic_ms
-from grampus.worker.process.hidden_data import PathsFile
+from grampus.worker.process.isolation.walls import HiddenPaths
 from grampus.worker.process.limits import cgroups
 from grampus.worker.process.limits.container import ContainerMemory
 from grampus.worker.process.mounts import Mounts
@@ -110,7 +110,6 @@ class WardenAttempts:
         self._lock = lock
         self._containment = containment
         self._homes = homes
-        self._hidden_paths = PathsFile(folder, isinstance(containment, PidNamespace))
         attempts = os.path.join(folder, "attempts")
         self._slot_table = SlotTable(
             slots, lambda number: EndpointSlot(number, attempts, cap, instance)
@@ -271,11 +270,10 @@ class WardenAttempts:
             self._refuse(n, "unable", f"{MAX_WITHOUT_SLOT} endpoints run here already")
         elif self._server.has_too_many_ends:
             self._refuse(n, "end", "too many ended attempts wait for the worker to record them")
-        elif problem := self._follow_hidden_paths():
-            self._refuse(n, "unable", problem)
         elif not self._queue.append(QueuedLaunch(launch, payload)):
             self._refuse(n, "unable", "too many launches are waiting in the warden")
         else:
+            self._follow_hidden_paths(launch)
             self._start_queued()
 
     def _count_endpoints(self) -> int:
@@ -585,18 +583,12 @@ class WardenAttempts:
         kept = [*self._reuse_pool.slots, *self._team_pool.slots]
         return [*self._slots, *self._slot_table.endpoint_slots, *kept]
 
-    def _follow_hidden_paths(self) -> str:
-        """Makes the next attempts hide what the node lists. Returns why it can't, or ""."""
-        if not isinstance(self._containment, PidNamespace):
-            return ""
-        try:
-            paths = self._hidden_paths.read_change()
-        except (OSError, msgspec.DecodeError) as error:
-            return f"the list of paths to hide can't be read: {error}"
-        if paths is not None:
-            self._containment.hidden = paths
-            self._replace_shims()
-        return ""
+    def _follow_hidden_paths(self, launch: Launch) -> None:
+        """Makes the next attempts without a team hide what this launch lists."""
+        if launch.walls is None and isinstance(self._containment, PidNamespace):
+            if (paths := launch.hidden or HiddenPaths()) != self._containment.hidden:
+                self._containment.hidden = paths
+                self._replace_shims()
 
     def _on_mounts_changed(self, mounts: Mounts) -> None:
         if mounts.check_for_changes():

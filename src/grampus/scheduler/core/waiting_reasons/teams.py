@@ -43,7 +43,7 @@ def waits_for_quota(scheduler: Scheduler, task: ReadyTask) -> Iterator[Reason]:
 def waits_for_isolation(group: str) -> Reason:
     text = (
         f"isolation is required, and no available worker of group {group} has the level full. An"
-        " admin can reserve the group, or accept lower levels: grampus cluster isolation on"
+        " admin sees what is missing with: grampus cluster isolation"
     )
     return Reason(code="no-worker", text=text, names=(group,))
 

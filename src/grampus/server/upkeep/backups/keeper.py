@@ -49,7 +49,7 @@ class BackupKeeper:
         node: str,
         ledger: Path,
         transfers: Transfers,
-        prepare: Callable[[], Awaitable[None]],
+        prepare: Callable[[], Awaitable[None]] | None,
         on_notice: Callable[[Notice], Awaitable[None]],
     ) -> None:
         """`prepare` raises GrampusError if the ledger isn't fit for a backup now."""
@@ -133,7 +133,8 @@ class BackupKeeper:
         self.report = replace(self.report, is_running=True)
         self._blobs.backups += 1
         try:
-            await self._prepare()
+            if self._prepare is not None:
+                await self._prepare()
             await self._look()
             now, members = self._clock.now(), tuple(self.member_ids())
             job = TakeBackup(self._shelf, str(self._ledger), now, self._bucket, members)

@@ -17,6 +17,8 @@ from typing import NamedTuple
 from grampus.worker.process.hidden_data import Mount
 from grampus.worker.process.isolation.walls import Walls, is_within
 
+#: The source of the empty mount over a closed folder.
+COVER = "grampus"
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
 #: Through these, a task could freeze or kill the attempts of other teams.
 _CGROUPS = "/sys/fs/cgroup"
@@ -29,6 +31,7 @@ class MountPoint(NamedTuple):
     #: The folder of that device which appears at `point`.
     root: str
     point: str
+    source: str
 
 
 def mount_walls(walls: Walls, mount: Mount) -> None:
@@ -54,7 +57,7 @@ def mount_walls(walls: Walls, mount: Mount) -> None:
         covers, closed = [], set(map(os.path.realpath, walls.closed))
         for path in sorted(closed, reverse=True):
             if os.path.isdir(path):
-                mount(b"grampus", os.fsencode(path), b"tmpfs", 0, b"mode=0700,size=1m")
+                mount(COVER.encode(), os.fsencode(path), b"tmpfs", 0, b"mode=0700,size=1m")
                 covers.append(pin(path))
             elif os.path.exists(path):
                 _bind(os.devnull, path, mount)
@@ -94,12 +97,13 @@ def _bind(source: str, path: str, mount: Mount) -> None:
     mount(os.fsencode(source), os.fsencode(path), None, _MS_BIND | _MS_REC, None)
 
 
-def list_mounts() -> list[MountPoint]:
+def list_mounts(process: str = "self") -> list[MountPoint]:
     def decode(field: bytes) -> str:
         return os.fsdecode(re.sub(rb"\\(\d{3})", lambda match: bytes([int(match[1], 8)]), field))
 
-    with open("/proc/self/mountinfo", "rb") as file:
-        return [MountPoint(*map(decode, line.split(b" ")[2:5])) for line in file]
+    with open(f"/proc/{process}/mountinfo", "rb") as file:
+        rows = [line.split(b" ") for line in file]
+    return [MountPoint(*map(decode, (*row[2:5], row[row.index(b"-") + 2]))) for row in rows]
 
 
 def _make_read_only(folder: str, points: Iterable[str], mount: Mount) -> None:

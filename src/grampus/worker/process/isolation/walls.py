@@ -22,5 +22,15 @@ class Walls(Struct, frozen=True, array_like=True):
     inodes: tuple[int, ...] = ()
 
 
+class HiddenPaths(Struct, frozen=True):
+    """The short list for work without a team, as absolute paths."""
+
+    hidden: tuple[str, ...] = ()
+    #: What stays visible within the hidden folders.
+    kept: tuple[str, ...] = ()
+    #: More folders to hide, which have to be created first.
+    created: tuple[str, ...] = ()
+
+
 def is_within(path: str, folder: str) -> bool:
     return f"{path}/".startswith(f"{folder.rstrip('/')}/")

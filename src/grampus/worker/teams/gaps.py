@@ -1,0 +1,108 @@
+"""Finds what keeps a worker with mounts below the level `full`.
+
+A mount covers the entry that exists when a shim starts. It misses one that is created later, and
+the kernel drops it when the entry is replaced.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from grampus.worker.process.isolation.mounting import COVER, list_mounts
+from grampus.worker.process.isolation.walls import Walls
+from grampus.worker.teams.folders import TeamFolders
+from grampus.worker.teams.paths import NodePaths, split_team_paths, walls_for_tasks
+
+#: No pattern but `*` fits it.
+_STRANGER = "/"
+
+
+def find_gap(node: NodePaths, worker: Path) -> str:
+    """Returns the first weakness of the machine's folders with its remedy, or ""."""
+    if weak := find_weak_folder(node, worker):
+        return (
+            f"tasks can change {weak}, which has closed paths or the worker's programs below it."
+            " Give that folder to root, and let nobody else write to it"
+        )
+    patterns = sorted({entry.partition("=")[0] for entry in node.team_paths})
+    for team in (_STRANGER, *patterns):
+        walls = walls_for_tasks(node, TeamFolders(worker, team), (), ())
+        expected = {*split_team_paths(node.team_paths, team)[1], node.bucket}
+        for path in _in_open_folders(walls):
+            if os.path.isfile(path):
+                return (
+                    f"running tasks could read {path} once it is replaced. Move it to the data"
+                    " folder, or if it is a team's, list its whole folder in team_paths"
+                )
+            if path in expected and not os.path.exists(path):
+                return f"running tasks could read {path} once it exists. Create that folder"
+    return ""
+
+
+def find_uncovered(walls: Walls, shim: int) -> str:
+    """Returns a folder that `walls` close, but that an earlier shim still sees, or ""."""
+    try:
+        mounts = list_mounts(str(shim))
+    except OSError:  # It has ended.
+        return ""
+    covered = {each.point for each in mounts if each.source == COVER}
+    if not covered:  # It is still starting.
+        return ""
+    mounted = {each.point for each in mounts}
+    exposed = set(_in_open_folders(walls))
+    for path in filter(os.path.isdir, walls.closed):
+        real = os.path.realpath(path)
+        if real not in covered and (path in exposed or real in mounted):
+            return path
+    return ""
+
+
+def _in_open_folders(walls: Walls) -> Iterator[str]:
+    """Yields the closed paths that only their own mount protects."""
+    hidden = (*walls.closed, *(path for _, path in walls.replacing))
+    is_open = dict.fromkeys(map(os.path.realpath, (*walls.read_only, *walls.writable)), True)
+    is_open |= dict.fromkeys(map(os.path.realpath, hidden), False)
+    for path in walls.closed:
+        if _is_open(Path(os.path.realpath(path)).parent, is_open):
+            yield path
+
+
+def _is_open(folder: Path, rules: Mapping[str, bool]) -> bool:
+    """The nearest rule decides."""
+    above = map(str, (folder, *folder.parents))
+    return next((rules[each] for each in above if each in rules), True)
+
+
+def find_weak_folder(node: NodePaths, worker: Path) -> str:
+    """Returns a folder through which a task could move a closed path out of its mount, or replace
+    a program that the worker runs. Returns "" if there is none."""
+    texts = (entry.partition("=")[2] for entry in node.team_paths)
+    node = replace(node, team_paths=tuple(f"*={text}" for text in texts))
+    walls = walls_for_tasks(node, TeamFolders(worker, "any"), (), ())
+    granted = split_team_paths(node.team_paths, "any")[0]
+    covered = (*walls.closed, *walls.read_only, *(path for _, path in walls.replacing))
+    is_open = dict.fromkeys(map(os.path.realpath, covered), False)
+    is_open |= {os.path.realpath(path): is_writable for path, is_writable in granted.items()}
+    searched = [os.environ.get(name, "") for name in ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH")]
+    with suppress(FileNotFoundError):
+        searched += [*sys.path[:1], os.getcwd()]  # `python -m` imports from there.
+    programs = [os.path.abspath(f"{x}/any") for text in searched for x in text.split(":") if x]
+    for path in (*walls.closed, *walls.read_only, *granted, *programs):
+        for parent in (*Path(path).parents, *Path(os.path.realpath(path)).parents):
+            real = Path(os.path.realpath(parent))
+            if _is_open(real, is_open) and _can_change(real):
+                return str(real)
+    return ""
+
+
+def _can_change(folder: Path) -> bool:
+    with suppress(OSError):
+        if not os.statvfs(folder).f_flag & os.ST_RDONLY:
+            return folder.stat().st_uid == os.geteuid() or os.access(folder, os.W_OK)
+    return False
