@@ -8,15 +8,22 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
 
     def isolation(*arguments):
         done = ground.cli("cluster", "isolation", *arguments)
-        return done.stdout + done.stderr
+        return " ".join((done.stdout + done.stderr).split())
 
     with ground.up(slots=1), ground.client() as client:
-        for name in ("hr_pay", "other"):
+        for name in ("hr_pay", "etl_a", "other"):
             text = f"workflow: {name}\ntasks: {{t: {{shell: 'true'}}}}"
             client.apply(ground.write(f"{name}.yaml", text))
         assert "grampus user add" in isolation("on", "--yes")
-        client.users.add("hugo", "author", "hr_*")
-        assert "hr_pay (hr_*)" in isolation("required")
+        assert "etl_a, hr_pay and other" in str(client.users.add("hugo", "author", "hr_*").notices)
+        added = ground.cli("user", "add", "anna", "--role=author", "--for=etl_*")
+        assert (added.returncode, "isolation on`: etl_a\n" in added.stderr) == (0, True)
+        for script, is_news in ("ls", True), ("pwd", False):
+            file = ground.write("etl_a.yaml", f"workflow: etl_a\ntasks: {{t: {{shell: {script}}}}}")
+            said = ground.cli("workflow", "apply", str(file)).stderr
+            assert ("now belongs to the team etl_*" in said) == is_news
+        client.set_isolation("off")
+        assert "etl_a (etl_*) and hr_pay (hr_*)" in isolation("required")
         assert client.isolation().mode == "off"
         assert "no author has their names: other" in isolation("required", "--yes")
         assert (client.isolation().mode, client.isolation().trusted) == ("required", {"other": ""})

@@ -34,12 +34,16 @@ def difference(reader: Reader, command: str, shown: str) -> str:
 @pytest.mark.parametrize("chapter", CHAPTERS, ids=lambda chapter: chapter.partition("/")[0])
 def test_the_commands_print_what_the_guides_show(chapter: str, tmp_path: Path) -> None:
     with reading(tmp_path) as reader:
-        for name in chapter.split():
-            page = (DOCS / f"{name}.md").read_text()
-            assert "```console" in page, name
-            for command, shown in reader.commands(page):
-                end = time.monotonic() + PATIENCE
-                while found := difference(reader, command, shown):
-                    assert REPEATABLE.match(command), found
-                    assert time.monotonic() < end, found
-                    time.sleep(1)
+        follow(reader, chapter)
+
+
+def follow(reader: Reader, chapter: str) -> None:
+    for name in chapter.split():
+        page = (DOCS / f"{name}.md").read_text()
+        assert "```console" in page, name
+        for command, shown in reader.commands(page):
+            end = time.monotonic() + PATIENCE
+            while found := difference(reader, command, shown):
+                assert REPEATABLE.match(command), found
+                assert time.monotonic() < end, found
+                time.sleep(1)

@@ -51,10 +51,10 @@ def test_the_first_user_hides_the_data_unless_the_setting_is_off(tmp_path):
         if until(client.workers)[0].containment != "pid-namespace":
             pytest.skip("this machine has no namespaces")
         assert look(client) == [True, "node"]
-        client.users.add("anna", "author")
+        client.users.add("anna", "author", "etl_*")
+        client.set_isolation("off")
         assert look(client) == [False, "task"]
-        assert "are hidden from tasks" in doctor(node)
+        assert "can become an admin" in doctor(node)
     ground.env["GRAMPUS_HIDE_DATA"] = "false"
     with ground.up(slots=1) as node, ground.client() as client:
         assert look(client) == [True, "task"]
-        assert "hide_data = true" in doctor(node)

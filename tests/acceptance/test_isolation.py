@@ -200,7 +200,7 @@ def teams(request, tmp_path_factory):
         client.users.add("anna", "author", "etl_*")
         client.users.add("hugo", "author", "hr_*")
         client.secrets.put("hr_key", "the-key-of-hr")
-        assert "isolation is on" in ground.cli("cluster", "isolation", "on", "--yes").stdout
+        assert "isolation is on" in ground.cli("cluster", "isolation").stdout
         (ground.data / "bucket.toml").write_text(f'shared_folder = "{top}/bucket"')
         done = ground.cli("cluster", "storage", "set", f"file://{top}/bucket")
         assert done.returncode == 0, done.stderr
@@ -422,7 +422,9 @@ def test_a_notebook_run(teams):
     with Client(teams.node.url, token=token) as anna:
         anna.notes.put("home/anna/probe.ipynb", notebook(teams.probe_code()))
         run = anna.wait(anna.notes.run("home/anna/probe.ipynb"), PATIENCE)
-    assert str(OWN) in teams.log(run, "notebook"), teams.shown(run.id)
+    assert "['read shared']" in teams.log(run, "notebook"), teams.shown(run.id)
+    folder = teams.shown(run.id).partition("DATA/")[2].split()[0]
+    assert (teams.ground.data / folder / "name").read_text() == "@anna"
 
 
 @pytest.mark.peers

@@ -202,6 +202,7 @@ def test_a_task_acts_within_the_scope_of_its_version(tmp_path: Path) -> None:
         old = await begin_task(node, await root.start("etl_old"))
         assert (await old.send("GET", "/runs")).status_code == 401  # There are no users yet.
         anna = await add_user(node, "anna", "author", "etl_*", "etl_small_*", "hr_*")
+        await root.do("PUT", "/cluster/isolation", {"mode": "off"})
         await old.start("hr_main")
         problem_of(await old.send("DELETE", "/workflows/hr_main"), 403, "forbidden")
 

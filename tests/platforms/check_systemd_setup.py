@@ -9,7 +9,7 @@ import shutil
 import pytest
 
 from tests.platforms import manual, programs, systemd
-from tests.platforms.operating import Operator
+from tests.platforms.operating import UNDISTURBED, Operator
 
 _SETUP = "sudo /opt/grampus/bin/grampus setup"
 #: One guest stands in for five machines, so three of the nodes need other names.
@@ -101,3 +101,24 @@ def test_a_private_installation_then_an_odd_folder_then_a_cluster(guest):
     systemd.set_up(guest, f"{_SETUP} node --undo")
     systemd.set_up(guest, f"{manual.SET_UP_CLUSTER[0]} --data {data}")
     assert guest.sh(f"{grampus} kv get /color") == "blue"
+
+
+def test_a_new_node_isolates_teams_fully(guest):
+    guest.sh("mkdir /etc/needrestart")
+    printed = systemd.set_up(guest, f"{_SETUP} node")
+    assert "didn't finish" not in printed
+    assert "grampus.service" in guest.sh("cat /etc/needrestart/conf.d/grampus.conf")
+    node = Operator(guest, systemd.GRAMPUS, "http://127.0.0.1:8470", "/var/lib/grampus")
+    node.wait_for_workers()
+    assert [(each["isolation"], each["isolation_gap"]) for each in node.workers()] == [("full", "")]
+    node.grampus("user add anna --role author --for '*' --yes")
+    node.grampus("cluster isolation required --yes")
+    script = "touch ~/m /tmp/m && ! cat /var/lib/grampus/token"
+    task = f"{{shell: '{script}', resources: {{memory: 100M}}}}"
+    node.publish(probe=f"workflow: probe\ntasks: {{t: {task}}}")
+    assert node.succeeded(node.start("probe"))["team"] == "*"
+    guest.sh("test ! -e /tmp/m")
+    task = node.hold()
+    systemd.crash(guest, "grampus")
+    assert task.finish() == UNDISTURBED
+    node.check_new_work()

@@ -14,6 +14,7 @@ from grampus.ledger.access.commands import (
 )
 from grampus.ledger.access.former_authors import saved_as_author
 from grampus.ledger.access.owners import list_owned
+from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.notes.commands import SaveNote
 from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.runs.commands import CancelRun
@@ -104,7 +105,7 @@ def test_the_scheduler_learns_the_owners_of_unfinished_runs_when_they_change(tea
         inputs = loader.with_owners(team.events)
         return [each for each in inputs if isinstance(each, OwnerLoaded | TeamsLoaded)]
 
-    team.do(GrantRole(2, "ben", Grant(Role.AUTHOR, "*")))
+    team.do(SetIsolation(2, "off"), GrantRole(2, "ben", Grant(Role.AUTHOR, "*")))
     assert news() == [TeamsLoaded((), {})]
     for run in ("ended", "r"):
         team.submit(run, request=run)

@@ -6,7 +6,7 @@ import pytest
 
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.ledger.access.commands import GrantRole
+from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.scopes import scope_of_run
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.queries import read_isolation, team_of_run
@@ -39,6 +39,7 @@ def start(team, name):
 )
 def test_the_team_is_the_scope_of_the_version(grants, name, expected, is_applied_first):
     team = Team()
+    team.do(SetIsolation(2, "off"))
     db = team.ledger.database
     team.do(*(GrantRole(2, "group:/hr", Grant(Role.AUTHOR, x)) for x in ("hr_*", "hr_pay_*")))
     for grant in grants:
@@ -56,8 +57,19 @@ def test_the_team_is_the_scope_of_the_version(grants, name, expected, is_applied
 def test_earlier_runs_keep_their_folders_and_earlier_versions_join_on_request():
     refused(Book().do(SetIsolation(1, "on")), "conflict")
     team = Team()
+    team.do(SetIsolation(2, "off"))
     earlier = start(team, "w")
     team.do(SetIsolation(3, "on"), GrantRole(4, "anna", Grant(Role.AUTHOR, "w*")))
     assert read_isolation(team.queries) == ("on", ["etl_*", "w*"], {"w": "w*"}, ["w"])
     team.do(SetIsolation(5, "on"))
     assert [team_of_run(team.ledger.database, x) for x in (earlier, start(team, "w"))] == ["", "w*"]
+
+
+@pytest.mark.parametrize("first", [AddPerson(1, "anna", ()), GrantRole(1, "group:/hr", ADMIN)])
+def test_only_the_first_user_or_group_turns_it_on(first):
+    book = Book()
+    assert read_isolation(book.queries).mode == "off"
+    book.do(first)
+    assert read_isolation(book.queries).mode == "on"
+    book.do(SetIsolation(2, "off"), AddPerson(3, "hugo", ()))
+    assert read_isolation(book.queries).mode == "off"

@@ -2637,6 +2637,7 @@ export interface components {
             started: string | null;
             state: components["schemas"]["RunState"];
             tasks: number;
+            team: string;
             /** Format: date-time */
             tick: string;
             tick_local: string | null;

@@ -110,7 +110,7 @@ SUBJECTS: tuple[Subject, ...] = (
     heartbeat_calls.HEARTBEATS,
     access.ACCESS,
     logins.LOGINS,
-    access.OWNERS,
+    access.OWNERS, ISOLATION,
     # These contain the commands above, and apply them by their complete handlers.
     topics.DELIVERIES,
     windows.WINDOWS,
@@ -121,7 +121,7 @@ SUBJECTS: tuple[Subject, ...] = (
     alerts.CHAINS,
     alerts.GPUS, alerts.TROUBLE,
     bucket.BUCKET, bucket.DIRECT_ACCESS,
-    quotas.QUOTAS, ISOLATION,
+    quotas.QUOTAS,
     EXPIRIES,
     airflow.AIRFLOW, LINKS,
     experiments.EXPERIMENTS,

@@ -18,6 +18,7 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.options import has_datasets
 from grampus.domain.definition.groups import describe_groups
 from grampus.domain.workflow import DEFAULT_GROUP, StartWorkflow, Wait, Workflow
+from grampus.ledger.isolation.queries import read_new_team
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.rollbacks import explain_unchanged
 
@@ -31,6 +32,11 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
     ]
     if created:
         notes += await backend.reads.query(describe_dates, workflow, visible)
+        if team := await backend.reads.query(read_new_team, workflow.name):
+            notes.append(
+                f"{workflow.name} now belongs to the team {team}, which has its own home and /tmp."
+                " To give it other files, use the workers' setting team_paths"
+            )
     if workflow.service is not None:
         notes.append(await backend.reads.query(explain_unchanged, workflow))
     if tasks := [(t.name, t.group) for t in workflow.tasks if t.group != DEFAULT_GROUP]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 from urllib.parse import urlsplit
 
@@ -82,6 +83,7 @@ def add(
         print_json({"user": added.user, "notices": added.notices, "link": link})
         return
     note(f"added {name}: {grants_text(added.user.grants)}")
+    _print_later_notices(added.notices, notices)
     if role is None:
         note(f"to give them a role: grampus user grant {name} --role viewer")
     if invitation is None:
@@ -208,7 +210,15 @@ def grant(
         checked = [client.users.grant(who, role, each, dry_run=True) for each in patterns or "*"]
         confirm_notices(_CHANGES, checked[0].notices, f"Give {escape(who)} this role?", yes)
         granted = [client.users.grant(who, role, each) for each in patterns or "*"]
+    for each in granted:
+        _print_later_notices(each.notices, checked[0].notices)
     _print_grants(granted[-1], output)
+
+
+def _print_later_notices(notices: Sequence[str], shown: Sequence[str]) -> None:
+    for notice in notices:
+        if notice not in shown:
+            note(escape(notice))
 
 
 @app.command()

@@ -76,10 +76,7 @@ def _list_changes(info: IsolationInfo, mode: Choice) -> Iterator[str]:
             " grants more"
         )
     if mode is Choice.required and info.mode != mode:
-        yield (
-            "Outside reserved groups, teams wait for a worker whose level is full. No worker of"
-            " this release reaches it, so their tasks, services and notebooks won't start there"
-        )
+        yield "Outside reserved groups, teams wait for a worker whose level is full"
     if joining := [f"{name} ({team})" for name, team in info.trusted.items() if team]:
         yield f"These join a team for good, and can then use only its names: {listed(joining, 20)}"
 
@@ -88,7 +85,10 @@ def _list_gaps(info: IsolationInfo, workers: Sequence[Worker]) -> Iterator[str]:
     from grampus.ledger.runs.story import listed
 
     if joining := [name for name, team in info.trusted.items() if team]:
-        yield f"not isolated until you run `grampus cluster isolation on`: {listed(joining, 20)}"
+        yield (
+            "these have versions that aren't isolated until you run `grampus cluster isolation on`:"
+            f" {listed(joining, 20)}"
+        )
     if trusted := [name for name, team in info.trusted.items() if not team]:
         yield f"not isolated, because no author has their names: {listed(trusted, 20)}"
     if info.earlier:

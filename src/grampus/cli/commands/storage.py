@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -10,7 +11,7 @@ import typer
 
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json, short_size
-from grampus.errors import Refused, UsageError
+from grampus.errors import NotFound, Refused, UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ConnectionInfo, SecretInfo, StorageInfo
@@ -53,6 +54,8 @@ def storage(
     with connect() as client:
         if url is not None:
             found = client.set_storage(url)
+            if url.startswith("file://"):
+                _warn_about_running_work(client)
         elif action is Action.unset:
             found = client.unset_storage(abandon=abandon)
         else:
@@ -61,6 +64,12 @@ def storage(
         print_json(found)
     else:
         _print_storage(found)
+
+
+def _warn_about_running_work(client: Client) -> None:
+    with suppress(NotFound):  # The servers are of an earlier release.
+        if client.isolation().mode != "off":
+            note("Tasks, services and kernels that are running can read this folder: restart them")
 
 
 def _print_storage(found: StorageInfo) -> None:

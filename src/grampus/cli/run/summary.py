@@ -59,6 +59,7 @@ def print_run(
     """Prints a run with its tasks. `waits`: see `find_waits`."""
     from grampus.clock import SystemClock
     from grampus.domain.run import FINAL_TASK
+    from grampus.system.team_files import TEAMS, team_key
 
     now = SystemClock().now()
     trial = ", a trial: not published" if run.trial else ""
@@ -76,6 +77,9 @@ def print_run(
     elif run.tick != run.created:
         print(f"tick      {run.tick.astimezone():%Y-%m-%d %H:%M:%S %Z}")
     _print_dag_run(run)
+    if run.team:
+        folder = f"worker/{TEAMS}/{team_key(run.team)}"
+        print(f"team      {escape(run.team)}, with home and tmp in each worker's DATA/{folder}")
     if run.backfill:
         print(f"backfill  {run.backfill}")
     if run.started is not None:

@@ -138,11 +138,15 @@ def has_forgettable(queries: RunQueries, now: int) -> bool:
     )
 
 
-def workers_on_machine(queries: RunQueries, machine: str) -> list[str]:
-    """Returns the workers on a machine that take new tasks. A session has either the machine ID,
-    or a site that begins with it."""
-    sql = "SELECT name, machine FROM session WHERE ended IS NULL AND NOT draining ORDER BY name"
-    return [name for name, site in queries.database.query(sql) if site.partition(":")[0] == machine]
+def workers_on_machine(queries: RunQueries, machine: str) -> dict[int, str]:
+    """Returns the workers on a machine that take new tasks, by session. A session has either the
+    machine ID, or a site that begins with it."""
+    sql = "SELECT id, name, machine FROM session WHERE ended IS NULL AND NOT draining ORDER BY name"
+    return {
+        id: name
+        for id, name, site in queries.database.query(sql)
+        if site.partition(":")[0] == machine
+    }
 
 
 def version_authors(queries: RunQueries, workflow: str, first: int, last: int) -> dict[int, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.access.caller import NODE_USER
+from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.rows import has_users
 from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.commands import Refusal
@@ -10,8 +11,11 @@ from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.isolation.queries import find_trusted
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
+from grampus.ledger.subject import Handler, Subject, around
 
+_TURN_ON = """
+INSERT OR IGNORE INTO meta (key, value) SELECT 'isolated_after', coalesce(max(seq), 0) FROM run
+"""
 _JOIN_TEAM = """
 INSERT INTO version_scope (workflow, version, pattern, user)
 SELECT name, version, ?2, ?3 FROM workflow_version WHERE name = ?1 ORDER BY version
@@ -25,10 +29,7 @@ def set_isolation(tx: RunTransaction, command: SetIsolation) -> str | Refusal:
     elif not has_users(tx.db):
         return Refusal("conflict", "there are no teams until you add a user: grampus user add")
     else:
-        tx.db.execute(
-            "INSERT OR IGNORE INTO meta (key, value)"
-            " SELECT 'isolated_after', coalesce(max(seq), 0) FROM run"
-        )
+        tx.db.execute(_TURN_ON)
         joining = [(name, team, NODE_USER) for name, team in find_trusted(tx.db).items() if team]
         tx.db.executemany(_JOIN_TEAM, joining)
     tx.db.execute(
@@ -39,4 +40,19 @@ def set_isolation(tx: RunTransaction, command: SetIsolation) -> str | Refusal:
     return command.mode
 
 
-ISOLATION = Subject(ISOLATION_VERSION, commands={SetIsolation: set_isolation})
+def isolate_by_default(
+    handler: Handler, tx: RunTransaction, command: AddPerson | GrantRole
+) -> object:
+    """Turns isolation on with the first user or group. Earlier versions stay without a team."""
+    had_users = has_users(tx.db)
+    answer = handler(tx, command)
+    if has_users(tx.db) and not had_users:
+        tx.db.execute(_TURN_ON)
+    return answer
+
+
+ISOLATION = Subject(
+    ISOLATION_VERSION,
+    commands={SetIsolation: set_isolation},
+    wraps=[around(isolate_by_default, AddPerson, GrantRole)],
+)

@@ -14,14 +14,22 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
 _ORIGIN = """
-SELECT r.workflow, s.pattern, s.user, s.is_trusted FROM run r
+SELECT r.workflow, s.pattern, s.user, s.is_trusted,
+    CASE WHEN r.tasks = 1 AND EXISTS (SELECT 1 FROM run_note WHERE run = r.id)
+    THEN (SELECT trial FROM workflow_version WHERE name = r.workflow AND version = r.version) END
+FROM run r
 LEFT JOIN version_scope s ON s.workflow = r.workflow AND s.version = r.version
 WHERE r.id = ? AND r.seq > ?
 """
 _TRUSTED = """
-SELECT w.name FROM workflow w
-LEFT JOIN version_scope s ON s.workflow = w.name AND s.version = w.version
+SELECT DISTINCT w.name FROM workflow w JOIN workflow_version v ON v.name = w.name
+LEFT JOIN version_scope s ON s.workflow = w.name AND s.version = v.version
 WHERE NOT w.deleted AND w.name NOT GLOB 'grampus.*' AND coalesce(s.is_trusted, 1) ORDER BY w.name
+"""
+_LAST_TEAMS = """
+SELECT CASE WHEN NOT s.is_trusted THEN s.pattern ELSE '' END FROM workflow_version v
+LEFT JOIN version_scope s ON s.workflow = v.name AND s.version = v.version
+WHERE v.name = ? AND NOT v.trial ORDER BY v.version DESC LIMIT 2
 """
 _EARLIER = """
 SELECT DISTINCT workflow FROM run
@@ -32,25 +40,35 @@ WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING') AND seq <= coalesce
 class IsolationView(NamedTuple):
     mode: Mode
     teams: list[str]
-    #: The workflows and services without a team, each with the team that its name fits, or "".
+    #: The workflows and services that have a version without a team, which a retry could run. Each
+    #: comes with the team that its name fits, or "".
     trusted: dict[str, str]
     #: Those with an unfinished run that began without isolation.
     earlier: list[str]
 
 
 def team_of_run(db: Database, run: str) -> str:
-    """Returns the scope of its version, `@USER` for a kernel, or "" if it isn't isolated."""
+    """Returns the scope of its version, or "" if it isn't isolated. Kernels, and notebooks that
+    somebody runs by hand, belong to `@USER`."""
     after = isolated_after(db)
     if after is None or (row := db.one(_ORIGIN, (run, after))) is None:
         return ""
-    workflow, pattern, user, is_trusted = row
+    workflow, pattern, user, is_trusted, is_notebook_run = row
     if workflow == WORKBENCH:
         return WORKBENCH
     if pattern is None:
         return ""
-    if workflow.startswith(BUILT_IN):
+    if workflow.startswith(BUILT_IN) or is_notebook_run:
         return f"@{user}"
     return "" if is_trusted else str(pattern)
+
+
+def read_new_team(queries: RunQueries, workflow: str) -> str:
+    """Returns the team of the newest version if the one before had another or none, or else ""."""
+    if isolated_after(queries.database) is None:
+        return ""
+    teams = [team for (team,) in queries.database.query(_LAST_TEAMS, (workflow,))]
+    return teams[0] if len(set(teams)) > 1 else ""
 
 
 def read_mode(db: Database) -> Mode:

@@ -100,6 +100,7 @@ class Run(Struct, frozen=True, kw_only=True):
     `has_drafts`: whether it is atomic, and has unpublished writes.
     `undone_writes`: whether a writer's attempt didn't succeed, so that its folder was undone.
     `outdated`: why its date is outdated, or "". Lists of runs leave it out.
+    `team`: the team whose home its tasks get, or "" without isolation. Lists leave it out too.
     """
 
     id: str
@@ -134,6 +135,7 @@ class Run(Struct, frozen=True, kw_only=True):
     has_drafts: bool = False
     undone_writes: bool = False
     outdated: str = ""
+    team: str = ""
 
     @property
     def final(self) -> bool:

@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from grampus.api.backend import Backend
 from grampus.api.notes.kernels import read_kernels
+from grampus.domain.access.isolation import FULL
+from grampus.domain.access.roles import Grant, Role
+from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.errors import VersionMismatch
 from grampus.ledger.access.queries import workers_on_machine
+from grampus.ledger.apply_versions import ISOLATION_VERSION
+from grampus.ledger.isolation.queries import read_isolation
 from grampus.ledger.notes.queries import find_note
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
@@ -38,12 +45,17 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
         "Browsers have to log in again, and links to services that were opened so far end.",
         "Tasks use their own credential instead of the node's token. They can start and steer runs"
         " within the pattern of the author who applied their workflow.",
-        "Where namespaces are available, `grampus up` hides its token and ledger from tasks,"
-        " kernels and services that start from now on (setting `hide_data`). To check: grampus"
-        " doctor",
         "The Workbench moves to a port of its own (API port + 9, setting `workbench`). Notes"
         " outside home/ and shared/ need a grant that fits their top folder.",
     ]
+    if await backend.reads.query(RunQueries.has_version, ISOLATION_VERSION):
+        notices.append(
+            "Workers isolate teams: each gets an empty home and its own /tmp, and can't use sudo or"
+            " change the worker's Python. To open a path such as ~/.aws, use the setting"
+            " team_paths. To opt out: grampus cluster isolation off"
+        )
+        if earlier := list((await backend.reads.query(read_isolation)).trusted):
+            notices.append(_without_team(earlier))
     items = await backend.reads.query(list_items)
     if shared := [item.name for item in items if item.scope == "*"]:
         notices.append(
@@ -55,7 +67,23 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
             "This server has no TLS, and browsers send its cookies to all ports of the host. For a"
             " team, listen on a network address, which turns TLS on."
         )
-    return notices + await list_warnings(backend)
+    return notices + await list_warnings(backend, is_first_user=True)
+
+
+async def team_notices(backend: Backend, grants: Sequence[Grant]) -> list[str]:
+    """Returns a notice if a new author's workflows exist already, and aren't isolated.
+    A dry run leaves it out, because it needs no confirmation."""
+    view = await backend.reads.query(read_isolation)
+    patterns = [each.pattern for each in grants if each.role is Role.AUTHOR]
+    names = [name for name in view.trusted if best_pattern(patterns, name)]
+    return [_without_team(names)] if names and view.mode != "off" else []
+
+
+def _without_team(names: list[str]) -> str:
+    return (
+        "These aren't isolated until you apply a new version, or run `grampus cluster isolation"
+        f" on`: {listed(names, 20)}"
+    )
 
 
 async def home_notices(backend: Backend, name: str) -> list[str]:
@@ -65,16 +93,22 @@ async def home_notices(backend: Backend, name: str) -> list[str]:
     return [f"The notes in home/{name} exist already, and become private to {name}."]
 
 
-async def list_warnings(backend: Backend) -> list[str]:
+async def list_warnings(backend: Backend, *, is_first_user: bool = False) -> list[str]:
     """Returns the ways in which an author can get more rights than their role has."""
     workers = await backend.reads.query(workers_on_machine, machine_id())
-    if not workers:
+    view = await backend.reads.query(read_isolation)
+    is_on = view.mode != "off" or is_first_user
+    if workers and is_on and not any(view.trusted.values()) and not view.earlier:
+        loads = await backend.connected_workers() or {}
+        full = {session for session, load in loads.items() if load.isolation == FULL}
+        workers = {session: name for session, name in workers.items() if session not in full}
+    if not (names := list(workers.values())):
         return []
     return [
-        f"Tasks run on this server's machine (worker {listed(workers)}). If they run as the"
-        " server's system user, as with `grampus up`, any author can become an admin: `hide_data`"
-        " doesn't stop them from changing that user's other files. To prevent"
-        " that, start a worker as another system user, then: grampus worker drain " + workers[0]
+        f"Tasks run on this server's machine (worker {listed(names)}). If they run as the"
+        " server's system user, as with `grampus up`, any author can become an admin. To prevent"
+        " that, isolate all their work at the level full (see `grampus cluster isolation`), or"
+        " start a worker as another system user, then: grampus worker drain " + names[0]
     ]
 
 

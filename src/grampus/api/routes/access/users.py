@@ -130,6 +130,7 @@ async def add_user(
     if asked.dry_run:
         person = Person(asked.name, 0, now, asked.login, issuer=asked.issuer)
         return AddedUser(user=_answer(person, grants, False), notices=said)
+    said += await notices.team_notices(state.backend, grants)
     command = AddPerson(now, asked.name, grants, asked.login, asked.issuer, asked.subject)
     return AddedUser(
         user=await user_answer(state, await change(state, command), asked.name), notices=said
@@ -203,6 +204,7 @@ async def grant_role(
     _check_holder(table, asked.who)
     said = await _first_notices(state, table, request)
     if not asked.dry_run:
+        said += await notices.team_notices(state.backend, [grant])
         table = await change(state, GrantRole(state.backend.clock.now(), asked.who, grant))
     grants = grant_answers(table.grants.get(asked.who, ()))
     return GrantsAnswer(who=asked.who, grants=grants, notices=said)

@@ -37,6 +37,7 @@ from grampus.ids import is_run_id
 from grampus.ledger.apply_versions import FLOW_VERSION
 from grampus.ledger.datasets.queries import has_drafts, read_trial, read_uses
 from grampus.ledger.datasets.writers import has_undone_writes
+from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.lineage.queries import may_have_descendants
 from grampus.ledger.runs.commands import CancelRun, DeleteRun
 from grampus.ledger.runs.element_deletion import trim_run
@@ -175,6 +176,7 @@ def _read_run(
         "has_drafts": has_drafts(queries, run),
         "undone_writes": bool(uses) and has_undone_writes(queries, run),
         "outdated": describe_run(queries, run, visible),
+        "team": team_of_run(queries.database, run),
     }
 
 

@@ -282,6 +282,7 @@ class RunDetails(RunAnswer):
         " undone, so a retry can repeat its writes to other systems."
     )
     outdated: str = Field(description="Why the date of a finished run is outdated; else empty.")
+    team: str = Field(description="The team whose home its tasks get; empty without isolation.")
 
 
 class RunPage(Answer):
