@@ -582,6 +582,50 @@ def test_a_failed_attempt_does_not_end_the_runs_of_the_next(ground, tmp_path):
         assert statuses(client, run) == ["FAILED", "KILLED", "KILLED"]
 
 
+PREEMPTED = """
+import os, signal, sys, mlflow
+
+attempt = int(os.environ["GRAMPUS_ATTEMPT"])
+mlflow.set_experiment("preempted")
+run = mlflow.start_run(tags={"attempt": str(attempt)})
+assert run.info.status == "RUNNING"
+try:
+    mlflow.log_params({"lr": 0.1, "checkpoint": attempt})
+    mlflow.log_metric("stepless", attempt)
+    for step in {1: range(9), 2: range(5), 3: range(4, 8), 4: range(6, 7)}[attempt]:
+        mlflow.log_metric("loss", attempt, step=step)
+        if step == 1:
+            mlflow.get_run(run.info.run_id)  # The later points are still with the relay.
+    if attempt == 1:
+        raise ConnectionError
+    if attempt == 2:
+        os.kill(int(sys.argv[1]), signal.SIGKILL)
+        os._exit(1)
+    if attempt == 3:
+        os.kill(int(sys.argv[1]), signal.SIGTERM)
+        mlflow.get_run(run.info.run_id)
+finally:
+    mlflow.end_run()
+sys.exit(attempt < 4)
+"""
+
+
+def test_a_resumed_job_is_one_run_with_one_curve(ground, laptop):
+    shell = f"python {ground.write('preempted.py', PREEMPTED)} $PPID"
+    train(ground, "resumed", "", shell=shell, checkpoints=True, retry={"max": 3, "delay": "1ms"})
+    (run,) = laptop.search_runs(laptop.get_experiment_by_name("preempted").experiment_id)
+    assert laptop.get_experiment_by_name("resumed") is None
+    assert (run.info.status, run.data.tags["attempt"]) == ("FINISHED", "4")
+    assert run.data.params == {"lr": "0.1", "checkpoint": "4"}
+    assert run.data.metrics == {"loss": 4, "stepless": 4}
+
+    def curve(name):
+        return sorted((x.step, x.value) for x in laptop.get_metric_history(run.info.run_id, name))
+
+    assert curve("loss") == list(enumerate([2, 2, 2, 2, 3, 3, 4]))
+    assert curve("stepless") == [(0, 1), (0, 2), (0, 3), (0, 4)]
+
+
 STEPS = """
 import os, pathlib, sys, mlflow
 

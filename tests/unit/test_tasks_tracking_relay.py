@@ -12,12 +12,13 @@ import msgspec
 import pytest
 
 from grampus.domain.tracking.metric_lines import StreamReader
-from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, REPLACES_FIELD
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.tracking.mlflow_launch import _read_secrets
 from grampus.tasks.tracking.mlflow_runs import MlflowError, as_pairs, read_pairs
 from grampus.tasks.tracking.relay import exit_plugin, outbox
 from grampus.tasks.tracking.relay.requests import TaskRelay
+from grampus.tasks.tracking.relay.resuming import EarlierValues, choose_run, find_runs, resume_key
 
 API, SECRET = "/api/2.0/mlflow/", "k3Zq-81xw-Pm4t-77ab"
 OWN = {"grampus.run": "r", "grampus.task": "t", "grampus.workflow": "w"}
@@ -82,6 +83,7 @@ class Task:
 
     def __init__(self, folder):
         self.folder, self.sent, self.runs, self.errors, self.open = folder, [], {}, {}, Mock()
+        self.found = []
         paths = str(folder / "metrics"), str(folder / "files")
         self.relay = TaskRelay(
             Mock(ask=self.ask, upload=self.open), {"secrets.key": SECRET}, *paths
@@ -92,6 +94,8 @@ class Task:
         if route in self.errors:
             raise self.errors.pop(route)
         self.sent.append((route, fields))
+        if route == "runs/search":
+            return {"runs": self.found}
         id = fields.get("run_id", f"run{len(self.runs)}")
         if route == "runs/create":
             self.runs[id] = fields["tags"]
@@ -235,6 +239,101 @@ def test_the_relay_reads_the_secrets_of_a_runner_without_using_them_up(tmp_path,
         monkeypatch.setenv("GRAMPUS_SECRETS", str(file.fileno()))
         assert _read_secrets() == {"secrets.s": SECRET}
         assert file.read() == data
+
+
+@pytest.mark.parametrize("has_looked", [True, False])
+def test_losing_the_race_for_a_new_experiment_is_no_mistake(task, has_looked):
+    task.errors["experiments/get-by-name"] = error(404)
+    with pytest.raises(MlflowError):
+        task.call("experiments/get-by-name", "GET", experiment_name="new" if has_looked else "x")
+    task.errors["experiments/create"] = error(400, "RESOURCE_ALREADY_EXISTS")
+    assert task.call("experiments/create", name="new") == {"experiment_id": "7"}
+    assert len(task.stream().warnings) == (not has_looked)
+
+
+def point(step, at=20, **more):
+    return {"key": "loss", "value": 1, "step": step, "timestamp": at, **more}
+
+
+def old_run(status="FAILED", step=5, **tags):
+    tags = OWN | {f"grampus.{name}": value for name, value in tags.items()}
+    data = {"tags": as_pairs(tags), "metrics": [point(step, 10)], "params": as_pairs({"p": "1"})}
+    return {"info": {"run_id": "old", "status": status}, "data": data}
+
+
+@pytest.fixture
+def resumed(task, tmp_path, monkeypatch):
+    monkeypatch.setenv("GRAMPUS_CHECKPOINTS", str(tmp_path / "t"))
+    monkeypatch.setenv("GRAMPUS_STOP", str(tmp_path / "stop"))
+    return Task(tmp_path)
+
+
+def test_only_a_single_interrupted_run_is_continued():
+    for run in old_run(), old_run("FINISHED", left_open="1"), old_run("FINISHED", interrupted="x"):
+        assert (choose_run([run]), choose_run([run, old_run("FINISHED")])) == (run, None)
+    for run in old_run("FINISHED", interrupted=""), old_run("FINISHED", 0, interrupted="stopped"):
+        assert choose_run([run]) is None
+
+
+def test_runs_are_told_apart_by_name_parent_and_checkpoints():
+    nested, named = {"tags": as_pairs({"mlflow.parentRunId": "p"})}, {"run_name": "a"}
+    assert resume_key(nested, "/a/t") == resume_key(named, "") == ""
+    keys = {resume_key(fields, "/a/t") for fields in ({}, named, named | nested)}
+    assert len(keys | {"", resume_key({}, "/a/t.2")}) == 5
+    by_tag = {"tags": as_pairs({"mlflow.runName": "a"})}
+    assert resume_key(by_tag, "/b/t") == resume_key(named, "/a/t")
+
+
+def test_a_run_is_found_in_the_experiment_that_stood_in(task):
+    task.errors["experiments/get"] = error(404)
+    find_runs(task, "key", "0", "w")
+    assert task.sent[-1][1]["experiment_ids"] == ["7"]
+    task.errors["runs/search"] = error(503)
+    with pytest.raises(MlflowError):
+        find_runs(task, "key", "0", "w")
+
+
+def test_a_run_is_continued_once_and_a_param_changes_only_between_attempts(resumed):
+    resumed.found = [old_run(interrupted="raised")]
+    resumed.call("runs/create", tags=as_pairs({"a": SECRET}))
+    assert not resumed.runs
+    assert read_pairs(dict(resumed.sent)["runs/log-batch"]["tags"])["grampus.interrupted"] == ""
+    assert SECRET not in json.dumps(resumed.sent)
+    resumed.call("runs/log-parameter", run_id="old", key="p", value="2")
+    with pytest.raises(MlflowError, match="Changing param"):
+        resumed.call("runs/log-parameter", run_id="old", key="p", value="3")
+    resumed.call("runs/create")
+    assert len(resumed.runs) == 1
+
+
+def test_a_run_that_is_resumed_by_its_id_goes_back_only_at_its_first_new_step(resumed):
+    resumed.relay.servers.ask = ask = Mock(return_value={"run": old_run()})
+    resumed.call("runs/get", "GET", run_id="old")
+    points = [point(1, 10, model_id="m"), point(3, model_id="m"), point(4)]
+    resumed.call("runs/log-batch", run_id="old", metrics=points)
+    resumed.relay.close()
+    assert [x["step"] for x in ask.call_args.args[2]["metrics"] if REPLACES_FIELD in x] == [3]
+    lines = (resumed.folder / "metrics").read_bytes().splitlines()
+    assert [each.step for _, each in StreamReader().points(lines)] == [3, 4]
+
+
+@pytest.mark.parametrize("has_notice", [True, False])
+def test_a_run_that_ends_after_the_notice_counts_as_interrupted(resumed, has_notice):
+    resumed.call("runs/create")
+    if has_notice:
+        (resumed.folder / "stop").touch()
+    resumed.relay.note_finished("run0", is_raising=False)
+    resumed.relay.close()
+    assert ("stopped" in json.dumps(resumed.sent)) == has_notice
+
+
+@pytest.mark.parametrize(
+    ("why", "step", "count"), [("stopped", 4, 1), ("stopped", 5, 0), ("", 4, 0)]
+)
+def test_going_back_in_a_run_that_had_finished_is_not_silent(why, step, count):
+    warnings = []
+    EarlierValues(old_run(interrupted=why), warnings.append).mark({"metrics": [point(step)]})
+    assert len(warnings) == count
 
 
 FIND_PLUGIN = """

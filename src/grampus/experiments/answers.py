@@ -16,8 +16,8 @@ from mlflow.store.tracking.sqlalchemy_store import SqlAlchemyStore as TrackingSt
 
 from grampus.domain.access.caller import node_caller
 from grampus.domain.access.roles import Role
-from grampus.domain.tracking.mlflow_address import VIEW_ROUTE
-from grampus.experiments import access, registry, sweep_params
+from grampus.domain.tracking.mlflow_address import REPLACES_FIELD, VIEW_ROUTE
+from grampus.experiments import access, registry, resumed_runs, sweep_params
 from grampus.experiments.checksums import is_damage
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS, Call, Reply
@@ -91,6 +91,8 @@ class Answers:
             db.sql.commit()
         if request in ("LogParam", "LogBatch"):
             sweep_params.give_way(db, message)
+        if request == "LogBatch" and REPLACES_FIELD.encode() in call.body:
+            resumed_runs.make_room(db, message.run_id, flask.request.get_json())
         response = handlers.get_handler(kind)(**in_path)
         reply = Reply(response.status_code, response.get_data(), target=", ".join(names))
         if request in access.WRITES:

@@ -25,6 +25,7 @@ from grampus.domain.tracking.summary import param_text
 from grampus.domain.training.outcome import Summary
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS
+from grampus.experiments.resumed_runs import update_latest
 from grampus.experiments.sweep_params import add_sweep_params
 from grampus.ledger.experiments.queries import Curves
 
@@ -49,8 +50,8 @@ SELECT run_uuid FROM held CROSS JOIN runs USING (run_uuid) WHERE status = 'RUNNI
 
 def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> None:
     """Adds an attempt to the run of its task. `store` is MLflow's."""
-    if attempt.state != "SUCCEEDED":  # A task may start a run for later tasks to finish.
-        _end_open_runs(db, attempt)
+    # A task that succeeds may have started a run for later tasks to finish.
+    interrupted = [] if attempt.state == "SUCCEEDED" else _end_open_runs(db, attempt)
     of_run, of_trial = _given_params(attempt)
     if of_trial:
         add_sweep_params(db, attempt.run, attempt.task, of_trial)
@@ -59,6 +60,8 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
     id = hashlib.sha256(f"{attempt.run}/{attempt.task}".encode()).hexdigest()[:32]
     reader = StreamReader()
     curves = join_attempts([reader.points(stream.splitlines())])
+    for run in interrupted:
+        _add_unsent(db, run, curves, reader.tags)
     if not stream:
         summary = msgspec.msgpack.decode(attempt.summary, type=Summary)
         curves = {
@@ -115,9 +118,11 @@ def _short_text(value: object) -> str:
     return text if len(text) <= _MAX_FIELD else param_text(text)
 
 
-def _end_open_runs(db: Database, attempt: Curves) -> None:
+def _end_open_runs(db: Database, attempt: Curves) -> list[str]:
+    """Returns their IDs."""
     name = attempt_name(attempt.run, attempt.task, attempt.attempt)
-    for id in db.column(_OPEN_RUNS, attempt.run, attempt.task, str(attempt.attempt), name):
+    ids = db.column(_OPEN_RUNS, attempt.run, attempt.task, str(attempt.attempt), name)
+    for id in ids:
         db.sql.execute(
             "UPDATE runs SET status = ?, end_time = ? WHERE run_uuid = ?",
             (_STATUS.get(attempt.state, "FAILED"), attempt.ended, id),
@@ -127,6 +132,26 @@ def _end_open_runs(db: Database, attempt: Curves) -> None:
                 "INSERT OR IGNORE INTO tags (run_uuid, key, value) VALUES (?, ?, ?)",
                 (id, "grampus.warning", "the worker was lost, so the last values may be missing"),
             )
+    db.sql.commit()
+    return ids
+
+
+def _add_unsent(
+    db: Database, run: str, curves: dict[str, list[Point]], tags: dict[str, Any]
+) -> None:
+    """Adds the last points of a killed attempt, so that a resumed curve has no gap."""
+    own = db.column("SELECT value FROM tags WHERE run_uuid = ? AND key = 'grampus.prefix'", run)
+    prefix = tags.get(JOINED_TAG + run, own[0] if own else "")
+    latest = "SELECT key, step, timestamp FROM latest_metrics WHERE run_uuid = ?"
+    for key, step, at in db.sql.execute(latest, (run,)).fetchall():
+        rows = [
+            (run, key, point.step, point.at, *_stored(point.value))
+            for point in curves.get(f"{prefix}{key}", ())
+            if point.step > step and (point.at or 0) >= at
+        ]
+        if rows:
+            db.sql.executemany(f"INSERT OR IGNORE INTO metrics {_POINT}", rows)
+            update_latest(db, run, key)
     db.sql.commit()
 
 

@@ -23,6 +23,12 @@ ATTEMPT_TAG = "grampus.attempt"
 LEFT_OPEN_TAG = "grampus.left_open"
 #: The attempt that has resumed a run last, as `attempt_name` writes it.
 RESUMED_TAG = "grampus.resumed_by"
+#: The same for all runs that share their task, checkpoints, experiment, parent and given name.
+RESUME_KEY_TAG = "grampus.resume_key"
+#: Why the work of a run that the code has ended as FINISHED may be incomplete.
+INTERRUPTED_TAG = "grampus.interrupted"
+#: A point or a param with this field replaces what an earlier attempt has logged.
+REPLACES_FIELD = "grampus_replaces"
 #: In the stream of a task, this and the ID of another task's run name the prefix of its values.
 JOINED_TAG = "grampus.joined/"
 #: A JSON list of the params that a run has from its sweep, and not from its code.

@@ -6,7 +6,7 @@ must not end before the last values are sent. It then ends as the command did.
 Otherwise it forks the server and becomes the command. That server ends when the command and all
 its children have closed a pipe that they inherit.
 
-Both servers ignore TERM, so that a task can log while it saves.
+Both servers outlive TERM, so that a task can log while it saves.
 """
 
 from __future__ import annotations
@@ -96,7 +96,8 @@ def _run_with_relay(relay: TaskRelay, artifacts: str, command: list[str]) -> NoR
     variables = server.variables() | exit_plugin.install(plugin)
     if not (child := os.fork()):
         _become(command, variables)
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+    signal.signal(signal.SIGTERM, relay.note_signal)
+    for number in (signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)
     for work in (server.serve_forever, relay.outbox.keep_sending):
         threading.Thread(target=work, daemon=True).start()

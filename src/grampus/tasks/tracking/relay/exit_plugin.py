@@ -1,7 +1,7 @@
 """Gives MLflow's client a plugin that says when a request comes from its exit hook.
 
 That hook reports every open run as FINISHED, even after a crash, and nothing else tells it from a
-call of `end_run`.
+call of `end_run`. Such a call in a `finally` does the same.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import zipfile
 
-#: Its value is CRASHED after an uncaught exception.
-EXIT_HEADER, CRASHED = "X-Grampus-Exit", "crashed"
+#: Its value is CRASHED after an uncaught exception, and RAISING while one is being handled.
+EXIT_HEADER, CRASHED, RAISING = "X-Grampus-Exit", "crashed", "raising"
 _NAME = "grampus_mlflow_exit"
 #: It runs in the task's Python, which may be old. Without a list of files, MLflow doesn't add the
 #: package to the requirements of a model.
@@ -21,11 +21,16 @@ import threading
 
 class Headers:
     def in_context(self):
+        return self.is_exiting() or sys.exc_info()[0] is not None
+
+    def is_exiting(self):
         return not threading.main_thread().is_alive() and (
             threading.current_thread() is threading.main_thread()
         )
 
     def request_headers(self):
+        if not self.is_exiting():
+            return {{"{EXIT_HEADER}": "{RAISING}"}}
         return {{"{EXIT_HEADER}": "{CRASHED}" if hasattr(sys, "last_value") else "exit"}}
 """
 

@@ -48,7 +48,7 @@ class Mirror(MlflowRoutes):
     def copy(self, method: str, route: str, fields: Fields, answer: Fields) -> None:
         """Follows a request that the cluster has accepted."""
         if route in ("runs/create", "runs/get"):
-            self._adopt(answer["run"], fields)
+            self.adopt(answer["run"], fields)
         elif route == "logged-models":
             self.answer(
                 method,
@@ -70,7 +70,8 @@ class Mirror(MlflowRoutes):
             self._nested_params.update(prefix + key for key in given)
         super()._record(kind, prefix, given)
 
-    def _adopt(self, run: Fields, fields: Fields) -> None:
+    def adopt(self, run: Fields, fields: Fields) -> None:
+        """Begins to copy what is logged to a run, if it belongs to this task."""
         id, data = run["info"]["run_id"], run.get("data", {})
         tags = read_pairs(data.get("tags", ()))
         with self._lock:

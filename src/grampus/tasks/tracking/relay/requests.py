@@ -15,7 +15,9 @@ from grampus.domain.tracking.metric_lines import WITHDRAWN_FIELD
 from grampus.domain.tracking.mlflow_address import (
     ARTIFACT_ROUTE,
     ATTEMPT_TAG,
+    INTERRUPTED_TAG,
     LEFT_OPEN_TAG,
+    RESUME_KEY_TAG,
     RESUMED_TAG,
     attempt_name,
 )
@@ -23,9 +25,24 @@ from grampus.tasks.masking.masks import Masks
 from grampus.tasks.run_warnings import append_warning
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
-from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, RunOrigin, as_pairs, own_task
+from grampus.tasks.tracking.mlflow_runs import (
+    Fields,
+    MlflowError,
+    RunOrigin,
+    as_pairs,
+    own_task,
+    read_pairs,
+)
 from grampus.tasks.tracking.relay.mirror import PREFIX_TAG, Mirror
 from grampus.tasks.tracking.relay.outbox import Outbox
+from grampus.tasks.tracking.relay.resuming import (
+    RAISED,
+    STOPPED,
+    EarlierValues,
+    choose_run,
+    find_runs,
+    resume_key,
+)
 from grampus.tasks.tracking.relay.servers import UNAVAILABLE, Servers
 
 _API = "/api/2.0/mlflow/"
@@ -56,6 +73,9 @@ class Relay:
 
     def note_left_open(self, run: str) -> None:
         """Called before MLflow's exit hook finishes a run that the code hasn't ended itself."""
+
+    def note_finished(self, run: str, *, is_raising: bool) -> None:
+        """Called before the code finishes a run, perhaps in a `finally` after an exception."""
 
     def upload(self, target: str, file: IO[bytes]) -> None:
         file.seek(0)
@@ -102,6 +122,12 @@ class TaskRelay(Relay):
         #: For each run that this attempt has started or resumed: what its tag calls the attempt.
         self._taken: dict[str, str] = {}
         self._has_held = False
+        self._checkpoints = os.environ.get("GRAMPUS_CHECKPOINTS", "")
+        #: By the ID of a run that may be resumed from those checkpoints.
+        self._earlier: dict[str, EarlierValues] = {}
+        #: The names of the experiments that the client has looked up.
+        self._looked_up: set[str] = set()
+        self._got_signal = False
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
         path = urlsplit(target).path
@@ -109,12 +135,10 @@ class TaskRelay(Relay):
         if self._is_local or ((origin := RunOrigin.of(run)) and origin.task == own_task()):
             return self._answer_locally(method, path, fields)
         if route in _HELD and self._mirror.knows(run):
-            self._mirror.answer(method, path, fields)
             item = {
                 key: value for key, value in fields.items() if key not in ("run_id", "run_uuid")
             }
-            self._take_over(run)
-            self._hold(run, self._masked({_HELD[route]: [item]} if _HELD[route] else item))
+            self._log(run, {_HELD[route]: [item]} if _HELD[route] else item)
             return {}
         if route == "runs/update" and self._mirror.knows(run):
             self._take_over(run)
@@ -142,6 +166,28 @@ class TaskRelay(Relay):
         if self._mirror.knows(run) and not self._is_local:
             self._take_over(run)
             self.outbox.add(run, {"tags": as_pairs({LEFT_OPEN_TAG: self._taken[run]})})
+
+    def note_finished(self, run: str, *, is_raising: bool) -> None:
+        may_go_on = self._checkpoints and self._mirror.knows(run) and not self._is_local
+        if may_go_on and (is_raising or self._is_stopping()):
+            why = RAISED if is_raising else STOPPED
+            self.outbox.add(run, {"tags": as_pairs({INTERRUPTED_TAG: why})})
+
+    def note_signal(self, *_: object) -> None:
+        """Handles the signal that asks the task to stop."""
+        self._got_signal = True
+
+    def _is_stopping(self) -> bool:
+        return self._got_signal or os.path.exists(os.environ.get("GRAMPUS_STOP", ""))
+
+    def _log(self, run: str, batch: Fields) -> None:
+        earlier, points = self._earlier.get(run), batch.get("metrics", ())
+        new = [point for point in points if not (earlier and earlier.is_repeat(point))]
+        self._mirror.answer(
+            "POST", f"{_API}runs/log-batch", batch | {"run_id": run, "metrics": new}
+        )
+        self._take_over(run)
+        self._hold(run, self._masked(earlier.mark(batch) if earlier else batch))
 
     def _hold(self, run: str, batch: Fields) -> None:
         """A killed process can't warn, so this warns in advance, and `close` takes it back."""
@@ -188,6 +234,8 @@ class TaskRelay(Relay):
             ]
         if route == "experiments/create" and fields.pop("artifact_location", None):
             self._writer.warn("MLflow's artifact_location is ignored: the cluster keeps artifacts")
+        if route == "experiments/get-by-name":
+            self._looked_up.add(fields.get("experiment_name", ""))
         if route == "runs/create":
             return self._create_run(target, fields)
         if route == "logged-models":  # Its run may be that of another task.
@@ -199,18 +247,55 @@ class TaskRelay(Relay):
             answer = super().answer(method, target, fields)
         if route == "metrics/get-history":
             self._mirror.note_read(fields.get("run_id", ""), fields["metric_key"])
+        if route == "runs/get" and self._checkpoints:
+            self._inherit(answer["run"], {})
         self._mirror.copy(method, route, fields, answer)
         return answer
 
     def _create_run(self, target: str, fields: Fields) -> Fields:
         with self._creating:  # Two runs must not get the same prefix.
+            key = resume_key(fields, self._checkpoints)
+            if key and (run := self._find_interrupted(key, fields.get("experiment_id", "0"))):
+                return self._continue(run, fields)
             prefix = self._mirror.next_prefix(fields)
             own = self._tags | self._attempt | ({PREFIX_TAG: prefix} if prefix else {})
-            tags = _with_own(fields, own)
+            tags = _with_own(fields, own | ({RESUME_KEY_TAG: key} if key else {}))
             answer = self._choose("POST", target, "runs/create", fields | {"tags": tags})
             self._mirror.copy("POST", "runs/create", fields, answer)
             self._taken[answer["run"]["info"]["run_id"]] = self._attempt[ATTEMPT_TAG]
         return answer
+
+    def _find_interrupted(self, key: str, experiment: str) -> Fields | None:
+        """Returns the run of an earlier attempt that takes the place of a new one."""
+        if self._attempt[ATTEMPT_TAG] == "1":
+            return None
+        run = choose_run(find_runs(self.servers, key, experiment, self._tags["grampus.workflow"]))
+        return None if run is None or run["info"]["run_id"] in self._taken else run
+
+    def _continue(self, run: Fields, fields: Fields) -> Fields:
+        id, old_tags = run["info"]["run_id"], read_pairs(run["data"]["tags"])
+        self._inherit(run, fields)
+        cleared = {name: "" for name in (INTERRUPTED_TAG, LEFT_OPEN_TAG) if name in old_tags}
+        # MLflow's own tags say who has started the run, and from which code.
+        given = [
+            tag
+            for tag in fields.get("tags", ())
+            if not tag["key"].startswith(("mlflow.", "grampus."))
+        ]
+        self.outbox.add(id, {"tags": self._masked(given) + as_pairs(cleared)})
+        self._take_over(id)
+        self.outbox.flush()
+        self.servers.ask("POST", f"{_API}runs/update", {"run_id": id, "status": "RUNNING"})
+        return self.servers.ask("GET", f"{_API}runs/get?{urlencode({'run_id': id})}", {})
+
+    def _inherit(self, run: Fields, fields: Fields) -> None:
+        """Lets this attempt replace what earlier ones have logged to a run of this task."""
+        id = run["info"]["run_id"]
+        if not self._mirror.knows(id):
+            # Params such as the path of the checkpoint differ between attempts.
+            self._mirror.adopt(run | {"data": run.get("data", {}) | {"params": []}}, fields)
+            if self._mirror.knows(id):
+                self._earlier[id] = EarlierValues(run, self._writer.warn)
 
     def _choose(self, method: str, target: str, route: str, fields: Fields) -> Fields:
         """Uses the workflow's experiment in place of one that the task may not use."""
@@ -219,8 +304,10 @@ class TaskRelay(Relay):
             return super().answer(method, target, fields)
         except MlflowError as error:
             if error.code == "RESOURCE_ALREADY_EXISTS":
-                self._writer.warn(f"the experiment {fields['name']} already exists, and is reused")
-                return {"experiment_id": self._experiment(fields["name"])["experiment_id"]}
+                # Members of a gang or a sweep race between looking for it and creating it.
+                if (name := fields["name"]) not in self._looked_up:
+                    self._writer.warn(f"the experiment {name} already exists, and is reused")
+                return {"experiment_id": self._experiment(name)["experiment_id"]}
             is_needed = method == "POST" or id in ("0", os.environ.get("MLFLOW_EXPERIMENT_ID"))
             if not (error.status == 403 or (error.status == 404 and is_needed)):
                 raise

@@ -11,7 +11,7 @@ from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, TASK_USER
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 from grampus.tasks.tracking.mlflow_server import Handler, LoopbackServer
-from grampus.tasks.tracking.relay.exit_plugin import CRASHED, EXIT_HEADER
+from grampus.tasks.tracking.relay.exit_plugin import CRASHED, EXIT_HEADER, RAISING
 from grampus.tasks.tracking.relay.requests import Relay
 from grampus.tasks.tracking.relay.servers import Servers
 
@@ -56,10 +56,14 @@ class _Handler(Handler):
 
     def read_fields(self) -> Fields:
         fields, exit = super().read_fields(), self.headers.get(EXIT_HEADER)
-        if exit and self.path.endswith("/runs/update") and fields.get("status") == "FINISHED":
+        if self.path.endswith("/runs/update") and fields.get("status") == "FINISHED":
             if exit == CRASHED:
                 return fields | {"status": "FAILED"}
-            self.server.relay.note_left_open(str(fields.get("run_id")))
+            relay, run = self.server.relay, str(fields.get("run_id"))
+            if exit in (None, RAISING):
+                relay.note_finished(run, is_raising=exit == RAISING)
+            else:
+                relay.note_left_open(run)
         return fields
 
     def _download(self) -> None:
