@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import msgspec
@@ -17,7 +18,7 @@ from grampus.domain.airflow.assets import (
 )
 from grampus.domain.airflow.requests import ReadAssetEvents, ReadConsumed
 from grampus.domain.schedules.words import describe_assets
-from grampus.domain.workflow import Asset
+from grampus.domain.workflow import Asset, Workflow
 from grampus.errors import TooLarge
 from grampus.ledger.apply_versions import ASSET_VERSION
 from grampus.ledger.assets.rows import WAITING, decode_event, is_paused, read_delivered, read_unmet
@@ -55,6 +56,41 @@ def list_assets(
         KnownAsset(space, asset, [x for key in keys_of(asset) for x in uses.get((space, key), ())])
         for (space, _), asset in defined.items()
     ]
+
+
+class AssetUser(NamedTuple):
+    role: str
+    dag: str
+    #: "" for a schedule.
+    task: str
+    #: When the DAG's newest version was deployed.
+    deployed: int
+
+
+def list_users(
+    queries: RunQueries, assets: list[KnownAsset], visible: Visible
+) -> list[list[AssetUser]]:
+    """Returns the visible schedules and tasks that name each asset."""
+    by_key: dict[tuple[str, str], list[AssetUser]] = {}
+    for name in sorted({name for each in assets for name, _ in each.uses if visible.has(name)}):
+        if view := queries.workflow(name):
+            for asset, user in _named_assets(view.definition, view.applied_at):
+                by_key.setdefault((prefix_of(view.definition), key_of(asset)), []).append(user)
+    return [
+        sorted({user for key in keys_of(each.asset) for user in by_key.get((each.prefix, key), ())})
+        for each in assets
+    ]
+
+
+def _named_assets(workflow: Workflow, deployed: int) -> Iterator[tuple[Asset, AssetUser]]:
+    steps = [task.airflow for task in workflow.tasks if task.airflow]
+    dag = steps[0].dag if steps else workflow.name
+    for asset in assets_in(condition_of(workflow)):
+        yield asset, AssetUser("schedule", dag, "", deployed)
+    for step in steps:
+        for role, assets in (("inlet", step.inlets), ("outlet", step.outlets or ())):
+            for asset in assets:
+                yield asset, AssetUser(role, dag, step.task, deployed)
 
 
 def read_consumed(queries: RunQueries, asked: ReadConsumed) -> list[AssetEvent]:

@@ -20,7 +20,7 @@ from grampus.domain.airflow.assets import MAX_EXTRA_BYTES, AssetEvent, number_of
 from grampus.domain.airflow.dates import to_datetime
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ledger.assets.commands import PostAssetEvent
-from grampus.ledger.assets.queries import KnownAsset, list_assets
+from grampus.ledger.assets.queries import AssetUser, KnownAsset, list_assets, list_users
 
 router = new_router("")
 
@@ -39,10 +39,9 @@ async def get_assets(request: Request, backend: TheBackend, rights: TheRights) -
         if "%" in text or "|" in text:
             raise InvalidInput([Problem("must be plain text", field=f"query.{field}_pattern")])
         found = [each for each in found if text in getattr(each.asset, field).lower()]
-    page = [
-        msgspec.structs.asdict(asset) | {"id": number_of(prefix, asset.uri), "prefix": prefix}
-        for prefix, asset, _ in page_of(request, found)
-    ]
+    shown = list(page_of(request, found))
+    users = await backend.reads.query(list_users, shown, rights.visible)
+    page = list(map(_describe, shown, users))
     return JSONResponse({"assets": page, "total_entries": len(found)})
 
 
@@ -84,6 +83,36 @@ async def post_dataset_event(
         raise HttpProblem("malformed", text)
     asset = {"dataset_id": number_of(found[0].prefix, uri), "dataset_uri": uri}
     return JSONResponse(asset | await _post(backend, rights, found[0], asked.extra))
+
+
+def _describe(known: KnownAsset, users: list[AssetUser]) -> dict[str, Any]:
+    def references(role: str) -> list[dict[str, str]]:
+        return [
+            {"dag_id": each.dag, **({"task_id": each.task} if each.task else {}), **_times([each])}
+            for each in users
+            if each.role == role
+        ]
+
+    return {
+        **msgspec.structs.asdict(known.asset),
+        **_times(users),
+        "id": number_of(known.prefix, known.asset.uri),
+        "prefix": known.prefix,
+        "scheduled_dags": references("schedule"),
+        "producing_tasks": references("outlet"),
+        "consuming_tasks": references("inlet"),
+        "aliases": [],
+        "watchers": [],
+    }
+
+
+def _times(users: list[AssetUser]) -> dict[str, str]:
+    """An asset only exists in the DAGs that name it, so it has the times of their deployments."""
+    times = [each.deployed for each in users] or [0]
+    return {
+        "created_at": to_datetime(min(times)).isoformat(),
+        "updated_at": to_datetime(max(times)).isoformat(),
+    }
 
 
 async def _known(backend: Backend, rights: Rights) -> list[KnownAsset]:
