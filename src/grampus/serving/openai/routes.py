@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 import msgspec
@@ -16,7 +16,7 @@ from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_request import ChatRequest, read_chat
 from grampus.serving.openai.embeddings import KIND, read_embeddings, write_embeddings
 from grampus.serving.openai.errors import BadParam, convert, read_fields, write_error
-from grampus.serving.openai.rerank import RerankRequest, write_ranking
+from grampus.serving.openai.rerank import V2_DEFAULTS, RerankRequest, score_chunks, write_ranking
 from grampus.serving.output_check import describe_output
 from grampus.serving.refusal import Refusal
 from grampus.serving.settings import Settings
@@ -60,7 +60,9 @@ class OpenAiRoutes:
         yield "GET", f"{root}/models/{name}", partial(_say, card)
         yield "POST", f"{root}/embeddings", partial(_guarded, self._embed)
         yield "POST", f"{root}/chat/completions", partial(_guarded, self._chat)
-        yield "POST", f"{root}/rerank", partial(_guarded, self._rerank)
+        yield "POST", f"{root}/rerank", partial(_guarded, partial(self._rerank, {}))
+        rerank_v2 = partial(self._rerank, V2_DEFAULTS)
+        yield "POST", f"{self._settings.path}/v2/rerank", partial(_guarded, rerank_v2)
         for other, instead in _NOT_OFFERED.items():
             refusal = Refusal(404, f"this service has no /v1/{other}: use {instead}")
             yield "POST", f"{root}/{other}", partial(_send_error, error=refusal)
@@ -87,18 +89,22 @@ class OpenAiRoutes:
         rows = len(inputs["text"])
         self._enqueue(request, Query(inputs, 0, rows, KIND, None, send, request.is_wanted))
 
-    def _rerank(self, request: Request) -> None:
+    def _rerank(self, defaults: Mapping[str, object], request: Request) -> None:
         model = self._model
         if not isinstance(model, Reranker):
             advice = "If it is a reranker, add it with --task text-ranking"
             raise Refusal(404, f"this model's task is {model.task}. {advice}")
         if model.score_shape:
             raise Refusal(404, "this model has several scores for each pair: use /invocations")
-        asked = convert(read_fields(request.body), RerankRequest)
+        asked = convert({**defaults, **read_fields(request.body)}, RerankRequest)
         self._check_name(request, asked.model)
-        inputs = asked.inputs()
-        send = partial(self._send, request, partial(write_ranking, asked, self._settings.name))
-        if asked.params:
+        inputs = asked.inputs(asked.texts)
+        cut: list[int] = []
+        send = partial(self._send, request, partial(write_ranking, asked, self._settings.name, cut))
+        if asked.limits_documents:
+            score = partial(score_chunks, model, asked, cut)
+            query = Query(inputs, 0, 0, None, None, send, request.is_wanted, score)
+        elif asked.params:
             compute = partial(model.predict_with, inputs, asked.params)
             query = Query(inputs, 0, 0, None, None, send, request.is_wanted, compute)
         else:

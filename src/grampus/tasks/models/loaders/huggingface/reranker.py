@@ -15,9 +15,12 @@ from grampus.tasks.models.loaders.huggingface.random_weights import refuse_rando
 from grampus.tasks.models.loaders.huggingface.token_limit import TokenLimit, count_positions
 from grampus.tasks.models.model import ModelFolder
 from grampus.tasks.models.tensors import Array
+from grampus.tasks.wrong_input import WrongInput
 
 SCORE = "score"
 _PAIR = ("query", "document")
+#: Of a huge document, only this many characters per wanted token are tokenized.
+_CHARACTERS_PER_TOKEN = 64
 
 
 class Reranker(LibraryModel):
@@ -44,6 +47,27 @@ class Reranker(LibraryModel):
         self._added = max(len(whole["input_ids"][0]) - bare, 0)
         #: The shape of a pair's result, which is () unless the model has several labels.
         self.score_shape: tuple[int, ...] = model.predict([_PAIR]).shape[1:]
+
+    def room_beside(self, query: str) -> int:
+        """Returns how many tokens of a document fit. Raises WrongInput."""
+        (used,) = self._limit.count([query], [True], self._added, _PAIR[1:])
+        if used >= self._limit.most:
+            raise WrongInput(f"the query fills all {used} tokens that the model takes: shorten it")
+        return self._limit.most - used + len(self._tokens(_PAIR[1]))
+
+    def split(self, text: str, size: int, limit: int) -> tuple[list[str], bool]:
+        """Returns the first `limit` tokens in chunks of `size`, and whether the text has more."""
+        start = text[: limit * _CHARACTERS_PER_TOKEN]
+        tokens = self._tokens(start)
+        has_rest = len(tokens) > limit or len(start) < len(text)
+        if len(tokens) <= min(size, limit):
+            return [start], has_rest
+        kept, decode = tokens[:limit], self._model.tokenizer.decode
+        return [decode(kept[at : at + size]) for at in range(0, len(kept), size)], has_rest
+
+    def _tokens(self, text: str) -> list[int]:
+        encoded = self._model.tokenizer([text], add_special_tokens=False, verbose=False)
+        return list(encoded["input_ids"][0])
 
     def _predict(self, cells: list[object], params: dict[str, Any]) -> dict[str, Array]:
         if not cells:
