@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from grampus.auth.endpoints import attempt_secret
 from grampus.auth.login import ID_BYTES
 from grampus.clock import Clock
+from grampus.domain.base_urls import find_misdirected
 from grampus.domain.service import OPENED_PORT, WORKBENCH, service_path
 from grampus.gateway.connections.carrier import Decision
 from grampus.gateway.connections.endpoint_connection import EndpointConnection
@@ -42,7 +43,16 @@ from grampus.gateway.core.inference import answer_inference, is_probe, unknown_m
 from grampus.gateway.core.load import LoadMeter, update_meters
 from grampus.gateway.core.login_link import read_link
 from grampus.gateway.core.mount import Mount
-from grampus.gateway.core.openai_paths import BAD_KEY, Serving, is_openai, read_tokens, route_openai
+from grampus.gateway.core.openai_paths import (
+    BAD_KEY,
+    MAX_TOKENS,
+    TOO_MANY_TOKENS,
+    Serving,
+    is_openai,
+    read_tokens,
+    route_openai,
+    wrong_base,
+)
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import EndpointTable
 from grampus.gateway.core.request import Headers, Request
@@ -165,6 +175,8 @@ class GatewayRouter:
             return self._log_in(request, sender)
         if place is None and is_probe(path := target.partition(b"?")[0].decode("latin-1")):
             return answer_inference(request.method.decode(), path, (), self._version)
+        if place is None and (refusal := self._refuse_base(request, sender)):
+            return refusal
         if is_openai(target) and not self._site.is_workbench:
             return self._plan_openai(request, now)
         caller = self._admit(service, request, sender, hosts, now)
@@ -229,9 +241,19 @@ class GatewayRouter:
         headers.kept = KeptPlan(target, place, place.prefix + b"/", plan, until, is_for_writes)
         return plan
 
+    def _refuse_base(self, request: Request, sender: Sender) -> Answer | None:
+        path, site = request.target.partition(b"?")[0].decode("latin-1"), self._site
+        api = find_misdirected(path, is_at_gateway=None if site.is_workbench else True)
+        if api is None or request.headers.wants_html or path.startswith("/api/v1/models"):
+            return None
+        own = None if site.is_workbench else f"{sender.scheme}://{sender.host}"
+        return wrong_base(api.explain(own if api.is_at_gateway else site.api_url(sender)))
+
     def _plan_openai(self, request: Request, now: int) -> Decision:
         callers: dict[str, Caller] = {}
-        for token in read_tokens(request.headers.authorization):
+        if len(given := read_tokens(request.headers.authorization)) > MAX_TOKENS:
+            return TOO_MANY_TOKENS
+        for token in given:
             service = "" if self._credentials.is_own_token(token) else token.partition(".")[0]
             number = self._token_number(service)
             found = self._credentials.identify(service, number, f"Bearer {token}", "", now)

@@ -16,6 +16,7 @@ import msgspec
 import numpy as np
 
 from grampus.domain.answer_quality import PINNED_LINE, STRICT_CALLERS
+from grampus.domain.base_urls import find_misdirected
 from grampus.domain.model import Signature, Tensor
 from grampus.serving.blame import report_bug
 from grampus.serving.computation import Computation
@@ -57,6 +58,12 @@ _NO_SIGNATURE = (
     " add --example FILE), wrong ones are refused with 400"
 )
 _HANGING = b"the model still computes, but no client waits for the result any more"
+#: The paths that only some Hugging Face models have.
+_KINDS = {
+    **dict.fromkeys(("/v1/chat/completions", "/v1/completions", "/v1/responses"), "a chat model"),
+    **dict.fromkeys(("/v1/rerank", "/v2/rerank"), "a reranker from Hugging Face"),
+    "/v1/embeddings": "an embedding model from Hugging Face",
+}
 _ALL_AS_JSON = Wish(None, None, False)
 Handler = Callable[[Request], None]
 
@@ -150,17 +157,17 @@ class Routes:
         """Answers the request, immediately or after the model has computed it."""
         method = b"GET" if request.method == b"HEAD" else request.method
         try:
-            handler = self._handlers.get((method, request.path)) or self._find(method, request.path)
+            handler = self._handlers.get((method, request.path)) or self._find(method, request)
             handler(request)
         except Refusal as refusal:
             send_error(request, refusal)
         except Exception:
             send_error(request, report_bug())
 
-    def _find(self, method: bytes, path: bytes) -> Handler:
+    def _find(self, method: bytes, request: Request) -> Handler:
         """Returns the handler of a path with percent-encoding or a slash at its end. Raises Refusal
         if there is none."""
-        path = unquote_to_bytes(path).rstrip(b"/") or b"/"
+        path = unquote_to_bytes(request.path).rstrip(b"/") or b"/"
         if found := self._handlers.get((method, path)):
             return found
         methods = [name.decode() for name, known in self._handlers if known == path]
@@ -168,7 +175,15 @@ class Routes:
             allowed = ", ".join(methods).replace("GET", "GET, HEAD")
             raise Refusal(405, f"this path is for {methods[0]}", f"Allow: {allowed}\r\n".encode())
         text = f"there is nothing here: this is {self._service}, version {self._version}"
-        if b"/models/" in path:
+        own = self._settings.path
+        below = path.decode("latin-1").removeprefix(own)
+        if kind := _KINDS.get(below):
+            text = f"{self._service} isn't {kind}: send its inputs to {own}/invocations"
+        elif (api := find_misdirected(below, is_at_gateway=True)) and api.is_at_gateway:
+            scheme = request.headers.get(b"x-forwarded-proto", b"http")
+            host = request.headers.get(b"x-forwarded-host") or request.headers.get(b"host", b"")
+            text = api.explain((b"%b://%b" % (scheme, host)).decode("latin-1"))
+        elif b"/models/" in path:
             text = f"this model is not here: this is {self._service}, version {self._version}"
         raise Refusal(404, text, PINNED_LINE if b"/versions/" in path else b"")
 

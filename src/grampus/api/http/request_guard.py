@@ -100,11 +100,13 @@ class RequestGuard:
         open_paths: frozenset[str] = OPEN_PATHS,
         refusals: RefusedDeliveries | None = None,
         watches: Callable[[], int] = int,
+        explain_wrong_base: Callable[[Scope], str] = lambda scope: "",
     ) -> None:
         """`authenticate` returns the sender of a request, or raises GrampusError. `now` returns the
         wall time in ms. `cluster` is the ID of the cluster of this server. `refusals` counts the
         rejected requests to hooks. `watches` returns the number of open watches."""
         self._watches = watches
+        self._explain_wrong_base = explain_wrong_base
         self._refusals = refusals
         self._cluster = cluster
         self._answer_headers = [*_HEADERS, (_CLUSTER, cluster.encode())]
@@ -186,6 +188,9 @@ class RequestGuard:
                 return None
             detail = f"{MAX_HOOK_REQUESTS} events are being received, which is the limit"
             return "overloaded", detail, {"Retry-After": "1"}
+        if advice := self._explain_wrong_base(scope):
+            # A 401 would blame a good token, and a 404 would look like a missing model or run.
+            return "malformed", advice, {}
         if (password := password_in(scope)) is not None:
             scope["headers"] = with_bearer(scope, password)
         try:

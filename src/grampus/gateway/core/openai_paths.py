@@ -52,6 +52,11 @@ BAD_KEY = _error(
     " token, but not the node's. For several services, join their tokens with commas.",
     ("WWW-Authenticate", "Bearer"),
 )
+TOO_MANY_TOKENS = _error(
+    400,
+    "too_many_tokens",
+    f"An API key can join at most {MAX_TOKENS} tokens. To reach more services, use a user's token.",
+)
 TOO_LARGE = _error(413, "request_too_large", "A request may have 16 MiB. Split it into several.")
 TOO_BUSY = _error(
     503, "overloaded", "Too many large requests are arriving. Try again.", ("Retry-After", "1")
@@ -60,18 +65,25 @@ _NO_MODEL = _error(
     400,
     "missing_model",
     "Send uncompressed JSON whose `model` is the name of a service. For any other request, use"
-    " /services/NAME/v1 as the base URL.",
+    " /services/NAME/v1 as the base URL. Give KServe's client protocol='v2'.",
 )
 
 
+def wrong_base(advice: str) -> Answer:
+    """Every client prints this form of error, including Triton's."""
+    return Answer(400, advice, data=msgspec.json.encode({"error": advice}))
+
+
 def is_openai(target: bytes) -> bool:
-    return target.startswith(b"/v1/") or target == b"/v1"
+    """Cohere's second version shares its prefix with the Open Inference Protocol."""
+    path = target.partition(b"?")[0].removesuffix(b"/")
+    return path.startswith(b"/v1/") or path in (b"/v1", b"/v2/rerank")
 
 
 def read_tokens(authorization: str) -> list[str]:
     scheme, _, key = authorization.partition(" ")
     tokens = [each.strip() for each in key.split(",")]
-    return tokens if scheme.lower() == "bearer" and len(tokens) <= MAX_TOKENS else []
+    return tokens if scheme.lower() == "bearer" else []
 
 
 def route_openai(

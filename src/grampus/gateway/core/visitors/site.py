@@ -59,11 +59,16 @@ class Site(Struct, frozen=True):
             return ""
         return next((each for each in (label, *services) if service_host(each, domain) == name), "")
 
+    def api_url(self, sender: Sender) -> str:
+        """Returns where the sender reaches the API and the console, or "" if that is unknown."""
+        name = host_name(sender.host)
+        is_of_service = self.service_domain and name.lower().endswith(f".{self.service_domain}")
+        if self.is_console_set or is_of_service or not self.console:
+            return self.console
+        return f"{sender.scheme}://{name}:{urlsplit(self.console).port}"
+
     def console_page(self, sender: Sender, service: str, target: bytes) -> str:
         """Returns the page of the console that logs a browser in, and sends it back to `target`."""
-        base, name = self.console, host_name(sender.host)
-        is_of_service = self.service_domain and name.lower().endswith(f".{self.service_domain}")
-        if not (self.is_console_set or is_of_service):
-            base = f"{sender.scheme}://{name}:{urlsplit(self.console).port}"
+        base = self.api_url(sender)
         query = urlencode({"service": service, "page": target.decode("latin-1")})
         return f"{base}/#/open?{query}" if service else f"{base}/"
