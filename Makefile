@@ -128,6 +128,12 @@ $(VENV)/snakemake.stamp: | $(VENV)/dev.stamp
 	@$(VENV)/snakemake/bin/pip install -q 'snakemake==9.*'
 	@touch $@
 
+# They aren't pinned, because the tests are about their current releases.
+$(VENV)/clients.stamp: | $(VENV)/dev.stamp
+	@$(BIN)/python -m venv --without-pip $(VENV)/clients
+	@$(call into,$(VENV)/clients) openai cohere
+	@touch $@
+
 # PyTorch has gigabytes. The node of these tests runs in this environment, so it needs Grampus too.
 # LlamaIndex's NLTK refuses files with hard links.
 $(VENV)/huggingface.stamp: | $(VENV)/dev.stamp
@@ -324,6 +330,7 @@ needs-browser: $(BROWSER)
 needs-workbench: $(VENV)/workbench.stamp
 needs-serving needs-triton: $(VENV)/serving.stamp
 needs-kserve: $(VENV)/kserve.stamp
+needs-api_clients: $(VENV)/clients.stamp
 needs-older_libraries: $(OLDER)
 needs-nodejs: $(TOOLS)
 needs-airflow: $(VENV)/airflow-$(AIRFLOW).stamp $(VENV)/airflow-$(AIRFLOW_2).stamp
@@ -354,7 +361,7 @@ test-slow: $(VENV)/dev.stamp
 		$(SLOWLY) --tier slow $(if $(RESUME),--resume); tests=$$?; \
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
-needs-peer-programs: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/snakemake.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+needs-peer-programs: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
 
 # One at a time, because these programs use all cores.
 test-peers: needs-peer-programs

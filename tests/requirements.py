@@ -29,6 +29,8 @@ OLDER_LIBRARIES = Path(sys.prefix) / "older"
 #: The Python that has Airflow. By default, it is the one that `make test-all` installs.
 AIRFLOW_PYTHON = os.environ.get("AIRFLOW_PYTHON") or f"{sys.prefix}/airflow-3.3.2/bin/python"
 AIRFLOW_2_PYTHON = os.environ.get("AIRFLOW_2_PYTHON") or f"{sys.prefix}/airflow-2.10.5/bin/python"
+#: The Python in which `make test-peers` installs the clients of OpenAI and Cohere.
+CLIENTS_PYTHON = f"{sys.prefix}/clients/bin/python"
 #: Names of the browser, in the packages of Linux distributions and of Google. The headless shell
 #: comes first, because it opens a tab in a quarter of the CPU time.
 _BROWSERS = (
@@ -177,6 +179,11 @@ REQUIREMENTS = {
         _missing_kserve,
         "tests of models with the client of KServe",
         "Run: make test-all",
+    ),
+    "api_clients": Requirement(
+        partial(_missing_programs, CLIENTS_PYTHON),
+        "tests with the clients of OpenAI and Cohere",
+        "Run: make test-peers",
     ),
     "older_libraries": Requirement(
         _missing_older_libraries,

@@ -40,7 +40,7 @@ async def ask(url: str, name: str, headers: dict[str, str]) -> None:
         await client.is_model_ready(url, name, headers=headers),
     ]
 
-    async def infer(model: str, rows: int, binary: bool) -> Any:
+    async def infer(model: str, rows: int, binary: bool, url: str = url) -> Any:
         values = np.arange(2 * rows, dtype=np.float32).reshape(rows, 2)
         given = InferInput("X", [*values.shape], "FP32")
         given.set_data_from_numpy(values, binary_data=binary)
@@ -52,7 +52,9 @@ async def ask(url: str, name: str, headers: dict[str, str]) -> None:
         return [answer.id, answer.outputs[0].name, answer.outputs[0].as_numpy().tolist()]
 
     answers = [await infer(name, 2, binary) for binary in (True, False)]
-    print(json.dumps({"ready": ready, "answers": answers, "unknown": await infer("none", 1, True)}))
+    answers.append(await infer(f"{name}/versions/1", 2, False))
+    unknown, lost = await infer("none", 1, True), await infer(name, 1, True, f"{url}/v1")
+    print(json.dumps({"ready": ready, "answers": answers, "unknown": unknown, "lost": lost}))
 
 
 if __name__ == "__main__":

@@ -12,10 +12,10 @@ from tests.requirements import AIRFLOW_PYTHON as PYTHON
 pytestmark = pytest.mark.airflow
 DAGS = """
 import os
-from airflow.sdk import DAG, Param, task, task_group
+from airflow.sdk import DAG, Asset, Param, task, task_group
 
 with DAG("sales.eu-1", params={"n": Param(1, type="integer")}):
-    task(lambda: None, task_id="one")()
+    task(lambda: None, task_id="one", outlets=[Asset("s3://shop/orders")])()
 
 with DAG("groups"):
     @task.branch

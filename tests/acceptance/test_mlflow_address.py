@@ -233,6 +233,13 @@ def test_what_is_not_supported_is_refused_by_name(ground):
         assert named in post(ground, route, **fields).json()["message"]
 
 
+def test_a_wrong_tracking_uri_gets_the_right_one(ground):
+    from mlflow import MlflowClient, MlflowException
+
+    with pytest.raises(MlflowException, match=ground.uri):
+        MlflowClient(ground.uri.removesuffix("/api/v1/mlflow")).get_experiment_by_name("a")
+
+
 def test_a_repeated_write_happens_once(ground):
     first, again, other = (
         post(ground, "runs/create", experiment_id="0", once=key).json() for key in "aab"

@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import httpx
 import numpy as np
 import pytest
 
@@ -22,7 +23,7 @@ pytestmark = [pytest.mark.serving, pytest.mark.triton, pytest.mark.kserve]
 
 def test_other_clients_ask_through_a_gateway(tmp_path: Path) -> None:
     ground = Ground(tmp_path)
-    with ground.up(), ground.client() as client:
+    with ground.up() as node, ground.client() as client:
         path = ground.write("model.onnx", "")
         path.write_bytes(linear_onnx([[1], [10]], [0]))
         client.models.add("delay", path, alias="prod")
@@ -32,6 +33,11 @@ def test_other_clients_ask_through_a_gateway(tmp_path: Path) -> None:
         address, token = urlsplit(service.url), service.headers()["Authorization"]
         ask_with_triton(address.netloc, token)
         ask_with_kserve(f"{address.scheme}://{address.netloc}", token)
+        gateway = f"http://{address.netloc}"
+        lost = httpx.post(f"{node.url}/v1/chat/completions", trust_env=False)
+        assert f"{gateway}/v1" in lost.text
+        lost = httpx.post(f"{gateway}/api/2.0/mlflow/runs/create", trust_env=False)
+        assert f"{node.url}/api/v1/mlflow" in lost.text
 
 
 def ask_with_triton(address: str, token: str) -> None:
@@ -42,6 +48,11 @@ def ask_with_triton(address: str, token: str) -> None:
     with triton.InferenceServerClient(address) as client:
         assert client.is_model_ready("delay", headers={**headers})
         assert not client.is_model_ready("none", headers={**headers})
+        assert client.get_server_metadata({**headers})["name"] == "grampus"
+        assert client.get_model_metadata("delay", "1", {**headers})["inputs"][0]["name"] == "X"
+        assert [each["name"] for each in client.get_model_repository_index({**headers})] == [
+            "delay"
+        ]
         for binary in True, False:
             given = triton.InferInput("X", [2, 2], "FP32")
             given.set_data_from_numpy(values, binary_data=binary)
@@ -65,5 +76,6 @@ def ask_with_kserve(url: str, token: str) -> None:
     assert done.returncode == 0, done.stderr
     found = json.loads(done.stdout)
     assert found["ready"] == [True] * 3
-    assert found["answers"] == [["7", "Y", [[10], [32]]]] * 2
+    assert found["answers"] == [["7", "Y", [[10], [32]]]] * 3
+    assert f"client {url}" in found["lost"]
     assert "404" in found["unknown"]

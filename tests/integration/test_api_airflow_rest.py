@@ -184,9 +184,38 @@ def test_a_posted_event_needs_a_role_on_every_consumer(tmp_path):
         await root.apply(msgspec.to_builtins(workflow_of("hr_c", assets=on(A))))
         status, refusal = await send("POST", "v2/assets/events", by_id)
         assert (status, "hr_c" in str(refusal)) == (403, False)
+        await root.apply(msgspec.to_builtins(workflow_of("etl_p", outlets=(A,))))
+        (asset,) = (await send("GET", "v2/assets"))[1]["assets"]
+        (consumer,), (producer,) = asset["scheduled_dags"], asset["producing_tasks"]
+        assert (consumer["dag_id"], producer["dag_id"], producer["task_id"]) == (
+            "etl_c",
+            "etl_p",
+            "t",
+        )
+        assert asset["created_at"] == consumer["created_at"]
+        assert asset["updated_at"] == producer["updated_at"]
+        assert asset["consuming_tasks"] == asset["aliases"] == asset["watchers"] == []
         runs = (await send("GET", "v2/dags/etl_c/dagRuns"))[1]["dag_runs"]
         assert [run["run_type"] for run in runs] == ["asset_triggered"] * 2
         ticks = (await root.get("/schedules/etl_c/ticks"))["items"]
         assert [tick["outcome"] for tick in ticks] == ["waiting", "run", "run"]
+
+    play(tmp_path, scenario)
+
+
+def test_a_client_with_the_wrong_base_url_gets_the_right_one(tmp_path):
+    async def scenario(node):
+        for path, status, text in (
+            ("/dags/d/dagRuns", 400, "Airflow 2's http://"),
+            ("/api/v2/api/v2/assets", 400, "Airflow 3's client http://"),
+            ("/api/v2/auth/token", 400, "log in at"),
+            ("/api/2.0/mlflow/runs/create", 400, "/api/v1/mlflow"),
+            ("/v1/chat/completions", 400, "OpenAI's client"),
+            ("/api/v1/models/m", 401, "token"),
+            ("/api/v1/services/embeddings", 401, "token"),
+            ("/api/v2/dags", 401, "token"),
+        ):
+            response = await node.client.post(path, headers={"Authorization": "Bearer m.token"})
+            assert (response.status_code, text in response.json()["detail"]) == (status, True), path
 
     play(tmp_path, scenario)

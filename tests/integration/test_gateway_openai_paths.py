@@ -103,3 +103,28 @@ def test_a_routed_request_has_only_the_token_for_its_service():
     added = [(b"Authorization", b"Bearer a"), (b"Grampus-Revision", b"2")]
     assert route(body("m@1")).headers.pairs == [pairs[-1], *added]
     assert b"no service 'b'" in route(body("b")).data
+
+
+@looped
+async def test_a_good_token_is_not_blamed_for_another_mistake():
+    async with gateway() as ground:
+        await ground.add(Service("etl_a"), model=1)
+        key = bearer("etl_a")
+        for path, status, text in (
+            ("/v2/rerank", 200, "POST /services/etl_a/v2/rerank"),
+            ("/services/etl_a/chat/completions", 200, "POST /services/etl_a/chat"),
+            ("/chat/completions", 400, "OpenAI's client http://gate:1/v1"),
+            ("/api/v1/embeddings", 400, "OpenAI's client http://gate:1/v1"),
+            ("/v1/v2/rerank", 400, "Cohere's client http://gate:1 "),
+            ("/v2/v2/models/etl_a/infer", 400, "Triton's client http://gate:1"),
+            ("/invocations", 400, "http://gate:1/services/NAME/invocations"),
+            ("/api/2.0/mlflow/runs/create", 400, ":8470/api/v1/mlflow"),
+            ("/api/v2/dags/d/dagRuns", 400, "Airflow 3's client"),
+            ("/api/v1/models/m", 400, "--server"),
+            ("/assets/index.js", 401, "not logged in"),
+        ):
+            got = await ground.ask(f"POST {path}\n{key}", body("etl_a"))
+            assert (got.status, text in got.body.decode()) == (status, True), got.body
+        for count, text in (16, b"POST /services"), (17, b"at most 16"):
+            joined = key + f",{key.split()[-1]}" * (count - 1)
+            assert text in (await ground.ask(f"{CHAT}\n{joined}", body("etl_a"))).body

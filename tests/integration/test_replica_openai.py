@@ -33,7 +33,7 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
 from grampus.tasks.models.loaders.huggingface.reranker import Reranker
 from grampus.tasks.models.model import ModelFolder
-from tests.integration.replica_ground import replica
+from tests.integration.replica_ground import THREE, FunctionModel, replica, sums
 from tests.looped import looped
 from tests.waiting import PATIENCE
 from tests.waiting_async import until
@@ -374,6 +374,8 @@ class Numbers(Lengths):
     def tokenizer(self, texts, text_pair=None, **_):
         return Words()([f"{text} {(text_pair or [''])[0]}" for text in texts])
 
+    tokenizer.decode = " ".join
+
     def preprocess(self, pairs, **_):
         return {"input_ids": [[*pairs[0], "template"]]}
 
@@ -408,8 +410,52 @@ async def test_a_reranker_sorts_documents_and_cuts_none_unasked(monkeypatch):
         assert "at most 4" in (await rank(["1 b c d"])).json()["error"]["message"]
         cut = await rank(["1 b c d"], truncate=True, return_documents=False)
         assert cut.json()["results"] == [{"index": 0, "relevance_score": 1}]
-        assert error_of(await rank([{"text": "1", "title": "t"}])) == (400, "documents")
+        assert error_of(await rank([{"title": "t"}])) == (400, "documents")
         lines = {
             b"%b: %b\r\n" % pair for pair in (await rank(["nan"], model="delay@3")).headers.raw
         }
         assert lines >= {PINNED_LINE, OUTPUT_LINES[Quality.NON_FINITE]}
+
+
+@pytest.fixture
+def reranker(monkeypatch):
+    version = ModelFolder(Path(), Manifest(ModelFormat.HUGGINGFACE, (), ""))
+    monkeypatch.setitem(sys.modules, "sentence_transformers", SimpleNamespace(CrossEncoder=Numbers))
+    return Reranker(version, HuggingFaceModel("text-ranking"))
+
+
+@looped
+async def test_a_reranker_takes_the_options_of_coheres_clients(reranker):
+    async with replica(reranker, kind=ModelFormat.HUGGINGFACE) as client:
+
+        async def rank(version, *documents, **fields):
+            body = {"query": "q", "documents": documents, **fields}
+            return (await client.post(f"{ROOT}/{version}/rerank", json=body)).json()
+
+        long = "1 b c 5 e f 9"
+        for version, fields, score, cut in (
+            ("v2", {}, 1, [1]),
+            ("v2", {"max_tokens_per_doc": 2}, 1, [0, 1]),
+            ("v1", {"max_chunks_per_doc": 2}, 5, [1]),
+            ("v1", {"max_chunks_per_doc": 3}, 9, None),
+        ):
+            answer = await rank(version, "0 b c", long, **fields)
+            assert [each["relevance_score"] for each in answer["results"]] == [score, 0]
+            assert ("document" in answer["results"][0]) == (version == "v1")
+            assert str(cut) in str(answer.get("meta"))
+        assert "at most 4" in str(await rank("v2", long, truncate=False))
+        assert "the query fills" in str(await rank("v2", "1", query="a b c d"))
+        assert "priority" in str((await rank("v2", priority=1))["meta"])
+        document = {"id": 7, "text": "1", "title": "2"}
+        for fields, score in (None, 1), (["title", "text"], 2):
+            (found,) = (await rank("v1", document, rank_fields=fields))["results"]
+            assert (found["document"], found["relevance_score"]) == (document, score)
+        assert (await rank("v1", document, rank_fields=["id"]))["error"]["param"] == "documents"
+
+
+@looped
+async def test_a_request_for_another_kind_of_model_or_without_v1_is_told_so():
+    async with replica(FunctionModel(THREE, sums)) as client:
+        assert "delay isn't a chat model" in (await client.post(CHAT)).text
+        assert "isn't an embedding model" in (await client.post(EMBED)).text
+        assert "/v1" in (await client.post(f"{ROOT}/chat/completions")).text

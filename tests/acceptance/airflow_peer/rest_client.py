@@ -1,6 +1,7 @@
 """rest_client.py URL TOKEN DAG: starts a run with Airflow's own client, and waits for its end.
 
-It works with apache-airflow-client 2 and 3. The DAG needs an integer Param `n`, and a task `one`.
+It works with apache-airflow-client 2 and 3. The DAG needs an integer Param `n`, and a task `one`
+with the outlet s3://shop/orders.
 """
 
 import json
@@ -74,3 +75,25 @@ assert {run.dag_run_id, unnamed.dag_run_id} <= {each.dag_run_id for each in list
 (first, *_) = instances.get_task_instances(DAG, run.dag_run_id).task_instances
 one = instances.get_task_instance(DAG, run.dag_run_id, "one")
 assert (state_of(first), state_of(one), one.try_number) == ("success", "success", 1)
+
+if MAJOR == 2:
+    from airflow_client.client.api.dataset_api import DatasetApi
+    from airflow_client.client.model.create_dataset_event import CreateDatasetEvent
+
+    posted = CreateDatasetEvent("s3://shop/orders", extra={"n": 1})
+    event = DatasetApi(api).create_dataset_event(posted)
+else:
+    assets = client.AssetApi(api)
+    (asset,) = assets.get_assets(uri_pattern="orders").assets
+    assert [(each.dag_id, each.task_id) for each in asset.producing_tasks] == [(DAG, "one")]
+    posted = client.CreateAssetEventsBody(asset_id=asset.id, extra={"n": 1})
+    event = assets.create_asset_event(posted)
+assert event.extra["n"] == 1
+
+lost = client.ApiClient(client.Configuration({2: URL, 3: f"{URL}/api/v2"}[MAJOR]))
+said = ""
+try:
+    type(runs)(lost).get_dag_runs(DAG)
+except client.ApiException as error:
+    said = str(error)
+assert f"{URL}/api/v1" in said, said
