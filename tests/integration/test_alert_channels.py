@@ -447,3 +447,12 @@ def test_pagerduty_gets_each_event_once_and_its_key_stays_secret():
         assert deliver("pagerduty", fields, *alerts, parts=first.parts) == TryResult()
     assert [each.body["payload"]["component"] for each in web.received] == ["w0", "w1", "w1", "w2"]
     assert {each.body["routing_key"] for each in web.received} == {key}
+
+
+@pytest.mark.parametrize(("reply", "error"), [("421 try later", "421 try later"), ("500 what", "")])
+def test_a_host_without_a_domain_greets_with_the_senders(monkeypatch, reply, error):
+    monkeypatch.setattr("socket.gethostname", lambda: "box")
+    with closing(MailReceiver(EHLO=reply)) as server:
+        result = deliver("mail", mail_fields(server) | {"from": "grampus@shop.example"})
+    assert server.commands[0] == "ehlo shop.example"
+    assert result.error.partition(": ")[2] == error

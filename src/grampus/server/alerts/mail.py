@@ -180,8 +180,9 @@ class _Session:
         smtp.close()
 
     def _connect(self) -> None:
+        # Some relays, such as Google's, refuse a client that names no domain.
         name = socket.gethostname()
-        name = name if "." in name else "[127.0.0.1]"
+        name = name if "." in name else self._from.rpartition("@")[2]
         smtp = (
             smtplib.SMTP_SSL(
                 context=authorities(os.environ), timeout=self._timeout_s, local_hostname=name
@@ -196,10 +197,10 @@ class _Session:
         if code != 220:
             raise smtplib.SMTPConnectError(code, answer)
         self._check_time()
-        smtp.ehlo_or_helo_if_needed()
+        _greet(smtp)
         if not self._is_tls and smtp.has_extn("starttls"):
             smtp.starttls(context=self._make_context())
-            smtp.ehlo()
+            _greet(smtp)
 
     def _make_context(self) -> ssl.SSLContext:
         """Returns the context for STARTTLS. Without a password, the certificate is not checked,
@@ -264,6 +265,16 @@ class _Session:
     def _check_time(self) -> None:
         if self._is_aborted:
             raise TimeoutError("the time is over")
+
+
+def _greet(smtp: smtplib.SMTP) -> None:
+    """Like `ehlo_or_helo_if_needed`, but keeps the reply of a server that refuses and hangs up."""
+    code, answer = smtp.ehlo()
+    if code >= 500:  # It may be too old for EHLO.
+        with suppress(smtplib.SMTPServerDisconnected):
+            code, answer = smtp.helo()
+    if code // 100 != 2:
+        raise smtplib.SMTPHeloError(code, answer)
 
 
 def _log_in_with_utf8(smtp: smtplib.SMTP, user: str, password: str) -> None:
