@@ -23,6 +23,7 @@ from grampus.sdk.deploying.airflow import dags
 from grampus.sdk.deploying.airflow.config import TIME_ZONE
 from grampus.sdk.deploying.airflow.file import read_airflow_file
 from grampus.sdk.deploying.reading import open_project
+from grampus.sdk.loading.dag_files import has_airflow_file
 from tests.checkouts import write_files
 
 HOME = "/opt/airflow"
@@ -335,3 +336,10 @@ def test_ignored_files_that_tasks_may_read_get_a_warning(tmp_path, file, ignored
         assert not imported(tmp_path, files | {".grampusignore": line[1:]})[0].warnings
         assert not imported(tmp_path, files | {".grampusignore": line})[0].warnings
         assert file in FileRule(tmp_path).select().sizes
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
+def test_the_version_is_found_in_any_encoding_and_in_quotes(tmp_path, encoding):
+    (tmp_path / "airflow.yaml").write_text('airflow: "2"\r\n', encoding)
+    assert has_airflow_file(tmp_path)
+    assert read_airflow_file(tmp_path).airflow == 2

@@ -486,3 +486,12 @@ async def test_a_copy_that_was_damaged_after_its_check_is_not_uploaded(tmp_path,
         with pytest.raises(NoQuorum, match="damaged"):
             await server.blobs.replicate(hash)
         assert server.objects() == []
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_the_options_may_have_a_byte_order_mark(tmp_path, encoding):
+    (file := tmp_path / "bucket.toml").write_text('shared_folder = "/é"', encoding)
+    assert read_options("file:///é/a", file)
+    file.write_text('shared_folder = "/é"', "latin-1")
+    with pytest.raises(Refused, match="save the file as UTF-8"):
+        read_options("file:///é/a", file)

@@ -12,7 +12,7 @@ import tomllib
 from dataclasses import replace
 from pathlib import Path
 
-from grampus.errors import Refused, UsageError
+from grampus.errors import InvalidInput, Refused, UsageError
 from grampus.storage.bucket_providers import (
     BucketOptions,
     Sources,
@@ -20,6 +20,7 @@ from grampus.storage.bucket_providers import (
     configure_gcs,
     configure_s3,
 )
+from grampus.system.text_files import decode_text
 
 #: The options of which each provider needs one complete group.
 _CREDENTIALS: dict[str, list[tuple[str, ...]]] = {
@@ -59,9 +60,11 @@ def read_options(url: str, file: Path) -> BucketOptions:
     if scheme != "file":
         needed += ", or instance_role = true"
     try:
-        options = tomllib.loads(file.read_text())
+        options = tomllib.loads(decode_text(file.read_bytes(), str(file)))
     except FileNotFoundError:
         raise Refused(f"{file} doesn't exist: create it, and set {needed}") from None
+    except InvalidInput as error:
+        raise Refused(str(error)) from None
     except (OSError, ValueError) as error:
         raise Refused(f"{file} can't be read: {error}") from None
     uses_role = scheme != "file" and options.pop("instance_role", False)

@@ -117,6 +117,8 @@ def read_airflow_file(root: Path) -> AirflowFile:
         elif value is not None:
             if name == "env" and isinstance(value, dict):
                 value = {k: documents[0].written.get(f"env.{k}", v) for k, v in value.items()}
+            if name == "airflow" and value in ("2", "3"):
+                value = int(value)
             if name == "python":
                 value = documents[0].written.get(name, value)
             is_single = name in _LISTS and not isinstance(value, list)
