@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import io
 import os
+import signal
 from collections.abc import Callable
 from pathlib import Path
 from typing import BinaryIO
@@ -127,6 +128,8 @@ class Results:
     def _failed(self, stem: str, ended: Ended, found: object) -> ResultRead:
         error = describe_exit(ended.exit)
         if not isinstance(found, ReportedError):
+            if ended.exit in (-signal.SIGKILL, -signal.SIGTERM):
+                return ResultRead(ended.n, None, error)  # It came from outside, unlike the log.
             return ResultRead(ended.n, None, self._with_reason(stem, error))
         executed = found.notebook
         notebook = None if executed is None else self._value(stem, ended, executed)
