@@ -11,6 +11,7 @@ import functools
 import importlib
 import inspect
 from collections.abc import Callable, Iterator, Mapping
+from enum import Enum
 from inspect import Parameter
 from typing import Any, TypeVar
 
@@ -65,6 +66,16 @@ class LeafCommand(TyperCommand):
 
     def make_parser(self, ctx: Any) -> Any:
         return check_repeats(super().make_parser(ctx), self.params, ctx)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except Exception as error:  # The class for an unknown option differs between versions too.
+            if hasattr(error, "possibilities") and hasattr(error, "option_name"):
+                word = error.option_name.lstrip("-")
+                meant = [f"{max(p.opts, key=len)} {word}" for p in self.params if _offers(p, word)]
+                error.possibilities = meant or error.possibilities
+            raise
 
     def invoke(self, ctx: Any) -> Any:
         if not IS_LINUX and ctx.command_path.partition(" ")[2] in _ONLY_LINUX:
@@ -277,6 +288,12 @@ def _without_pydantic(parameter: Any) -> Any:
 
     parameter.process_value = process
     return parameter
+
+
+def _offers(parameter: Any, word: str) -> bool:
+    """Returns True if `word` is one of an option's choices."""
+    default = parameter.default
+    return isinstance(default, Enum) and any(each.value == word for each in type(default))
 
 
 def _is_default(parameter: Any, value: Any) -> bool:

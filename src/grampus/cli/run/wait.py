@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 
 import typer
 
 from grampus.cli.deadline import TimeoutReached, deadline
+from grampus.cli.definitions import definition_of
 from grampus.cli.errors import INTERRUPTED
 from grampus.cli.options import Format
 from grampus.cli.output import (
@@ -30,6 +32,7 @@ from grampus.cli.run.progress import FAILED, Watched, change_line
 from grampus.cli.run.summary import print_warnings, time_taken
 from grampus.cli.run.waiting import WaitingTask, WaitWatch
 from grampus.clock import SystemClock
+from grampus.domain.datasets.missing_reads import lacks_a_file, suggest_reads
 from grampus.domain.run import RunState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.scalars.terminal_text import visible_lines
@@ -188,11 +191,20 @@ def _print_failure(client: Client, run: Run, task: TaskRun) -> None:
         # The end of the log is left out if all its lines are part of the reason above.
         for line in lines if any(line.strip() not in why for line in lines) else ():
             note(f"    {escape(line)}")
+        if lacks_a_file(error):
+            _suggest_reads(client, run, task.name, error)
         note(f"  full log: grampus run logs {run.id} {task.name}")
     elif task.sub_run is not None:
         note(f"  its run:  grampus run explain {task.sub_run}")
     elif task.elements is not None and task.elements.failed:
         _name_failed_element(client, run.id, task)
+
+
+def _suggest_reads(client: Client, run: Run, task: str, error: str) -> None:
+    with suppress(GrampusError):
+        workflow = definition_of(client.workflow(run.workflow, run.version))
+        if advice := suggest_reads(workflow, task, error):
+            note(f"  hint:     {escape(advice)}")
 
 
 def _name_failed_element(client: Client, run: str, task: TaskRun) -> None:

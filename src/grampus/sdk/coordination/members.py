@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from grampus.domain.cluster.key_names import MEMBERS
+from grampus.domain.service import SERVICE_KEYS
 from grampus.errors import Compacted, GrampusError, Refused, UsageError, WrongHistory
 from grampus.sdk.answers import KeysChanged
 from grampus.sdk.callbacks import call_back, check_callback, log
@@ -86,6 +87,8 @@ class Members(Closable):
         self._closing = threading.Event()
         self._error: GrampusError | None = None
         self._members, self._watch = self._open()
+        if not self._members and not name.startswith("/"):
+            self._warn_if_service()
         recipes.add(self)
         threading.Thread(target=self._follow, name=f"grampus-members-{name}", daemon=True).start()
 
@@ -150,6 +153,16 @@ class Members(Closable):
         if not watch.connected:
             next(watch)  # Raises the reason.
         return members, watch
+
+    def _warn_if_service(self) -> None:
+        prefix = f"{SERVICE_KEYS.decode()}{self.name}/"
+        with suppress(GrampusError):  # The caller may not be allowed to see that service.
+            if any(page.items for page in self._keys._pages(prefix)):
+                log.warning(
+                    'nothing has registered as %s. To find the Grampus service, use members("%s")',
+                    self.name,
+                    prefix,
+                )
 
     def _follow(self) -> None:
         call_back(self._on_change, list(self._members))

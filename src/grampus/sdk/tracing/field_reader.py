@@ -408,6 +408,9 @@ def read_retry(reader: FieldReader, raw: object, field: str) -> Retry:
     `Retry`."""
     if isinstance(raw, int) and not isinstance(raw, bool):
         return Retry(max=raw)
+    if isinstance(raw, str) and _QUOTED_INTEGER.match(raw):
+        reader.add_problem(field, "cannot be used", raw, f"a whole number, without quotes: {raw}")
+        return Retry()
     found = reader.read_mapping(raw, field, "a number of retries, or " + ", ".join(RETRY))
     return Retry(**reader.read_fields(found, field, RETRY))
 
