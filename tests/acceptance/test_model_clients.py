@@ -35,7 +35,7 @@ def test_other_clients_ask_through_a_gateway(tmp_path: Path) -> None:
         ask_with_kserve(f"{address.scheme}://{address.netloc}", token)
         gateway = f"http://{address.netloc}"
         lost = httpx.post(f"{node.url}/v1/chat/completions", trust_env=False)
-        assert f"{gateway}/v1" in lost.text
+        assert f"{gateway}/v1" in lost.json()["error"]["message"]
         lost = httpx.post(f"{gateway}/api/2.0/mlflow/runs/create", trust_env=False)
         assert f"{node.url}/api/v1/mlflow" in lost.text
 

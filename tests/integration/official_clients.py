@@ -28,7 +28,9 @@ def chat():
         assert "".join(each.choices[0].delta.content or "" for each in chunks) == "a b "
         assert "/v1/chat/completions" in error_of(client.responses.create, model="delay", input="a")
     for client in map(openai_client, ("", "/v2", "/api/v1", "/services/delay")):
-        assert f"{URL}/v1" in error_of(client.chat.completions.create, **asked)
+        said = error_of(client.chat.completions.create, **asked)
+        assert f"{URL}/v1" in said, said
+    assert "grampus service token" in error_of(openai_client("/services/other/v1").models.list)
 
 
 def embeddings():

@@ -216,6 +216,6 @@ def test_a_client_with_the_wrong_base_url_gets_the_right_one(tmp_path):
             ("/api/v2/dags", 401, "token"),
         ):
             response = await node.client.post(path, headers={"Authorization": "Bearer m.token"})
-            assert (response.status_code, text in response.json()["detail"]) == (status, True), path
+            assert (response.status_code, text in response.text) == (status, True), path
 
     play(tmp_path, scenario)

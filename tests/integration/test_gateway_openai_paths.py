@@ -125,6 +125,9 @@ async def test_a_good_token_is_not_blamed_for_another_mistake():
         ):
             got = await ground.ask(f"POST {path}\n{key}", body("etl_a"))
             assert (got.status, text in got.body.decode()) == (status, True), got.body
+        for path, text in ("/embeddings", "base URL"), ("/services/b/v1/embeddings", "logged in"):
+            got = await ground.ask(f"POST {path}\n{key}", body("b"))
+            assert text in json.loads(got.body)["error"]["message"]
         for count, text in (16, b"POST /services"), (17, b"at most 16"):
             joined = key + f",{key.split()[-1]}" * (count - 1)
             assert text in (await ground.ask(f"{CHAT}\n{joined}", body("etl_a"))).body

@@ -456,6 +456,6 @@ async def test_a_reranker_takes_the_options_of_coheres_clients(reranker):
 @looped
 async def test_a_request_for_another_kind_of_model_or_without_v1_is_told_so():
     async with replica(FunctionModel(THREE, sums)) as client:
-        assert "delay isn't a chat model" in (await client.post(CHAT)).text
+        assert "delay isn't a chat model" in (await client.post(CHAT)).json()["error"]["message"]
         assert "isn't an embedding model" in (await client.post(EMBED)).text
         assert "/v1" in (await client.post(f"{ROOT}/chat/completions")).text

@@ -36,7 +36,7 @@ from grampus.api.http.request_guard import (
     cookie_name,
 )
 from grampus.api.http.stream_turns import StreamTurns
-from grampus.api.http.wrong_base import explain_wrong_base
+from grampus.api.http.wrong_base import refuse_wrong_base
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.identity.on_behalf import OnBehalf
 from grampus.api.metrics.metrics import Metrics
@@ -284,7 +284,7 @@ def create_app(
         open_paths=OPEN_PATHS | console_paths,
         refusals=app.state.shared.refusals,
         watches=lambda: len(app.state.shared.watches),
-        explain_wrong_base=partial(explain_wrong_base, backend, app.routes),
+        refuse_wrong_base=partial(refuse_wrong_base, backend, app.routes),
     )
     if prefix := removable_prefix(url, (getattr(route, "path", "") for route in app.routes)):
         app.add_middleware(PublicPath, prefix=prefix)

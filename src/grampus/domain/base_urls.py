@@ -19,6 +19,7 @@ class ImitatedApi(NamedTuple):
     bases: tuple[str, ...]
     #: `{url}` is the address of that port.
     advice: str
+    is_openai: bool = False
 
     def explain(self, url: str | None) -> str:
         if url:
@@ -68,6 +69,7 @@ _APIS = (
         is_at_gateway=True,
         bases=("/v1",),
         advice="give OpenAI's client {url}/v1",
+        is_openai=True,
     ),
     ImitatedApi(
         _below_base("invocations"),
@@ -76,6 +78,16 @@ _APIS = (
         advice="post to {url}/services/NAME/invocations",
     ),
 )
+
+
+def is_from_openai(path: str) -> bool:
+    """Returns True for a path of OpenAI's client, which only shows errors in OpenAI's format."""
+    return next((api.is_openai for api in _APIS if api.paths.fullmatch(path)), False)
+
+
+def openai_error(status: int, text: str, code: str | None = None) -> dict[str, str | None]:
+    kind = "invalid_request_error" if status < 500 else "server_error"
+    return {"message": text, "type": kind, "param": None, "code": code}
 
 
 def find_misdirected(path: str, *, is_at_gateway: bool | None) -> ImitatedApi | None:

@@ -247,7 +247,7 @@ class GatewayRouter:
         if api is None or request.headers.wants_html or path.startswith("/api/v1/models"):
             return None
         own = None if site.is_workbench else f"{sender.scheme}://{sender.host}"
-        return wrong_base(api.explain(own if api.is_at_gateway else site.api_url(sender)))
+        return wrong_base(api, own if api.is_at_gateway else site.api_url(sender))
 
     def _plan_openai(self, request: Request, now: int) -> Decision:
         callers: dict[str, Caller] = {}

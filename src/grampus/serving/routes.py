@@ -16,7 +16,7 @@ import msgspec
 import numpy as np
 
 from grampus.domain.answer_quality import PINNED_LINE, STRICT_CALLERS
-from grampus.domain.base_urls import find_misdirected
+from grampus.domain.base_urls import find_misdirected, is_from_openai
 from grampus.domain.model import Signature, Tensor
 from grampus.serving.blame import report_bug
 from grampus.serving.computation import Computation
@@ -32,6 +32,7 @@ from grampus.serving.invocations import (
     write_with_ignored,
 )
 from grampus.serving.metrics import write_metrics
+from grampus.serving.openai.errors import write_error
 from grampus.serving.output_check import describe_output
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import read_body
@@ -160,7 +161,10 @@ class Routes:
             handler = self._handlers.get((method, request.path)) or self._find(method, request)
             handler(request)
         except Refusal as refusal:
-            send_error(request, refusal)
+            if is_from_openai(request.path.decode("latin-1")):
+                request.answer(refusal.status, write_error(refusal), refusal.headers)
+            else:
+                send_error(request, refusal)
         except Exception:
             send_error(request, report_bug())
 

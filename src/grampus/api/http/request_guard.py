@@ -100,13 +100,13 @@ class RequestGuard:
         open_paths: frozenset[str] = OPEN_PATHS,
         refusals: RefusedDeliveries | None = None,
         watches: Callable[[], int] = int,
-        explain_wrong_base: Callable[[Scope], str] = lambda scope: "",
+        refuse_wrong_base: Callable[[Scope], ASGIApp | None] = lambda scope: None,
     ) -> None:
         """`authenticate` returns the sender of a request, or raises GrampusError. `now` returns the
         wall time in ms. `cluster` is the ID of the cluster of this server. `refusals` counts the
         rejected requests to hooks. `watches` returns the number of open watches."""
         self._watches = watches
-        self._explain_wrong_base = explain_wrong_base
+        self._refuse_wrong_base = refuse_wrong_base
         self._refusals = refusals
         self._cluster = cluster
         self._answer_headers = [*_HEADERS, (_CLUSTER, cluster.encode())]
@@ -138,6 +138,9 @@ class RequestGuard:
                 ]  # fmt: skip
             await send(message)
 
+        if (advice := self._refuse_wrong_base(scope)) and self._is_own_host(scope):
+            await advice(scope, receive, guarded)
+            return
         if turned_away := await self._check(scope):
             kind, detail, headers = turned_away
             if self._refusals is not None and _is_hook(scope):
@@ -167,6 +170,9 @@ class RequestGuard:
         finally:
             self._active -= 1
 
+    def _is_own_host(self, scope: Scope) -> bool:
+        return self._hosts is None or _host_name(header_of(scope, b"host")) in self._hosts
+
     def _is_open(self, scope: Scope) -> bool:
         path: str = scope["path"]
         return path in self._open_paths or path.startswith(PAGES)
@@ -174,7 +180,7 @@ class RequestGuard:
     async def _check(self, scope: Scope) -> tuple[str, str, dict[str, str]] | None:
         """Returns kind, detail and headers of the problem with which a request is rejected, or
         None. Puts the sender into the scope as `caller`."""
-        if self._hosts is not None and _host_name(header_of(scope, b"host")) not in self._hosts:
+        if not self._is_own_host(scope):
             return (
                 "misdirected",
                 "this server accepts only requests to localhost or to its own address. Behind a"
@@ -188,9 +194,6 @@ class RequestGuard:
                 return None
             detail = f"{MAX_HOOK_REQUESTS} events are being received, which is the limit"
             return "overloaded", detail, {"Retry-After": "1"}
-        if advice := self._explain_wrong_base(scope):
-            # A 401 would blame a good token, and a 404 would look like a missing model or run.
-            return "malformed", advice, {}
         if (password := password_in(scope)) is not None:
             scope["headers"] = with_bearer(scope, password)
         try:

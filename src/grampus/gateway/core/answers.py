@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from grampus.domain.base_urls import openai_error
 from grampus.domain.service import OPENED_PORT
 from grampus.gateway.core.request_queue import MAX_WAIT_S, MAX_WAITING, RequestQueue
 
@@ -37,6 +38,8 @@ class Form(Enum):
     HTML = "text/html"
     #: Format of errors in the Open Inference Protocol: `{"error": "..."}`.
     JSON = "application/json"
+    #: JSON too: `{"error": {"message": "..."}}`.
+    OPENAI = "openai"
 
 
 class Answer(Struct, frozen=True):
@@ -62,8 +65,8 @@ class Answer(Struct, frozen=True):
 def encode(answer: Answer, form: Form, *, has_body: bool, closes: bool, date: str) -> bytes:
     """Returns the complete answer. `has_body` is False for HEAD. `date` is the present time as HTTP
     writes it."""
-    if answer.data or form == Form.JSON:
-        form, body = Form.JSON, answer.data or _error(answer)
+    if answer.data or form in (Form.JSON, Form.OPENAI):
+        form, body = Form.JSON, answer.data or _error(answer, form)
     else:
         body = (_page(answer) if form == Form.HTML else _text(answer)).encode()
     charset = "" if form == Form.JSON else "; charset=utf-8"
@@ -216,9 +219,11 @@ def overview(services: Sequence[str], user: str = "") -> Answer:
     return Answer(200, "Services", (text,), links=tuple(links))
 
 
-def _error(answer: Answer) -> bytes:
+def _error(answer: Answer, form: Form = Form.JSON) -> bytes:
     parts = (part.removesuffix(".") for part in (answer.title, *answer.lines))
-    return msgspec.json.encode({"error": ". ".join(parts)})
+    text = ". ".join(parts)
+    error = openai_error(answer.status, text) if form == Form.OPENAI else text
+    return msgspec.json.encode({"error": error})
 
 
 def _text(answer: Answer) -> str:

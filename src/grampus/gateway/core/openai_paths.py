@@ -12,6 +12,7 @@ from urllib.parse import unquote
 
 import msgspec
 
+from grampus.domain.base_urls import ImitatedApi, openai_error
 from grampus.domain.service import service_path
 from grampus.gateway.core.answers import Answer
 from grampus.gateway.core.request import Headers, Request
@@ -40,8 +41,7 @@ class _Named(msgspec.Struct):
 
 
 def _error(status: int, code: str, text: str, *headers: tuple[str, str]) -> Answer:
-    kind = "invalid_request_error" if status < 500 else "server_error"
-    error = {"message": text, "type": kind, "param": None, "code": code}
+    error = openai_error(status, text, code)
     return Answer(status, text, headers=headers, data=msgspec.json.encode({"error": error}))
 
 
@@ -69,8 +69,10 @@ _NO_MODEL = _error(
 )
 
 
-def wrong_base(advice: str) -> Answer:
-    """Every client prints this form of error, including Triton's."""
+def wrong_base(api: ImitatedApi, url: str | None) -> Answer:
+    advice = api.explain(url)
+    if api.is_openai:
+        return _error(400, "wrong_base_url", advice)
     return Answer(400, advice, data=msgspec.json.encode({"error": advice}))
 
 

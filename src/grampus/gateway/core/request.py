@@ -15,6 +15,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from grampus.domain.base_urls import is_from_openai
 from grampus.gateway.core.answers import Form
 from grampus.gateway.core.body_length import split_length
 from grampus.gateway.core.credentials import without_own_cookies
@@ -190,7 +191,10 @@ class Request(NamedTuple):
         """The format in which the gateway writes an answer of its own to this request."""
         if is_inference(self.target):
             return Form.JSON
-        return Form.HTML if self.headers.wants_html else Form.TEXT
+        if self.headers.wants_html:
+            return Form.HTML
+        path = self.target.partition(b"?")[0].decode("latin-1")
+        return Form.OPENAI if is_from_openai(path) else Form.TEXT
 
 
 class SameHeaders:
