@@ -48,7 +48,7 @@ def test_llama_cpp_follows_an_alias_and_streams_to_an_openai_client(tmp_path):
         pytest.skip("needs a Python after `pip install gguf openai`, named by HF_PYTHON")
     ground = Ground(tmp_path)
     (service,) = re.findall(r"```yaml\n([^`]*llama-server[^`]*)```", GUIDE)
-    (program,) = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+    (program,) = re.findall(r"```python\n(from openai .*?)```", GUIDE, re.DOTALL)
     file = ground.write("chat.yaml", service.replace("--alias", "-t 1 --alias"))
 
     def add(letter):
