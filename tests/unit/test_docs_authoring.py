@@ -28,6 +28,25 @@ BLOCKS = {
     for text, name in re.findall(r"```(?:python|yaml)\n(# (\S+)\n.*?)```", MANUAL, re.DOTALL)
 }
 SOUND = [name for name in BLOCKS if name != "wrong.yaml"]
+LOCAL_SCRIPT = """
+from grampus import context, task, workflow
+
+
+@task(retry=1)
+def stamp(name: str) -> str:
+    now = context()
+    print(f"attempt {now.attempt} of {now.task}, planned for {now.tick:%Y-%m-%d}")
+    return f"{name}, {now.run}"
+
+
+@workflow
+def try_it(name: str = "Ada"):
+    stamp(name)
+
+
+if __name__ == "__main__":
+    print(try_it.local(name="Grace").outputs["stamp"])  # "Grace, local"
+"""
 
 
 @pytest.fixture
@@ -78,6 +97,7 @@ def test_mentioning_an_output_is_waiting_for_it(folder: Path) -> None:
 
 
 def test_a_workflow_runs_without_a_server(folder: Path) -> None:
+    (folder / "try_it.py").write_text(LOCAL_SCRIPT)
     done = subprocess.run(
         [sys.executable, folder / "try_it.py"], capture_output=True, text=True, check=True
     )
