@@ -62,7 +62,7 @@ def test_llama_cpp_follows_an_alias_and_streams_to_an_openai_client(tmp_path):
         done = ground.cli("service", "apply", str(file), "--wait", timeout=120)
         assert done.returncode == 0, done.stderr
         chat = client.service("chat")
-        program = program.replace("http://127.0.0.1:8472/services/chat", chat.url.rstrip("/"))
+        program = program.replace("http://127.0.0.1:8472", chat.url.partition("/services/")[0])
         argv = [PYTHON, "-c", program.replace("stream=True", ONLY_WORDS)]
 
         def letters():
