@@ -12,15 +12,11 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable
 from contextlib import suppress
 
-from grampus.worker.process.isolation.walls import HiddenPaths
+from grampus.worker.process.isolation.walls import HiddenPaths, Mount
 
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
-
-#: Takes the source, the target, the type of file system, flags and options.
-Mount = Callable[[bytes, bytes, bytes | None, int, bytes | None], None]
 
 
 def hide_paths(paths: HiddenPaths, mount: Mount) -> None:

@@ -12,7 +12,8 @@ import stat
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 
-from grampus.worker.process.hidden_data import Mount, bring_back
+from grampus.worker.process.hidden_data import bring_back
+from grampus.worker.process.isolation.walls import Mount
 from grampus.worker.process.warden_messages import Layers
 
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000

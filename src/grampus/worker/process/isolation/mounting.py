@@ -14,8 +14,7 @@ from collections.abc import Iterable
 from contextlib import ExitStack, suppress
 from typing import NamedTuple
 
-from grampus.worker.process.hidden_data import Mount
-from grampus.worker.process.isolation.walls import Walls, is_within
+from grampus.worker.process.isolation.walls import Mount, Walls, is_within
 
 #: The source of the empty mount over a closed folder.
 COVER = "grampus"

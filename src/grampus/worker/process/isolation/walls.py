@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from msgspec import Struct
 
 #: How a warden isolates teams. With "", it can't.
 MOUNTS, LANDLOCK = "mounts", "landlock"
+#: Takes the source, the target, the type of file system, flags and options.
+Mount = Callable[[bytes, bytes, bytes | None, int, bytes | None], None]
 
 
 class Walls(Struct, frozen=True, array_like=True):
