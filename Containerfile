@@ -27,6 +27,6 @@ RUN python3 -m venv /opt/grampus \
 ENV PATH=/opt/grampus/bin:$PATH HOME=/home/grampus GRAMPUS_DATA=/data/node
 USER 10001:10001
 WORKDIR /home/grampus
-EXPOSE 8470 8471 8472 8479
+EXPOSE 8470 8471 8472 8478 8479
 ENTRYPOINT ["grampus"]
 CMD ["up", "--listen", "0.0.0.0:8470"]

@@ -134,6 +134,13 @@ $(VENV)/clients.stamp: | $(VENV)/dev.stamp
 	@$(call into,$(VENV)/clients) openai cohere
 	@touch $@
 
+# Programs that serve web pages from a cell, and the library with which VS Code talks to Jupyter.
+$(VENV)/pages.stamp: | $(VENV)/dev.stamp
+	@echo "Installing TensorBoard, Gradio, Streamlit, Dask and @jupyterlab/services, for the tests of the Workbench ..."
+	@$(BIN)/uv pip install -q --python $(BIN)/python --target $(VENV)/pages tensorboard gradio streamlit 'dask[distributed]' bokeh 'setuptools<81'
+	@$(if $(NODE),npm install --silent --prefix $(VENV)/pages @jupyterlab/services@7)
+	@touch $@
+
 # PyTorch has gigabytes. The node of these tests runs in this environment, so it needs Grampus too.
 # LlamaIndex's NLTK refuses files with hard links.
 $(VENV)/huggingface.stamp: | $(VENV)/dev.stamp
@@ -361,7 +368,7 @@ test-slow: $(VENV)/dev.stamp
 		$(SLOWLY) --tier slow $(if $(RESUME),--resume); tests=$$?; \
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
-needs-peer-programs: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+needs-peer-programs: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
 
 # One at a time, because these programs use all cores.
 test-peers: needs-peer-programs

@@ -35,7 +35,7 @@ services:
     hostname: server-0
     environment: {GRAMPUS_ADVERTISE: server-0}
     volumes: ["server-0:/data"]
-    ports: ["127.0.0.1:8470:8470", "127.0.0.1:8472:8472", "127.0.0.1:8479:8479"]
+    ports: ["127.0.0.1:8470:8470", "127.0.0.1:8472:8472", "127.0.0.1:8478:8478", "127.0.0.1:8479:8479"]
   server-1:
     <<: *server
     hostname: server-1

@@ -26,6 +26,8 @@ CONSOLE = Path(__file__).parents[1] / "console"
 KSERVE = Path(sys.prefix) / "kserve"
 #: Where it puts each set of releases in `tests/integration/older_libraries/`.
 OLDER_LIBRARIES = Path(sys.prefix) / "older"
+#: Where `make test-peers` puts TensorBoard, Gradio, Streamlit, Dask and @jupyterlab/services.
+PAGES = Path(sys.prefix) / "pages"
 #: The Python that has Airflow. By default, it is the one that `make test-all` installs.
 AIRFLOW_PYTHON = os.environ.get("AIRFLOW_PYTHON") or f"{sys.prefix}/airflow-3.3.2/bin/python"
 AIRFLOW_2_PYTHON = os.environ.get("AIRFLOW_2_PYTHON") or f"{sys.prefix}/airflow-2.10.5/bin/python"
@@ -189,6 +191,11 @@ REQUIREMENTS = {
         _missing_older_libraries,
         "tests of forks with older libraries",
         "Run: make test-all",
+    ),
+    "pages": Requirement(
+        lambda: None if (PAGES / "node_modules").is_dir() else "these programs are not installed",
+        "tests of the Workbench with TensorBoard and an editor's library",
+        "Get Node.js, then run: make test-peers",
     ),
     "nginx": Requirement(
         partial(_missing_programs, "nginx", "openssl"),

@@ -81,7 +81,7 @@ workerDefaults:
 
 ingress:
   # Each host that you set gets a rule.
-  hosts: {api: "", gateway: "", workbench: ""}
+  hosts: {api: "", gateway: "", workbench: "", pages: ""}
   className: ""
   tlsSecret: ""
   annotations:

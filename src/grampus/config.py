@@ -45,6 +45,8 @@ _LISTEN = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):(\d{1,5})\Z")
 _ORIGIN = r"https?://(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(\d{1,5}))?"
 #: Behind a proxy, a server can have a path. `/api` is always a mistake, because clients add it.
 _SERVER = re.compile(rf"{_ORIGIN}(?!.*/api/v1)(?!/api\Z)(?:/[A-Za-z0-9._~%-]+)*\Z")
+#: How far the default port of kernels' pages is from that of `listen`.
+PAGES_DISTANCE = 8
 
 
 class Listen(Struct, frozen=True):
@@ -88,6 +90,8 @@ class Config(Struct, frozen=True, kw_only=True):
     #: Port of the Workbench once there are users; 0 is any free port. None means the ninth port
     #: after that of `listen`.
     workbench: int | None
+    #: Port of the web pages that kernels serve. None means the eighth port after that of `listen`.
+    pages: int | None
     #: Browsers reach each service at a host of its own in this domain; None means at the server's.
     service_domain: str | None
     #: File in which the gateway writes a line for each request; None for no such file.
@@ -101,9 +105,10 @@ class Config(Struct, frozen=True, kw_only=True):
     log_format: str
     #: Address of the web console in messages to people; None means that of the API.
     url: str | None
-    #: The public addresses of the gateway and the Workbench behind a proxy, without a path.
+    #: The public addresses of the gateways behind a proxy, without a path.
     gateway_url: str | None
     workbench_url: str | None
+    pages_url: str | None
     #: Name of the node.
     name: str
     #: Group of the node's worker.
@@ -203,6 +208,10 @@ class Config(Struct, frozen=True, kw_only=True):
     @property
     def workbench_port(self) -> int:
         return self._after_listen(9) if self.workbench is None else self.workbench
+
+    @property
+    def pages_port(self) -> int:
+        return self._after_listen(PAGES_DISTANCE) if self.pages is None else self.pages
 
     def _after_listen(self, distance: int) -> int:
         port = self.listen.port + distance if self.listen.port else 0
@@ -410,6 +419,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "gateway": _port,
     "relay": _port,
     "workbench": _port,
+    "pages": _port,
     "service_domain": _domain,
     "access_log": _path,
     "trusted_proxies": _networks,
@@ -419,6 +429,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "url": _url,
     "gateway_url": _origin,
     "workbench_url": _origin,
+    "pages_url": _origin,
     "name": _name,
     "group": _name,
     "slots": _slots,
@@ -585,6 +596,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "gateway": None,
         "relay": None,
         "workbench": None,
+        "pages": None,
         "service_domain": None,
         "access_log": None,
         "trusted_proxies": (),
@@ -594,6 +606,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "url": None,
         "gateway_url": None,
         "workbench_url": None,
+        "pages_url": None,
         "name": default_name(),
         "group": "default",
         "slots": cpu_count(),

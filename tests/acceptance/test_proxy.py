@@ -39,17 +39,19 @@ def block(kind, changes, index=0):
 def laptop(tmp_path_factory):
     """A user who is logged in through the proxy, and knows nothing else of the node."""
     ground, laptop = (Ground(tmp_path_factory.mktemp(name)) for name in ("node", "laptop"))
-    public, api, workbench = free_ports(3)
+    public, api, workbench, pages = free_ports(4)
     folder, trusted = ground.folder, ground.folder / "localhost.pem"
     make = "openssl req -x509 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost"
     make += " -newkey rsa:2048 -keyout localhost.key -out localhost.pem"
     subprocess.run(make.split(), cwd=folder, check=True, capture_output=True)
-    ports = {"8470": str(api), "8472": str(api + 2), "8479": str(workbench)}
+    ports = {"8470": str(api), "8472": str(api + 2), "8478": str(pages), "8479": str(workbench)}
     names = {"443": f"127.0.0.1:{public}", "example.org": "localhost", "/etc/nginx": str(folder)}
     ground.write("nginx.conf", NGINX % block("nginx", ports | names))
     ground.data.mkdir()
     settings = block("toml", {"example.org": f"localhost:{public}"})
-    (ground.data / "grampus.toml").write_text(f"{settings}workbench = {workbench}\n")
+    (ground.data / "grampus.toml").write_text(
+        f"{settings}workbench = {workbench}\npages = {pages}\n"
+    )
     laptop.env["SSL_CERT_FILE"] = str(trusted)
     laptop.url, laptop.port = f"https://localhost:{public}/grampus", public
     nginx = subprocess.Popen(["nginx", "-p", folder, "-e", "stderr", "-c", "nginx.conf"])
@@ -139,3 +141,9 @@ def test_the_console_a_service_and_a_notebook_open_in_a_browser(laptop):
         page.locator(".jp-Cell .cm-content").fill("6 * 7")
         page.keyboard.press("Shift+Enter")
         expect(page.locator(".jp-OutputArea-output")).to_have_text("42", timeout=120_000)
+        page.locator(".jp-Cell .cm-content").last.fill("!python -um http.server 0 -b 127.0.0.1")
+        page.keyboard.press("Shift+Enter")
+        with page.context.expect_page(timeout=120_000) as opened:
+            page.get_by_role("link", name="127.0.0.1").click()
+        opened.value.get_by_role("heading", name="Directory listing").wait_for(timeout=120_000)
+        assert urlsplit(opened.value.url).netloc == f"pages.localhost:{laptop.port}"

@@ -106,6 +106,16 @@ class Shell:
       return Array.from({ length: buffer?.length ?? 0 }, line).join('');
     }"""
 
+    _PLACE = """(text) => {
+      const { buffer: { active }, cols, rows, element } = window.terminal.content._term;
+      const box = element.querySelector('.xterm-screen').getBoundingClientRect();
+      for (let row = 0; row < rows; row += 1) {
+        const at = active.getLine(active.viewportY + row).translateToString().indexOf(text);
+        if (at < 0) continue;
+        return [box.x + (at + 1.5) * box.width / cols, box.y + (row + 0.5) * box.height / rows];
+      }
+    }"""
+
     def __init__(self, page: Page) -> None:
         self.page = page
         page.evaluate("""async () => {
@@ -125,6 +135,16 @@ class Shell:
             assert time.monotonic() < end, f"the terminal ends with {shown[-200:]!r}"
             self.page.wait_for_timeout(250)
         return shown
+
+    def click_link(self, address: str) -> Page:
+        """Returns the tab that opens."""
+        self.wait_for(address)
+        place = self.page.evaluate(self._PLACE, address)
+        self.page.mouse.move(*place)
+        self.page.wait_for_selector(".xterm-cursor-pointer")
+        with self.page.context.expect_page() as opened:
+            self.page.mouse.click(*place)
+        return opened.value
 
 
 @pytest.fixture

@@ -271,7 +271,7 @@ def test_a_false_server_gets_no_byte_of_the_browser(
             at = f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
             async with httpx.AsyncClient(base_url=at, trust_env=False) as browser:
                 answer = await browser.get("/healthz")
-                assert answer.status_code == 502
+                assert answer.status_code == 503
                 assert "CERTIFICATE_VERIFY_FAILED" in answer.text
 
     play_live(tmp_path / "node", scenario, context)

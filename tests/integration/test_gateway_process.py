@@ -248,7 +248,13 @@ async def test_a_request_that_is_under_way_is_answered_when_the_node_stops(tmp_p
 @looped_within(10)
 async def test_only_the_newest_table_waits_for_a_process_that_stands_still() -> None:
     ours, theirs = socket.socketpair()
-    link = _Link(lambda code: "", lambda counts: None, lambda pid: None, lambda token: None)
+    link = _Link(
+        lambda code: "",
+        lambda counts: None,
+        lambda pid: None,
+        lambda token: None,
+        lambda page: None,
+    )
     transport, _ = await asyncio.get_running_loop().create_connection(lambda: link, sock=ours)
     for port in range(100):
         link.send(Ports({"x" * 100_000: port}))

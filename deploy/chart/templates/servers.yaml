@@ -88,7 +88,7 @@ spec:
             {{- if or $bucket.secret $bucket.settings }}
             - {name: GRAMPUS_BUCKET_CREDENTIALS, value: /secrets/bucket/bucket.toml}
             {{- end }}
-            {{- range $port, $setting := dict "api" "URL" "gateway" "GATEWAY_URL" "workbench" "WORKBENCH_URL" }}
+            {{- range $port, $setting := dict "api" "URL" "gateway" "GATEWAY_URL" "workbench" "WORKBENCH_URL" "pages" "PAGES_URL" }}
             {{- with get $.Values.ingress.hosts $port }}
             - {name: GRAMPUS_{{ $setting }}, value: "https://{{ . }}"}
             {{- end }}

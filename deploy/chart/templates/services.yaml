@@ -19,4 +19,5 @@ spec:
   ports:
     - {name: api, port: 8470, appProtocol: https}
     - {name: gateway, port: 8472, appProtocol: https}
+    - {name: pages, port: 8478, appProtocol: https}
     - {name: workbench, port: 8479, appProtocol: https}

@@ -472,6 +472,8 @@ class GatewayStatus(Struct, frozen=True):
     is_starting: bool = False
     #: Its address for clients that come through a proxy.
     public_url: str | None = None
+    #: The gateway at the port of kernels' pages.
+    pages: GatewayStatus | None = None
 
 
 @dataclass(frozen=True, slots=True)

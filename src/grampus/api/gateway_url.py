@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from starlette.requests import Request
 
 from grampus.api.backend import Backend, GatewayStatus
+from grampus.auth.kernel_pages import KERNEL_PAGE
 from grampus.domain.access.service_hosts import host_name
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH, service_path
@@ -21,6 +22,8 @@ def service_url_for(request: Request, backend: Backend, name: str) -> tuple[str 
     gateway = _gateway_of(status, name)
     if is_proxied and gateway.public_url:
         return f"{gateway.public_url}{service_path(name)}/", gateway.problem
+    if is_proxied and status.public_url and name.startswith(KERNEL_PAGE):
+        return None, "behind a proxy, pages need their own host name in the setting `pages_url`"
     listener = request.scope.get("server") or ("",)
     return service_url(status, host, name, str(listener[0]))
 
@@ -53,10 +56,16 @@ def gateway_advice(gateway: GatewayStatus) -> list[str]:
     """Returns a sentence for each gateway process that has a problem."""
     return [
         f"{what} cannot be reached through this server: {status.problem}"
-        for what, status in (("Services", gateway), ("The Workbench", gateway.workbench))
+        for what, status in (
+            ("Services", gateway),
+            ("The Workbench", gateway.workbench),
+            ("Kernels' web pages", gateway.pages),
+        )
         if status is not None and status.problem
     ]
 
 
 def _gateway_of(gateway: GatewayStatus, name: str) -> GatewayStatus:
+    if name.startswith(KERNEL_PAGE):
+        return gateway.pages or GatewayStatus()
     return (gateway.workbench or gateway) if name == WORKBENCH else gateway

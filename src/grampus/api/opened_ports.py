@@ -1,19 +1,21 @@
 """The ports of running attempts that people have opened at this server's gateway.
 
-Each one is an endpoint that only this server knows, with a random name. It stays in the gateway's
-table only while its worker confirms that the attempt listens there.
+Each one is an endpoint that only this server knows, with a name that nobody can guess. It stays in
+the gateway's table only while its worker confirms that the attempt listens there.
 """
 
 from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 from msgspec.structs import replace
 
 from grampus.auth.endpoints import attempt_secret
+from grampus.auth.kernel_pages import page_name, read_page_name
 from grampus.domain.service import OPENED_PORT
+from grampus.domain.workbench import is_interpreter
 from grampus.errors import GrampusError, NotFound, Refused
 from grampus.ledger.runs.views import AttemptView
 from grampus.ledger.services.queries.views import EndpointView
@@ -21,6 +23,7 @@ from grampus.protocol import Message, OpenPort, PortOpened
 from grampus.protocol.visits import VisitRequest
 
 MAX_PORTS = 200
+_MAX_OTHER_KERNELS = 10
 #: Seconds between two questions to a worker, and until a port without a listener is forgotten.
 _CHECK_S, _FORGET_S = 0.5, 600.0
 Visit = Callable[[VisitRequest], Awaitable[Message]]
@@ -53,14 +56,34 @@ class OpenedPorts:
             if (view.session, view.n, view.port, view.owner) == wanted:
                 break
         else:
-            if len(self._opened) >= MAX_PORTS:
-                raise Refused(f"this server already has {MAX_PORTS} open ports")
-            name = OPENED_PORT + secrets.token_hex(12)
-            view = EndpointView(
-                run=name, workflow=name, version=0, name=name, worker=attempt.worker,
-                session=attempt.session, n=attempt.n, port=port, relay="", token=0,
-                strip_path=True, owner=owner, scope=scope,
-            )  # fmt: skip
+            view = _make_view(OPENED_PORT + secrets.token_hex(12), attempt, port, owner, scope)
+        return await self._add(view)
+
+    async def open_page(self, run: str, attempt: AttemptView, port: int, owner: str) -> str:
+        """Like `open`, for a kernel. Its owner and admins all get the same name."""
+        return await self._add(_make_view(page_name(self._key(), run, port), attempt, port, owner))
+
+    async def open_named_page(self, name: str, endpoints: Sequence[EndpointView]) -> None:
+        """Opens the page that a gateway asks for. Its owner's other kernels on that worker count
+        too, because `%tensorboard` reuses a server that one of them has started."""
+        run, port = read_page_name(self._key(), name) or ("", 0)
+        kernels = {each.run: each for each in endpoints if is_interpreter(each.workflow)}
+        if (kernel := kernels.pop(run, None)) is None:
+            raise NotFound("its kernel has ended")
+        place = kernel.session, kernel.owner
+        others = [each for each in kernels.values() if (each.session, each.owner) == place]
+        refusals = []
+        for each in (kernel, *others[:_MAX_OTHER_KERNELS]):
+            try:
+                await self._add(_make_view(name, each, port, kernel.owner))
+                return
+            except (NotFound, Refused) as refusal:
+                refusals.append(refusal)
+        raise refusals[0]
+
+    async def _add(self, view: EndpointView) -> str:
+        if view.workflow not in self._opened and len(self._opened) >= MAX_PORTS:
+            raise Refused(f"this server already has {MAX_PORTS} open ports")
         await self._confirm(view)
         self._opened[view.workflow] = view
         self._added.set()
@@ -105,3 +128,13 @@ class OpenedPorts:
         if self.confirmed.get(view.workflow) != view:
             self.confirmed[view.workflow] = view
             self._on_change()
+
+
+def _make_view(
+    name: str, attempt: AttemptView | EndpointView, port: int, owner: str, scope: str = ""
+) -> EndpointView:
+    return EndpointView(
+        run=name, workflow=name, version=0, name=name, worker=attempt.worker,
+        session=attempt.session, n=attempt.n, port=port, relay="", token=0, strip_path=True,
+        owner=owner, scope=scope,
+    )  # fmt: skip

@@ -34,6 +34,8 @@ from grampus.gateway.messages import (
     Endpoints,
     FromGateway,
     Listening,
+    OpenPage,
+    PageRefused,
     Ports,
     Renewed,
     Start,
@@ -163,6 +165,8 @@ class GatewayProcess(asyncio.Protocol):
                     self._certificates.replace(certificates)
                 case TokenChecked(token, holder) if isinstance(self._router, GatewayRouter):
                     self._router.tokens.on_answer(token, holder)
+                case PageRefused(name, reason) if isinstance(self._router, GatewayRouter):
+                    self._router.pages.on_refusal(name, reason)
                 case CodeUsed(id, refusal) if id in self._codes:
                     self._codes.pop(id).set_result(refusal)
 
@@ -190,6 +194,7 @@ class GatewayProcess(asyncio.Protocol):
             self._router = GatewayRouter(
                 start.keys, SystemClock(), os.urandom, self._use_code,
                 start.version.partition(" ")[0], start.trusted_proxies, self._ask_token,
+                lambda name: self._send(OpenPage(name)),
             )  # fmt: skip
             self._running.append(self._tasks.create_task(self._reporter.run(self._router)))
         if start.certificates:

@@ -21,7 +21,7 @@ from grampus.ledger.services.queries.views import EndpointView, Wanted
 #: user with many groups and grants some KiB.
 MAX_FRAME_BYTES = 128 << 20
 #: Increase it when a process of an earlier build must not be taken over.
-MESSAGES_NUMBER = 6
+MESSAGES_NUMBER = 7
 
 
 class Certificate(Struct, frozen=True):
@@ -109,6 +109,19 @@ class TokenChecked(Struct, frozen=True, tag="token-checked"):
     holder: Holder | None
 
 
+class OpenPage(Struct, frozen=True, tag="open-page"):
+    """Asks the server to add a kernel's page to the table of endpoints."""
+
+    name: str
+
+
+class PageRefused(Struct, frozen=True, tag="page-refused"):
+    """The answer to an `OpenPage` that has failed."""
+
+    name: str
+    reason: str
+
+
 class Listening(Struct, frozen=True, tag="listening"):
     """Tells the parent that the process accepts connections."""
 
@@ -134,7 +147,9 @@ class Counted(Struct, frozen=True, tag="counted"):
     idle: tuple[tuple[str, int, int], ...] = ()
 
 
-ToGateway = Start | Renewed | Audience | Endpoints | Ports | CodeUsed | TokenChecked | Stop
-FromGateway = Listening | UseCode | CheckToken | Counted
+ToGateway = (
+    Start | Renewed | Audience | Endpoints | Ports | CodeUsed | TokenChecked | PageRefused | Stop
+)
+FromGateway = Listening | UseCode | CheckToken | OpenPage | Counted
 
 encode = msgspec.msgpack.Encoder().encode

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from grampus.auth.endpoints import attempt_secret
+from grampus.auth.kernel_pages import KERNEL_PAGE
 from grampus.auth.login import ID_BYTES
 from grampus.clock import Clock
 from grampus.domain.base_urls import find_misdirected
@@ -31,6 +32,8 @@ from grampus.gateway.core.answers import (
     wrong_port,
 )
 from grampus.gateway.core.credentials import (
+    EDITOR_TOKEN,
+    NOT_FOR_EDITORS,
     Caller,
     CredentialChecker,
     Denial,
@@ -54,6 +57,7 @@ from grampus.gateway.core.openai_paths import (
     wrong_base,
 )
 from grampus.gateway.core.plan import Plan
+from grampus.gateway.core.query_token import token_in_query, without_token
 from grampus.gateway.core.replica_selection import EndpointTable
 from grampus.gateway.core.request import Headers, Request
 from grampus.gateway.core.request_target import (
@@ -65,6 +69,7 @@ from grampus.gateway.core.request_target import (
     missing_slash,
 )
 from grampus.gateway.core.visitors.site import Site
+from grampus.gateway.page_gate import NO_PAGE, PageGate
 from grampus.gateway.token_checks import TokenChecks
 from grampus.ledger.services.queries.views import EndpointView, Wanted
 
@@ -102,10 +107,11 @@ class GatewayRouter:
         version: str = "",
         trusted_proxies: Iterable[str] = (),
         ask_token: Callable[[str], bool] = lambda token: False,
+        ask_page: Callable[[str], None] = lambda name: None,
     ) -> None:
         """`use_code` asks the server to use up the code of a login. It returns "", or why the code
         gives no login. `version` is the Grampus version, and `trusted_proxies` is the setting. For
-        `ask_token`, see `TokenChecks`."""
+        `ask_token`, see `TokenChecks`, and for `ask_page`, `PageGate`."""
         self.tokens = TokenChecks(clock, ask_token)
         self._proxies = TrustedProxies(trusted_proxies)
         self._keys = keys
@@ -113,6 +119,7 @@ class GatewayRouter:
         self._entropy = entropy
         self._use_code = use_code
         self._credentials = CredentialChecker(keys)
+        self.pages = PageGate(keys, self._credentials, clock, entropy, ask_page)
         self.endpoints: EndpointTable[EndpointConnection] = EndpointTable()
         #: Time at which a service has lost its last replica, in wall ms, by service.
         self._lost: dict[str, int] = {}
@@ -143,6 +150,7 @@ class GatewayRouter:
         for replica in self.endpoints:
             if not replica.added:
                 replica.added = self._headers_for(replica.view)
+        self.pages.replace(each.view for each in self.endpoints)
         self.meters = update_meters(self.meters, wanted, self.endpoints)
         present = self.endpoints.services
         lost = {name: at for name, at in self._lost.items() if now - at < LOST_MS}
@@ -167,10 +175,19 @@ class GatewayRouter:
             if is_allowed and kept.plan.is_current and target.startswith(kept.beginning):
                 return kept.plan
         service, now = place.service if place else "", self._clock.now()
+        client.peer = client.peer.with_relay(headers.pairs)
         # A client of HTTP/1.0 may send no `Host`, but the service needs one.
         peer = client.peer._replace(host=headers.host or client.peer.host)
         sender = headers.sender = self._proxies.find_sender(peer, headers.pairs)
         hosts = peer.host, sender.host
+        if self._site.is_at_pages(sender):
+            if target.startswith(LOGIN + b"?") and read_link(target).service.startswith(
+                KERNEL_PAGE
+            ):
+                return self._log_in(request, sender)
+            return self.pages.plan(request, place, sender, hosts, self.endpoints)
+        if service.startswith(KERNEL_PAGE):
+            return NO_PAGE
         if target.partition(b"?")[0] == LOGIN:
             return self._log_in(request, sender)
         if place is None and is_probe(path := target.partition(b"?")[0].decode("latin-1")):
@@ -193,6 +210,8 @@ class GatewayRouter:
             return Answer(404, "There is nothing here", ("Services are at `/services/NAME/`.",))
         if where := missing_slash(target, place):
             return redirect(where)
+        if place.port:
+            return self.pages.follow_link(request, place, caller, sender, self._site)
         group = self.endpoints.find(place)
         if headers.revision is not None and not place.interpreter:
             group = self.endpoints.revision(service, headers.revision)
@@ -233,7 +252,9 @@ class GatewayRouter:
             plan.is_allowed = partial(self._is_still, caller, service, headers, sender)
         elif caller.token:
             plan.is_allowed = partial(self._holds_token, caller, service)
-        if service == WORKBENCH and caller.grants is not None:
+        if caller.is_editor:
+            plan.target = without_token(target)
+        if service == WORKBENCH and (caller.is_editor or caller.grants is not None):
             # Ticket and admission depend on more than the headers.
             return plan
         until = client.active + caller.kept_for(now) / 1000
@@ -314,7 +335,7 @@ class GatewayRouter:
         method, upgrades = request.method.decode(), bool(headers.upgrade)
         if denial := check_origin(method, upgrades, headers.origin, hosts):
             return not_allowed(denial.reason)
-        if site.separates and admission.is_from_other_origin(request):
+        if (site.separates or service == WORKBENCH) and admission.is_from_other_origin(request):
             return admission.FROM_OTHER_ORIGIN
         if service.startswith(OPENED_PORT):
             return self._refuse_port(caller, service) or caller
@@ -327,6 +348,9 @@ class GatewayRouter:
         if holder.refusal:
             return login_needed(holder.refusal, service)
         caller = Caller.of(holder, token.text)
+        if caller.is_editor != (service == WORKBENCH):
+            denial = EDITOR_TOKEN if caller.is_editor else NOT_FOR_EDITORS
+            return login_needed(denial.reason, service)
         return admission.refuse_service(caller, service) or caller
 
     def _holds_token(self, caller: Caller, service: str) -> bool:
@@ -361,6 +385,9 @@ class GatewayRouter:
         """Returns the user who sends the request, or why it is refused. `service` is "" if the
         request is for the gateway itself."""
         authorization = request.headers.authorization
+        if service == WORKBENCH and not authorization:
+            token = token_in_query(request)
+            authorization = f"token {token}" if self._credentials.is_own_token(token) else ""
         is_browser = self._site.separates and not authorization
         if is_inference(request.target) and not (is_browser or self._has(service)):
             # The token of any service gives access to the paths about the server, and to the answer

@@ -120,6 +120,13 @@ class ServerGateway:
                 is_starting=not feed.workbench.pid,
                 public_url=self._config.workbench_url,
             )
+        pages = GatewayStatus(
+            feed.pages.port,
+            self.tls,
+            feed.pages.problem,
+            is_starting=not feed.pages.pid,
+            public_url=self._config.pages_url,
+        )
         process = feed.process
         return GatewayStatus(
             process.port or port,
@@ -128,6 +135,7 @@ class ServerGateway:
             domain,
             workbench,
             is_starting=not process.pid,
+            pages=pages,
             public_url=self._config.gateway_url,
         )
 
@@ -185,6 +193,7 @@ class ServerGateway:
             self._make_certificates() if self.tls else None, self._take_traffic,
             self._config.access_log, self._config.trusted_proxies, self._config.workbench_port,
             self._read_site, self._access_changed, self.list_retiring, self.find_caller,
+            self._config.pages_port, self.opened_ports.open_named_page,
         )  # fmt: skip
         await self._feed.run()
 
@@ -198,6 +207,7 @@ class ServerGateway:
             console=self.console_url(),
             is_console_set=self._config.url is not None,
             workbench_url=self._config.workbench_url or "",
+            pages_url=self._config.pages_url or "",
         )
 
     def _take_traffic(self, traffic: Traffic) -> None:

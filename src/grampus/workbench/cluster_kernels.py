@@ -21,6 +21,7 @@ from grampus.domain.workbench import InterpreterSetup
 from grampus.domain.workflow import DEFAULT_GROUP
 from grampus.sdk.answers import Interpreter, NoteSession
 from grampus.workbench.cluster_client import CLIENT
+from grampus.workbench.visitor import visitor
 
 #: Seconds in which an interpreter has to answer. Then the page gets an error with the reason.
 READY_WITHIN_S = 60
@@ -131,8 +132,12 @@ class ClusterKernels(AsyncMappingKernelManager):
         id = kernel_id or str(uuid.uuid4())
         kernel, group = split_name(kernel_name)
         setup = {"gpu": 1} if (kernel_name or "").endswith(GPU_MARK) else {}
+        # Without a note, the kernel would have no files.
+        note = f"editor-{id}" if visitor().is_editor else ""
         await CLIENT.call(
-            lambda client: client.interpreters.start(id, kernel=kernel, group=group, setup=setup)
+            lambda client: client.interpreters.start(
+                id, kernel=kernel, group=group, note=note, setup=setup
+            )
         )
         await self.wait(id)
         return id
@@ -177,7 +182,21 @@ class ClusterSessions(SessionManager):
                 interpreter=kernel_id, setup=setup,
             )
         )  # fmt: skip
+        if visitor().is_editor:
+            session = await self._wait_for_kernel(session)
         return _session_model(session)
+
+    async def _wait_for_kernel(self, session: NoteSession) -> NoteSession:
+        """An editor lacks `start_wait.js`, so it would give up on a kernel without saying why."""
+        try:
+            return replace(
+                session, interpreter=await self.kernel_manager.wait(session.interpreter.id)
+            )
+        except HTTPError:
+            # The editor's next try has another path, so nobody would ever use this kernel.
+            if session.interpreter.state in ("WAITING", "STARTING"):
+                await self.delete_session(session.id)
+            raise
 
     async def session_exists(self, path: str) -> bool:
         return any(each.path == path for each in await self._all())

@@ -61,6 +61,7 @@ from grampus.workbench.packages.interpreter_packages import InterpreterPackages,
 from grampus.workbench.packages.kernel import KERNEL_MANAGER, serve_packages
 from grampus.workbench.page_connection import PageConnection
 from grampus.workbench.page_key import ANSWER_HEADERS
+from grampus.workbench.ports.served import ServedAddress
 from grampus.workbench.status.notices import NOTICES
 from grampus.workbench.status.status_socket import StatusSocket
 from grampus.workbench.terminals.lifetime import terminal_routes, wait_for_end
@@ -201,7 +202,8 @@ class InterpreterServer(ServerApp):
         """Serves a kernel or a terminal until it has ended. Returns the exit code."""
         await self.files.open()
         status = (f"{BASE_PATH}api/kernels/{id}/status", StatusSocket, {"files": self.files})
-        self.web_app.add_handlers(".*", [status])
+        served = (rf"{BASE_PATH}api/kernels/{id}/served/([0-9]{{1,5}})", ServedAddress)
+        self.web_app.add_handlers(".*", [status, served])
         async with serve_packages(self, f"{BASE_PATH}api/kernels/{id}", self.files) as packages:
             self.packages = packages
             if kernel == TERMINAL:
@@ -360,6 +362,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     session = os.environ["GRAMPUS_SPARK_SESSION"] = f";session_id={options.id}"
     if remote := os.environ.get("SPARK_REMOTE"):
         os.environ["SPARK_REMOTE"] = remote + session
+    # `%tensorboard` builds the address of its frame in a script, where `links.js` can't see it.
+    os.environ["TENSORBOARD_PROXY_URL"] = f"{BASE_PATH}ports/{options.id}/%PORT%/"
     # The working directory is the folder of the attempt.
     with socket_folder(MAX_SOCKET_FOLDER_BYTES, ".") as folder:
         os.environ["JUPYTER_RUNTIME_DIR"] = folder

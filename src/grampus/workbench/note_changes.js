@@ -66,7 +66,9 @@
   const check = async (app, context) => {
     const { path, contentsModel: known } = context;
     if (context.isDisposed || !context.isReady || !known) return;
-    const found = await app.serviceManager.contents.get(path, { content: false });
+    const found = await app.serviceManager.contents.get(path, { content: false }).catch(() => null);
+    if (found?.hash !== known.hash) await window.grampusFollowMoves(context);
+    if (!found || context.path !== path) return;
     // The page itself may have saved meanwhile. `contentsModel` is a new object at each read.
     if (context.isDisposed || context.contentsModel.last_modified !== known.last_modified) return;
     if (known.hash ? found.hash === known.hash : found.last_modified === known.last_modified) return;

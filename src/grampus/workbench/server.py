@@ -36,6 +36,7 @@ except ModuleNotFoundError as error:
 from grampus.system.user_folders import state_folder_from_env
 from grampus.workbench.cluster_kernel_specs import ClusterKernelSpecs
 from grampus.workbench.cluster_kernels import ClusterKernels, ClusterSessions
+from grampus.workbench.contents.moves import NotePlace
 from grampus.workbench.interpreter import BASE_PATH
 from grampus.workbench.menus.additions import menu_routes, write_menu_defaults
 from grampus.workbench.merging.routes import merge_routes
@@ -158,6 +159,7 @@ def main() -> None:
     server.web_app.add_handlers(".*", menu_routes(BASE_PATH))
     server.web_app.add_handlers(".*", merge_routes(BASE_PATH))
     server.web_app.add_handlers(".*", [(f"{BASE_PATH}api/copies", CopyList)])
+    server.web_app.add_handlers(".*", [(f"{BASE_PATH}api/grampus/place", NotePlace)])
     CONTACT.on_lost = _end
     garbage_collector.end_start()
     server.start()

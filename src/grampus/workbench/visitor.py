@@ -29,6 +29,7 @@ class Visitor(NamedTuple):
     name: str = NODE_USER
     #: The highest role on any name; "" until there are users.
     role: str = ""
+    is_editor: bool = False
 
     @property
     def home(self) -> str:
@@ -57,7 +58,9 @@ class VisitorIdentity(GatewayIdentity):
     async def get_user(self, handler: RequestHandler) -> User:
         user, headers = await super().get_user(handler), handler.request.headers
         # Each request is handled in an asyncio task of its own, with its own context.
-        _VISITOR.set(Visitor(user.username, headers.get("Grampus-Role", "")))
+        _VISITOR.set(
+            Visitor(user.username, headers.get("Grampus-Role", ""), "Grampus-Editor" in headers)
+        )
         if visitor().role not in ("", Role.ADMIN) and _changes_the_server(handler):
             raise HTTPError(403, "only admins can change the shared notebook server")
         ticket = headers.get(TICKET_HEADER, "")

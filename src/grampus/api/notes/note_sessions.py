@@ -61,7 +61,7 @@ class NoteSession(Struct, frozen=True):
     #: False until the interpreter has a run. If it is True and the run is missing, the interpreter
     #: has ended and its run was deleted.
     started: bool = False
-    #: For the start of its interpreter. The note is taken from the path.
+    #: For the start of its interpreter. If it names no note, that is taken from the path.
     setup: InterpreterSetup = InterpreterSetup()
     #: The interpreter that it had before the last change of its kernel.
     previous: str = ""
@@ -162,7 +162,7 @@ async def _start(backend: Backend, stored: StoredSession) -> StoredSession:
     session = stored.session
     if session.started:
         return stored
-    setup = msgspec.structs.replace(session.setup, note=_note_of(stored))
+    setup = msgspec.structs.replace(session.setup, note=session.setup.note or _note_of(stored))
     await start_interpreter(backend, session.interpreter, session.kernel, session.group, setup)
     session = msgspec.structs.replace(session, started=True)
     # If the session has changed since, the request that changed it starts its interpreter.

@@ -16,11 +16,15 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheCaller, TheState
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
 from grampus.domain.access.cell_secrets import usable_scopes
+from grampus.domain.access.notes import home_of
+from grampus.domain.access.people import FOR_EDITORS
 from grampus.domain.access.roles import Role
 from grampus.domain.definition.workflow_pattern import FOR_NOTES
+from grampus.domain.note_path import folder_of
 from grampus.domain.secrets.secret import CONNECTIONS, SECRETS, describe_item
 from grampus.domain.workbench import InterpreterSetup
 from grampus.errors import Forbidden, Refused
+from grampus.ledger.notes.queries import find_note
 from grampus.ledger.vault.queries import ItemView, list_items
 
 
@@ -31,6 +35,7 @@ class Owner:
     has_users: bool
     #: True if the caller's token has fewer rights than its user.
     is_narrowed: bool
+    is_editor: bool = False
 
     @property
     def name(self) -> str:
@@ -74,7 +79,16 @@ class Owner:
         names += [CONNECTIONS + name for name in setup.connections]
         items = await self.backend.reads.query(list_items) if names else []
         scopes = {name: self._scope(name, note, items) for name in names}
+        if self.is_editor and self.name != NODE_USER:
+            setup = replace(setup, note=await self._place_for_editor(note))
         return replace(setup, person=self.name, in_team=True, scopes=scopes)
+
+    async def _place_for_editor(self, path: str) -> str:
+        """An editor's notebook is a file on a laptop. Unless its path names a stored folder, the
+        kernel works in its owner's home, where it can save files."""
+        if await self.backend.reads.query(find_note, folder_of(path)) is not None:
+            return path
+        return f"{home_of(self.name)}/{path.rpartition('/')[2]}"
 
     def _scope(self, name: str, note: str, items: list[ItemView]) -> str:
         stored = [each.scope for each in items if each.name == name]
@@ -97,7 +111,9 @@ async def get_owner(state: TheState, caller: TheCaller) -> Owner:
     is_narrowed = bool(caller.token) and (
         bool(caller.operations) or caller.grants != table.grants_of(caller.user)
     )
-    return Owner(state.backend, caller, table.has_users, is_narrowed)
+    token = table.tokens.get(caller.token)
+    is_editor = token is not None and FOR_EDITORS in token.operations
+    return Owner(state.backend, caller, table.has_users, is_narrowed, is_editor)
 
 
 TheOwner = Annotated[Owner, Depends(get_owner)]

@@ -12,7 +12,7 @@ from grampus.api.backend import Backend
 from grampus.api.directory import Directory
 from grampus.auth.tickets import OF_NODE, OF_SERVICE, read_ticket
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
-from grampus.domain.access.people import LOGIN_KINDS
+from grampus.domain.access.people import FOR_EDITORS, LOGIN_KINDS
 from grampus.domain.access.roles import Role, narrow
 from grampus.errors import Unauthorized
 from grampus.ledger.services.queries.interpreters import read_interpreter
@@ -51,7 +51,8 @@ async def visitor_caller(backend: Backend, directory: Directory, key: bytes, tic
         await backend.barrier()
         table = await directory.table()
     token = table.tokens.get(login)
-    is_login = token is not None and token.kind in LOGIN_KINDS
+    is_login = token is not None and (token.kind in LOGIN_KINDS or FOR_EDITORS in token.operations)
     if token is None or not is_login or table.state_of(token, backend.clock.now()) != "valid":
         raise Unauthorized("your login has ended: log in again in another tab, then try again")
-    return replace(table.caller_of(token), kind=kind)
+    caller = table.caller_of(token)
+    return replace(caller, kind=kind, operations=caller.operations - {FOR_EDITORS})

@@ -127,7 +127,11 @@ class ApiTokenRequest(Request):
         None, max_length=201, description="Limits it to names that match this pattern."
     )
     operations: list[str] = Field(
-        [], max_length=200, description="Limits it to these operation IDs.", examples=[["getRun"]]
+        [],
+        max_length=200,
+        description="Limits it to these operation IDs. With `workbench` instead, it opens only your"
+        " Workbench, for an editor.",
+        examples=[["getRun"]],
     )
 
 

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.kernel_choice import find_kernel
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import ago, note, print_json, print_table, short_duration, short_size
 from grampus.cli.workbench.clean import clean
 from grampus.cli.workbench.copies import files_left
-from grampus.errors import GrampusError, InvalidInput, NotFound, Problem
+from grampus.errors import GrampusError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import Interpreter
-    from grampus.sdk.client import Client
 
 app = CommandGroup("kernel")
 Id = Annotated[
@@ -27,24 +27,6 @@ Id = Annotated[
 #: Number of characters of an ID in the table. The commands accept such a prefix of an ID.
 SHORT_ID = 8
 _COLUMNS = ("ID", "NOTE", "KERNEL", "WORKER", "STATE", "MEMORY", "IDLE", "STARTED", "REASON")
-
-
-def _find(client: Client, text: str) -> Interpreter:
-    """Returns the interpreter with this ID, prefix of an ID, or path of a note. Raises NotFound,
-    and InvalidInput if there are several."""
-    found = [
-        each
-        for each in client.interpreters.list()
-        if each.id.startswith(text.lower()) or each.note == text.strip("/")
-    ]
-    if len(found) == 1:
-        return found[0]
-    if found:
-        fits = ", ".join(each.id for each in found[:5])
-        raise InvalidInput([Problem(f"several kernels match: {fits}", field="ID", found=text)])
-    if len(text) == 36:
-        return client.interpreters.get(text)
-    raise NotFound(f"there is no kernel {text}: `grampus kernel list` shows all")
 
 
 @app.command("list")
@@ -99,7 +81,7 @@ def _use(each: Interpreter) -> tuple[str, str]:
 def stop(connect: Connect, id: Id) -> None:
     """Stop a kernel. Its variables are lost. The saved notebook does not change."""
     with connect() as client:
-        found = _find(client, id)
+        found = find_kernel(client, id)
         client.interpreters.stop(found.id)
     note(f"the kernel of {found.note or found.id} is stopping")
 
@@ -110,7 +92,7 @@ def explain(connect: Connect, id: Id, output: Output = Format.text) -> None:
     from grampus.cli.run.explain import explain as explain_run
 
     with connect() as client:
-        found = _find(client, id)
+        found = find_kernel(client, id)
     if output is Format.text and found.state != "WAITING":
         why = f": {found.reason}" if found.reason else ""
         print(f"kernel {found.id} is {found.state}{why}")
@@ -132,7 +114,7 @@ def logs(
     from grampus.domain.service import ENDPOINT_TASK
 
     with connect() as client:
-        run = _find(client, id).run
+        run = find_kernel(client, id).run
     run_logs(connect, run, ENDPOINT_TASK, follow, output=output)
 
 

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from grampus.auth.login import CODE_LIFE_MS, PRINTED_CODE_LIFE_MS
 from grampus.cli.console.links import has_browser, is_remote
-from grampus.cli.console.relay import HOST, PORT, Relay
+from grampus.cli.console.relay import HOST, PAGES_PORT, PORT, Relay, port_of
 from grampus.cli.output import note, stdout_to_stderr
 from grampus.clock import SystemClock
 from grampus.http_client.address import Address
@@ -22,6 +22,8 @@ from grampus.system.portable import IS_WINDOWS
 #: Returns the address of the page at the server with this URL, with a new code that is valid for
 #: this many ms.
 MakeLink = Callable[[str, int], str]
+#: Gets the URL of a server or its relay, and the relay's other addresses as HOST:PORT.
+Show = Callable[[str, Sequence[str]], None]
 
 
 def time_of(answer: Response) -> int:
@@ -38,40 +40,54 @@ def open_page(
     command: str,
     port: int = PORT,
     linked: Sequence[str] = (),
+    has_pages: bool = False,
 ) -> bool:
     """Opens the page at the first of `addresses`. `command` prints its address. `linked` are
-    further servers, as HOST:PORT, to which links of the page lead.
+    further servers, as HOST:PORT, to which links of the page lead. With `has_pages`, they also
+    lead to the pages of kernels.
 
     If the browser does not know the certificate authority of the servers, this process passes its
     requests on, from `port` if that is free, and runs until SIGINT or SIGTERM. Then it returns
     True."""
 
-    def show(base: str) -> None:
-        _show(base, link, print_only, command, linked)
+    def show(base: str, more: Sequence[str]) -> None:
+        _show(base, link, print_only, command, [*linked, *more])
 
+    return make_reachable(addresses, show, port, has_pages)
+
+
+def make_reachable(
+    addresses: Sequence[Address], show: Show, port: int, has_pages: bool = False
+) -> bool:
+    """Shows where programs of this machine reach the servers. Returns True if that was a relay in
+    this process, which a signal has stopped."""
     parts = urlsplit(addresses[0].url)
     # An address with a path belongs to a proxy, whose certificate browsers know.
     if addresses[0].ca is not None and parts.scheme == "https" and not parts.path:
-        asyncio.run(_relay(addresses, show, port))
+        asyncio.run(_relay(addresses, show, port, has_pages))
         return True
-    show(addresses[0].url)
+    show(addresses[0].url, ())
     return False
 
 
-async def _relay(addresses: Sequence[Address], show: Callable[[str], None], port: int) -> None:
+async def _relay(addresses: Sequence[Address], show: Show, port: int, has_pages: bool) -> None:
     """Passes the requests of a browser on until SIGINT or SIGTERM."""
     stopped = asyncio.Event()
     for number in () if IS_WINDOWS else (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stopped.set)
-    listener = await Relay(addresses).start(port)
-    port = listener.sockets[0].getsockname()[1]
+    relay = Relay(addresses)
+    listeners = [await relay.start_pages()] if has_pages else []
+    if port != PAGES_PORT:
+        listeners.insert(0, await relay.start(port))
+    first, *more = (f"{HOST}:{port_of(each)}" for each in listeners)
     # On a thread, because it may wait for the browser, whose requests are served meanwhile.
-    await asyncio.to_thread(show, f"http://{HOST}:{port}")
-    note(f"the page works while this command runs: it connects to {addresses[0].url}")
+    await asyncio.to_thread(show, f"http://{first}", more)
+    note(f"the address works while this command runs: it connects to {addresses[0].url}")
     note("stop it with Ctrl-C")
     await stopped.wait()
     # Do not wait for the connections: a browser keeps them open.
-    listener.close()
+    for listener in listeners:
+        listener.close()
 
 
 def _show(base: str, link: MakeLink, print_only: bool, command: str, linked: Sequence[str]) -> None:

@@ -18,14 +18,17 @@ from contextlib import suppress
 from functools import partial
 from urllib.parse import urlsplit
 
+from grampus.auth.kernel_pages import RELAY_HEADER
 from grampus.http_client.address import Address
 from grampus.system.dead_peers import CLIENT_SILENCE_S, watch_stream
 
 HOST = "127.0.0.1"
 #: The port is the same each time if it is free, so that open pages and bookmarks keep working.
 PORT = 8480
-#: Maximum number of open connections. A browser opens six.
-MAX_CONNECTIONS = 64
+#: The same for the pages that kernels serve, which need an origin of their own.
+PAGES_PORT = 8483
+#: Maximum number of open connections. A browser opens six per origin, and one per WebSocket.
+MAX_CONNECTIONS = 128
 #: Timeout for connecting to one server, and for the head of the first request.
 CONNECT_TIMEOUT_S = 3.0
 HEAD_TIMEOUT_S = 10.0
@@ -46,6 +49,8 @@ class Relay:
             if each.url.startswith("https:")
         }
         self._open = 0
+        #: The header line that tells gateways where the browser reaches pages.
+        self._pages_line = b""
         #: When each server last sent something, by the event loop's clock.
         self._heard: dict[Address, float] = {}
         #: The latest check of each server, which its connections share.
@@ -57,6 +62,12 @@ class Relay:
             return await asyncio.start_server(self._serve, HOST, port, limit=BLOCK_BYTES)
         except OSError:
             return await asyncio.start_server(self._serve, HOST, 0, limit=BLOCK_BYTES)
+
+    async def start_pages(self) -> asyncio.Server:
+        """Listens at a port at which gateways serve nothing but the pages of kernels."""
+        listener = await self.start(PAGES_PORT)
+        self._pages_line = b"%b: %d\r\n" % (RELAY_HEADER, port_of(listener))
+        return listener
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._open += 1
@@ -79,12 +90,13 @@ class Relay:
             return
         found = await self._connect()
         if isinstance(found, str):
-            await _answer(writer, "502 Bad Gateway", f"no server responds: {found}")
+            # After any other status, Jupyter's clients take their kernel for dead.
+            await _answer(writer, "503 Service Unavailable", f"no server responds: {found}")
             return
         address, from_server, to_server = found
         try:
             watch_stream(to_server, CLIENT_SILENCE_S)
-            to_server.write(head)
+            to_server.write(head.replace(b"\r\n", b"\r\n" + self._pages_line, 1))
             async with asyncio.TaskGroup() as group:
                 tasks = {
                     group.create_task(_copy(reader, to_server)),
@@ -148,6 +160,10 @@ class Relay:
             self._hear(address)
             return address, *connection
         return "; ".join(failures)
+
+
+def port_of(listener: asyncio.Server) -> int:
+    return int(listener.sockets[0].getsockname()[1])
 
 
 async def _copy(

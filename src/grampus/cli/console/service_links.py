@@ -43,14 +43,17 @@ def open_by_server(
     print_only: bool,
     command: str,
     spare: Sequence[Address] = (),
+    linked: Sequence[str] = (),
 ) -> bool:
     """Opens a link that a server makes. Returns True if it has served the page until a signal.
-    The `spare` gateways take over if that server is lost."""
+    The `spare` gateways take over if that server is lost. For `linked`, see `open_page`."""
     from urllib.parse import urlsplit
 
     from msgspec.structs import replace
 
+    from grampus.auth.kernel_pages import KERNEL_PAGE
     from grampus.cli.console.browser import open_page
+    from grampus.cli.console.relay import PAGES_PORT
     from grampus.cli.output import note
     from grampus.domain.service import WORKBENCH
 
@@ -74,8 +77,10 @@ def open_by_server(
         return f"{base}{parts.path}?{parts.query}".removesuffix("?")
 
     port = WORKBENCH_RELAY_PORT if name == WORKBENCH else RELAY_PORT
+    if name.startswith(KERNEL_PAGE):
+        port = PAGES_PORT
     gateways = [gateway, *(each for each in spare if each.url != gateway.url)]
-    return open_page(gateways, link, print_only, command, port)
+    return open_page(gateways, link, print_only, command, port, linked, port != RELAY_PORT)
 
 
 def gateway_at(server: Address, origin: str) -> Address:

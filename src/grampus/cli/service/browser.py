@@ -47,16 +47,17 @@ def open_service(
     from grampus.cli.console.browser import open_page
     from grampus.cli.console.links import make_old_link, make_service_link
     from grampus.cli.output import note
+    from grampus.domain.service import WORKBENCH
     from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
 
     addresses = connect.addresses()
+    linked = _local_pages(connect, addresses[0]) if name == WORKBENCH else []
     with closing(Transport(addresses, TIMEOUT)) as transport:
         if read_secret(addresses[0].token or "") or _has_own_host(transport, addresses, name):
             spare = _spare_gateways(transport, name, asked=())
-            return open_by_server(transport, name, page, print_only, command, spare)
-        gateways, now = _find_gateways(transport, addresses, name)
-        gateways = [*gateways, *_spare_gateways(transport, name, asked=transport.urls)]
+            return open_by_server(transport, name, page, print_only, command, spare, linked)
+        gateways, now = find_all_gateways(transport, addresses, name)
         is_old = _has_old_servers(transport)
     if is_old:
         note(
@@ -69,7 +70,27 @@ def open_service(
     def link(base: str, life: int) -> str:
         return make_link(base, token, now, life, name, page)
 
-    return open_page(gateways, link, print_only, command, RELAY_PORT)
+    return open_page(gateways, link, print_only, command, RELAY_PORT, linked, name == WORKBENCH)
+
+
+def _local_pages(connect: Connect, server: Address) -> list[str]:
+    """Returns where a node on this machine serves the pages of kernels, for `ssh -L`."""
+    from urllib.parse import urlsplit
+
+    from grampus.config import PAGES_DISTANCE
+
+    parts = urlsplit(server.url)
+    if parts.scheme != "http" or parts.port is None:
+        return []
+    return [f"{parts.hostname}:{connect.config().pages or parts.port + PAGES_DISTANCE}"]
+
+
+def find_all_gateways(
+    transport: Transport, addresses: Sequence[Address], name: str
+) -> tuple[list[Address], int]:
+    """Returns the gateways of a service, and the wall time of the first one in ms."""
+    gateways, now = _find_gateways(transport, addresses, name)
+    return [*gateways, *_spare_gateways(transport, name, asked=transport.urls)], now
 
 
 def _spare_gateways(transport: Transport, name: str, asked: Sequence[str]) -> list[Address]:

@@ -43,6 +43,14 @@ def workbench(
         typer.Option("--join", help="Sync with an existing folder of the same name."),
     ] = False,
     yes: Yes = False,
+    editor: Annotated[
+        bool,
+        typer.Option("--editor", help="Print the address of a Jupyter server for your editor."),
+    ] = False,
+    expires: Annotated[
+        str | None,
+        typer.Option(metavar="DURATION", help="How long that address works. Default: 7d."),
+    ] = None,
 ) -> None:
     """Open notebooks in JupyterLab, in your browser.
 
@@ -57,6 +65,7 @@ def workbench(
       grampus workbench                      all notes
       grampus workbench reports/june.ipynb   this one
       grampus workbench .                    work in this folder or git checkout
+      grampus workbench --editor             use the kernels in VS Code or PyCharm
 
     The workers need JupyterLab. Run `grampus doctor` on a worker for the command that adds it."""
     import threading
@@ -70,6 +79,17 @@ def workbench(
         command = " ".join(filter(None, ("grampus workbench", path, "--no-browser")))
         return open_service(connect, WORKBENCH, command, print_only, page)
 
+    if editor:
+        from grampus.cli.workbench.editor import serve_editor
+
+        if note is not None or name is not None or join:
+            raise UsageError("--editor takes no notebook or folder: open it in your editor")
+        with connect() as client:
+            _start_server(client)
+        serve_editor(connect, "7d" if expires is None else expires)
+        return
+    if expires is not None:
+        raise UsageError("--expires is for an editor: grampus workbench --editor --expires 1d")
     with connect() as client:
         if note is not None and _is_local(note, client):
             from grampus.cli.workbench.folder_choice import find_folder

@@ -75,6 +75,9 @@ class TokenKind(StrEnum):
 
 
 LOGIN_KINDS = (TokenKind.BROWSER, TokenKind.CLI)
+#: The only "operation" of an editor's token. The API has none of this name, so servers of every
+#: release refuse the token there.
+FOR_EDITORS = "workbench"
 
 
 class ApiToken(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

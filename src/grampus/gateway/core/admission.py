@@ -42,7 +42,7 @@ def refuse_service(caller: Caller, service: str) -> Answer | None:
 def refuse_port(caller: Caller, view: EndpointView | None) -> Answer | None:
     """Returns the answer to a visitor who may not use the opened port of a task, or None."""
     if view is not None and caller.user == view.owner:
-        if caller.grants is None or caller.source == OF_NODE or ADMIN in caller.grants:
+        if caller.grants is None or is_admin(caller):
             return None
         role = role_on(caller.grants, view.scope) if view.scope else None
         if role is not None and role.includes(Role.AUTHOR):
@@ -53,19 +53,28 @@ def refuse_port(caller: Caller, view: EndpointView | None) -> Answer | None:
 
 def refuse_interpreter(caller: Caller, owner: str, id: str, request: Request) -> Answer | None:
     """Returns the answer to a visitor who may not use an interpreter, or None."""
-    if caller.grants is None:
+    if may_run_cells_of(caller, owner):
         return None
     if caller.user == owner:
-        role = caller.role(WORKBENCH)
-        if role is not None and role.includes(Role.AUTHOR):
-            return None
         return Answer(403, "You may not run cells", ("That needs the role author.",))
     # `grampus kernel list` asks for the memory. A browser must not get even this: the owner's
     # code could answer with a page that acts for its visitor.
     is_state = request.target == f"/workbench/api/kernels/{id}".encode()
-    if is_state and request.method == b"GET" and not (caller.login or request.headers.upgrade):
+    is_person = caller.login or caller.token
+    if is_state and request.method == b"GET" and not (is_person or request.headers.upgrade):
         return None
     return Answer(404, f"You have no kernel {id}")
+
+
+def may_run_cells_of(caller: Caller, owner: str) -> bool:
+    if caller.grants is None:
+        return True
+    role = caller.role(WORKBENCH)
+    return caller.user == owner and role is not None and role.includes(Role.AUTHOR)
+
+
+def is_admin(caller: Caller) -> bool:
+    return caller.source == OF_NODE or ADMIN in (caller.grants or ())
 
 
 def is_from_other_origin(request: Request) -> bool:
@@ -82,6 +91,8 @@ def visitor_lines(caller: Caller, service: str) -> bytes:
     lines = f"Grampus-User: {caller.user}\r\n"
     if caller.grants is not None:
         lines += f"Grampus-Role: {caller.role(service)}\r\nGrampus-Groups: {caller.groups}\r\n"
+    if caller.is_editor:
+        lines += "Grampus-Editor: yes\r\n"
     return lines.encode()
 
 

@@ -169,14 +169,16 @@ def login_needed(reason: str, service: str) -> Answer:
     command = "workbench" if service.startswith("grampus.") else f"service open {service or 'NAME'}"
     # The codes of logins are those of the web console, so the reason names its command.
     reason = reason.replace("`grampus console`", f"`grampus {command}`")
+    tokens = f"your own token or the one that `grampus service token {service or 'NAME'}` prints"
+    if service.startswith("grampus."):
+        tokens = "the token in the address that `grampus workbench --editor` prints"
     return Answer(
         401,
         "You are not logged in",
         (
             *((f"{reason[:1].upper()}{reason[1:]}.",) if reason else ()),
             f"In a browser: run `grampus {command}`, which opens this page logged in.",
-            "In a program: send `Authorization: Bearer TOKEN`, with your own token or the one that"
-            f" `grampus service token {service or 'NAME'}` prints.",
+            f"In a program: send `Authorization: Bearer TOKEN`, with {tokens}.",
         ),
         (("WWW-Authenticate", "Bearer"),),
     )

@@ -24,6 +24,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from grampus.auth.endpoints import is_service_token, read_attempt_credential
+from grampus.auth.kernel_pages import KERNEL_PAGE
 from grampus.auth.login import (
     LOGIN_LIFE_MS,
     make_service_cookie,
@@ -35,7 +36,7 @@ from grampus.auth.tickets import OF_NODE, OF_SERVICE, link_scope
 from grampus.auth.tokens import is_same_hash, read_secret
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, Role, narrow, overlap, role_on
-from grampus.domain.service import OPENED_PORT, WORKBENCH
+from grampus.domain.service import OPENED_PORT, WORKBENCH, service_path
 from grampus.gateway.core.forwarded import bare_host
 from grampus.gateway.core.token_holders import REFRESH_MS, Holder
 from grampus.gateway.core.visitors.site import Site
@@ -92,8 +93,13 @@ class Caller(NamedTuple):
     def of(cls, holder: Holder, token: str) -> Caller:
         return cls(
             holder.user, grants=holder.grants, groups=holder.groups, token=token,
-            barred=holder.barred,
+            barred=holder.barred, service=WORKBENCH if holder.editor else None,
+            source=holder.editor,
         )  # fmt: skip
+
+    @property
+    def is_editor(self) -> bool:
+        return bool(self.token) and self.service == WORKBENCH
 
     def role(self, service: str) -> Role | None:
         """Returns the role on a service. For the Workbench, it is the highest on any name."""
@@ -106,7 +112,9 @@ class Caller(NamedTuple):
             )  # Nobody finds it in a list. See `admission.refuse_port`.
         if self.service not in (None, service):
             return False
-        if self.token and (_is_private(service) or any(overlap(p, service) for p in self.barred)):
+        if self.token and not self.is_editor and _is_private(service):
+            return False
+        if any(overlap(pattern, service) for pattern in self.barred):
             return False
         if self.grants is None:
             return True
@@ -140,6 +148,8 @@ def _is_private(service: str) -> bool:
 NO_LOGIN = Denial("")
 BAD_TOKEN = Denial("the token is not this service's current token")
 USER_TOKEN = Denial("the token of a user or a task opens neither notebooks nor the ports of tasks")
+NOT_FOR_EDITORS = Denial(f"{USER_TOKEN.reason}. For an editor, run `grampus workbench --editor`")
+EDITOR_TOKEN = Denial("an editor's token opens only the Workbench")
 OTHER_SERVICE = Denial(
     "a link opens only its own service, and this browser has no login for this page"
 )
@@ -185,7 +195,7 @@ class CredentialChecker:
         if cookies and (caller := self._find_login(service, cookies, now, is_secure)):
             return caller
         if has_token and self.is_own_token(token):
-            return USER_TOKEN if _is_private(service) else OwnToken(token)
+            return USER_TOKEN if service.startswith(OPENED_PORT) else OwnToken(token)
         if authorization:
             return BAD_TOKEN
         has_other = any(name != self._service_cookie + service for name in self._links(cookies))
@@ -217,9 +227,12 @@ class CredentialChecker:
         same_site = "Strict" if service == WORKBENCH else "Lax"
         # The key limits the cookie to its service. A narrower path would hide it from `/login` and
         # `/v2/models`, and from no script or process.
-        flags = f"Path=/; HttpOnly; SameSite={same_site}{'; Secure' if is_secure else ''}"
+        # A kernel's page needs neither, and its cookie must not push out the Workbench's.
+        is_page = service.startswith(KERNEL_PAGE)
+        path = service_path(service) if is_page else "/"
+        flags = f"Path={path}; HttpOnly; SameSite={same_site}{'; Secure' if is_secure else ''}"
         # Browsers send the oldest cookie first.
-        others = [each for each in self._links(cookies) if each != name]
+        others = [each for each in self._links(cookies) if each != name and not is_page]
         return [
             *(f"{each}=; Max-Age=0; {flags}" for each in others[: 1 - MAX_SERVICE_COOKIES]),
             f"{name}={value}; Max-Age={LOGIN_LIFE_MS // 1000}; {flags}",
@@ -276,8 +289,9 @@ class CredentialChecker:
     def _read_login(self, service: str, cookies: str, now: int, is_secure: bool) -> Caller | None:
         found: list[Caller | None] = []
         own = self._cookie_of(service, is_secure)
+        needs_own = self._site.has_own_host(service) or service.startswith(KERNEL_PAGE)
         for name, value in parse_cookies(cookies):
-            if name == self._console_cookie and not self._site.has_own_host(service):
+            if name == self._console_cookie and not needs_own:
                 found.append(self._read_console_cookie(value, now))
             elif name == own:
                 found.append(self._read_service_cookie(service, value, now))

@@ -11,6 +11,8 @@ from collections.abc import Iterable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from typing import NamedTuple
 
+from grampus.auth.kernel_pages import RELAY_HEADER
+
 _HOST = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::[0-9]{1,5})?\Z")
 _WITH_PORT = re.compile(r"\[(.*)\](?::\w+)?\Z|([0-9.]+):\w+\Z")
 _DEFAULT_PORT = re.compile(r":(80|443)\Z")
@@ -24,6 +26,27 @@ class Sender(NamedTuple):
     address: str
     scheme: str
     host: str
+    #: If the CLI's relay carries the connection: its local port for kernels' pages. Otherwise 0.
+    pages_port: int = 0
+
+    def with_relay(self, headers: Sequence[tuple[bytes, bytes]]) -> Sender:
+        """Adds what the CLI's relay has said, which is always in the first header."""
+        name, value = headers[0] if headers else (b"", b"")
+        if name == RELAY_HEADER and value.isdigit() and len(value) <= 5:
+            return self._replace(pages_port=int(value))
+        return self
+
+    @property
+    def relayed_pages_host(self) -> str:
+        """The host at which the CLI's relay offers pages, or "". Behind a proxy, strangers share
+        connections, so the relay's header counts only for requests to a loopback name."""
+        name = self.host.partition(":")[0]
+        is_relayed = self.pages_port and name in ("127.0.0.1", "localhost")
+        return f"{name}:{self.pages_port}" if is_relayed else ""
+
+    @property
+    def is_at_relayed_pages(self) -> bool:
+        return bool(self.pages_port) and self.host == self.relayed_pages_host
 
     @property
     def lines(self) -> bytes:
@@ -42,6 +65,10 @@ class TrustedProxies:
     def find_sender(self, peer: Sender, headers: Sequence[tuple[bytes, bytes]]) -> Sender:
         """Returns the sender of a request with these headers. `peer` is the other end of its
         connection. A value that cannot be read is not used."""
+        if peer.is_at_relayed_pages:
+            # The browser sees no TLS. And even if the relay has a trusted address, any
+            # `X-Forwarded-Host` comes from a script that wants to leave this origin.
+            return peer._replace(scheme="http")
         if not self._networks or not self._trusts(_read_address(peer.address)):
             return peer
         told = _read_headers(headers)
@@ -53,7 +80,7 @@ class TrustedProxies:
                 break
         scheme = _SCHEMES.get(next(iter(told["proto"]), "").lower(), peer.scheme)
         host = next(iter(told["host"]), "")
-        return Sender(client, scheme, host if _HOST.match(host) else peer.host)
+        return Sender(client, scheme, host if _HOST.match(host) else peer.host, peer.pages_port)
 
     def _trusts(self, address: IPv4Address | IPv6Address | None) -> bool:
         return address is not None and any(address in each for each in self._networks)

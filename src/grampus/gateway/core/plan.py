@@ -29,6 +29,7 @@ class Plan(Generic[Connection]):
         "moved",
         "repeats",
         "replicas",
+        "target",
     )  # fmt: skip
 
     def __init__(
@@ -53,6 +54,8 @@ class Plan(Generic[Connection]):
         self.busy: Answer | None = None
         #: Returns False when the visitor has lost the right to an answer that is still open.
         self.is_allowed: Callable[[], bool] | None = None
+        #: Replaces the target of the request, unless it is empty.
+        self.target = b""
         #: True if the request names a revision, or a version of the model.
         self.is_pinned = False
         #: True if the service also allows repeats of requests that change something.
@@ -120,7 +123,7 @@ class Plan(Generic[Connection]):
         lines = self._lines.get(replica)
         if lines is None:
             lines = self._lines[replica] = self._find_lines(replica)
-        target = request.target
+        target = self.target or request.target
         if replica.view.strip_path and self._mount is not None:
             target = target[len(self._mount.prefix) :]
         if deadline is not None:

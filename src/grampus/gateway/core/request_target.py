@@ -15,6 +15,7 @@ from grampus.domain.service import WORKBENCH, service_path
 INTERPRETER = "grampus.interpreter"
 LOGIN = b"/login"
 _KERNEL = re.compile(rb"/workbench/api/kernels/([0-9A-Fa-f-]{36})(?=[/?]|\Z)")
+_PORT = re.compile(rb"/workbench/ports/([0-9a-f-]{36})/([1-9][0-9]{0,4})(?=[/?]|\Z)")
 #: Paths of the Open Inference Protocol. The name of a model is that of its service.
 _MODEL = re.compile(
     rb"/v2/models/([A-Za-z0-9][A-Za-z0-9_-]*)(?:/versions/([0-9]{1,9}))?(?=[/?]|\Z)"
@@ -39,6 +40,8 @@ class Place(NamedTuple):
     interpreter: str = ""
     #: Only replicas with this version of a model get the request; None if all do.
     model: int | None = None
+    #: For the link to a page that the interpreter serves: its port.
+    port: int = 0
 
 
 _NOTEBOOKS = Place(WORKBENCH, service_path(WORKBENCH).encode())
@@ -64,6 +67,8 @@ def find_place(target: bytes) -> Place | None:
     if found := _MODEL.match(target):
         return _model_place(found[1], found[2])
     if _WORKBENCH.match(target):
+        if found := _PORT.match(target):
+            return Place(WORKBENCH, found[0], found[1].decode(), port=int(found[2]))
         found = _KERNEL.match(target)
         return _NOTEBOOKS._replace(interpreter=found[1].decode().lower()) if found else _NOTEBOOKS
     return None

@@ -29,6 +29,8 @@ class Holder(Struct, frozen=True, array_like=True):
     groups: str = ""
     #: See `domain.access.caller.Caller.barred`.
     barred: tuple[str, ...] = ()
+    #: The ID of an editor's token, which opens only the Workbench; "" for all other tokens.
+    editor: str = ""
 
 
 class TokenHolders:

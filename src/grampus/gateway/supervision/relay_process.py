@@ -16,8 +16,8 @@ from grampus.gateway.supervision.supervisor import ProcessSupervisor
 #: Range of ports for relays. By default a relay listens at the first free one, or at any other port
 #: if none is free.
 FIRST_PORT, LAST_PORT = 8473, 8499
-#: The default port of the Workbench, which a server on the same machine may open later.
-WORKBENCH_PORT = 8479
+#: The default ports of kernels' pages and the Workbench. A server here may open them later.
+SERVER_PORTS = (8478, 8479)
 
 
 class RelayProcess:
@@ -33,7 +33,7 @@ class RelayProcess:
         `name` the host name or address to which gateways connect. `read_certificate` returns the
         certificate of the worker; None if the cluster has no TLS. `port` is the only port that the
         relay may use; 0 is any, and None the range of ports for relays."""
-        usual = (each for each in range(FIRST_PORT, LAST_PORT + 1) if each != WORKBENCH_PORT)
+        usual = (each for each in range(FIRST_PORT, LAST_PORT + 1) if each not in SERVER_PORTS)
         ports = [*usual, 0] if port is None else [port]
         self._name = name
         self._read_certificate = read_certificate

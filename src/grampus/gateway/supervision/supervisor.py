@@ -30,6 +30,7 @@ from grampus.gateway.messages import (
     Endpoints,
     FromGateway,
     Listening,
+    OpenPage,
     Ports,
     Renewed,
     Stop,
@@ -71,13 +72,16 @@ class ProcessSupervisor:
         on_counts: Callable[[Counted], None] = lambda counts: None,
         on_listening: Callable[[], None] = lambda: None,
         on_token: Callable[[str], None] = lambda token: None,
+        on_page: Callable[[str], None] = lambda name: None,
     ) -> None:
         """`kind` names the process, and `folder` is the data folder of the node. It listens at
         the first of `ports` that is free; 0 is any. `greet` returns the first messages to each new
         process. `advice` says what to do about a port that is in use. `on_code` uses up the code of
         a login, and returns "" or the reason why it gives none. `on_counts` gets the counts of each
         `messages.Counted`, and `on_listening` is called when `port` or `served_port` changes.
-        `on_token` gets the token of each `messages.CheckToken`."""
+        `on_token` gets the token of each `messages.CheckToken`, and `on_page` the name in each
+        `messages.OpenPage`."""
+        self._on_page = on_page
         self._on_token = on_token
         self._kind = kind
         self._folder = folder
@@ -202,7 +206,7 @@ class ProcessSupervisor:
             except OSError as error:
                 log.error("the %s cannot be started: %s", self._kind, error)
                 return
-        link = _Link(self._on_code, self._on_counts, self._on_pid, self._on_token)
+        link = _Link(self._on_code, self._on_counts, self._on_pid, self._on_token, self._on_page)
         self._set_timer(START_TIMEOUT_S, self._on_slow_start)
         try:
             await asyncio.get_running_loop().create_connection(lambda: link, sock=messages)
@@ -284,7 +288,9 @@ class _Link(asyncio.Protocol):
         on_counts: Callable[[Counted], None],
         on_pid: Callable[[int], None],
         on_token: Callable[[str], None],
+        on_page: Callable[[str], None],
     ) -> None:
+        self._on_page = on_page
         self._on_token = on_token
         self.over = asyncio.Event()
         self._on_counts = on_counts
@@ -311,6 +317,8 @@ class _Link(asyncio.Protocol):
                     self.send(CodeUsed(id, self._on_code(code)))
                 case CheckToken(token):
                     self._on_token(token)
+                case OpenPage(name):
+                    self._on_page(name)
                 case Counted() as counts:
                     self._on_counts(counts)
                 case Listening(pid):

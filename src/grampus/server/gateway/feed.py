@@ -1,8 +1,8 @@
 """Runs the gateway processes of a server, and sends them endpoints, logins, keys and certificates.
 
-Once there are users, a second process serves the port of the Workbench. The table comes from the
-server's own copy of the ledger, so it is available even without a majority. A gateway never gets
-the API token, only keys that are derived from it.
+Once there are users, a second process serves the port of the Workbench. A third one serves the
+pages of kernels. The table comes from the server's own copy of the ledger, so it is available even
+without a majority. A gateway never gets the API token, only keys that are derived from it.
 """
 
 from __future__ import annotations
@@ -18,8 +18,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from grampus.auth.kernel_pages import KERNEL_PAGE
 from grampus.domain.access.caller import Caller
 from grampus.domain.datasets.records import SPOOL_FOLDER
+from grampus.domain.workbench import is_interpreter
 from grampus.errors import GrampusError
 from grampus.gateway.core.credentials import Keys
 from grampus.gateway.core.visitors.site import Site
@@ -33,12 +35,14 @@ from grampus.gateway.messages import (
     Renewed,
     Start,
     ToGateway,
+    TokenChecked,
 )
 from grampus.gateway.supervision.supervisor import ProcessSupervisor
 from grampus.ledger.services.queries.views import EndpointView, RetiringReplica, Wanted
 from grampus.protocol import Traffic, VersionTraffic
 from grampus.protocol.traffic import IdleReplica, ServiceLoad
 from grampus.server.gateway.certificates import GatewayCertificates
+from grampus.server.gateway.page_answers import PageAnswers
 from grampus.server.gateway.token_answers import TokenAnswers
 
 log = logging.getLogger("grampus.server")
@@ -71,6 +75,8 @@ class GatewayFeed:
         site_changed: asyncio.Event,
         read_retiring: Callable[[], Awaitable[Sequence[RetiringReplica]]],
         find_caller: Callable[[str], Awaitable[Caller]],
+        pages_port: int,
+        open_page: Callable[[str, Sequence[EndpointView]], Awaitable[None]],
     ) -> None:
         """`folder` is the data folder. The owner sets `changed` when endpoints may have changed.
         `use_code` uses up the code of a login; it returns "", or why the code gives none.
@@ -89,7 +95,11 @@ class GatewayFeed:
         self._read_endpoints = read_endpoints
         self._read_wanted = read_wanted
         self._read_retiring = read_retiring
-        self._tokens = TokenAnswers(find_caller, lambda: self.site.team is not None, self._tell)
+        self._tokens = TokenAnswers(find_caller, lambda: self.site.team is not None, self._send)
+        self._asked_pages = PageAnswers(
+            lambda name: open_page(name, self._endpoints.views), self._send
+        )
+        self._needs_pages = asyncio.Event()
         self._changed = changed
         self._certificates = certificates
         self._on_traffic = on_traffic
@@ -100,12 +110,17 @@ class GatewayFeed:
         self.process = ProcessSupervisor(
             "gateway", folder, host, [port], self._greet,
             advice="free it, or choose another with the setting `gateway`", on_code=use_code,
-            on_counts=self._on_counts, on_token=self._tokens.add,
+            on_counts=self._on_counts, on_token=self._tokens.add, on_page=self._on_page,
         )  # fmt: skip
         self.workbench = ProcessSupervisor(
             "workbench-gateway", folder, host, [workbench_port], partial(self._greet, True),
             advice="free it, or choose another with the setting `workbench`", on_code=use_code,
-            on_listening=site_changed.set,
+            on_listening=site_changed.set, on_token=self._tokens.add, on_page=self._on_page,
+        )  # fmt: skip
+        self.pages = ProcessSupervisor(
+            "pages-gateway", folder, host, [pages_port], partial(self._greet, is_pages=True),
+            advice="free it, or choose another with the setting `pages`", on_code=use_code,
+            on_listening=site_changed.set, on_page=self._on_page,
         )  # fmt: skip
         self._workbench_port = workbench_port
 
@@ -116,6 +131,8 @@ class GatewayFeed:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.process.run())
             tasks.create_task(self._run_workbench())
+            tasks.create_task(self._run_pages())
+            tasks.create_task(self._asked_pages.run())
             tasks.create_task(self._follow())
             tasks.create_task(self._tokens.run())
             tasks.create_task(self._follow_site())
@@ -126,25 +143,43 @@ class GatewayFeed:
         await self._has_users.wait()
         await self.workbench.run()
 
+    async def _run_pages(self) -> None:
+        await self._needs_pages.wait()
+        await self.pages.run()
+
+    def _on_page(self, name: str) -> None:
+        self._needs_pages.set()
+        self._asked_pages.add(name)
+        if self.pages.problem != self.site.pages_problem:
+            self._site_changed.set()
+
+    def _may_get_visitors(self, view: EndpointView) -> bool:
+        """Returns True if the port of pages has to be open for this endpoint. In a cluster, a load
+        balancer can send a browser here with a link from another server."""
+        is_in_cluster = self._certificates is not None
+        return view.workflow.startswith(KERNEL_PAGE) or (
+            is_in_cluster and is_interpreter(view.workflow)
+        )
+
     def _send(self, message: ToGateway) -> None:
         self.process.send(message)
         self.workbench.send(message)
+        if not isinstance(message, TokenChecked):
+            self.pages.send(message)
 
-    def _tell(self, message: ToGateway) -> None:
-        """Sends a message that the Workbench's gateway has no use for."""
-        self.process.send(message)
-
-    def _greet(self, is_workbench: bool = False) -> list[ToGateway]:
+    def _greet(self, is_workbench: bool = False, is_pages: bool = False) -> list[ToGateway]:
         authority = b""
         if self._certificates is not None:
             self._shown, authority = self._certificates.read(), self._certificates.authority
-        if not is_workbench:
+        is_main = not (is_workbench or is_pages)
+        if is_main:
             self._gateway = os.urandom(8).hex()
         start = Start(
             self._keys, self._shown, authority, f"{version('grampus')} {MESSAGES_NUMBER}",
-            self._access_log, self._trusted_proxies, "" if is_workbench else self._records,
+            self._access_log, self._trusted_proxies, self._records if is_main else "",
         )  # fmt: skip
-        return [start, Audience(replace(self.site, is_workbench=is_workbench)), self._endpoints]
+        site = replace(self.site, is_workbench=is_workbench, is_pages=is_pages)
+        return [start, Audience(site), self._endpoints]
 
     def _on_counts(self, counted: Counted) -> None:
         versions = [VersionTraffic(*each) for each in counted.versions]
@@ -182,10 +217,12 @@ class GatewayFeed:
             if site.team is not None:
                 self._has_users.set()
         site = replace(site, workbench_port=self.workbench.port or self._workbench_port)
+        site = replace(site, pages_port=self.pages.port, pages_problem=self.pages.problem)
         if site != self.site:
             self.site = site
             self.process.send(Audience(site))
             self.workbench.send(Audience(replace(site, is_workbench=True)))
+            self.pages.send(Audience(replace(site, is_pages=True)))
 
     async def _read(self) -> bool:
         """Reads the table of endpoints again. Returns True if it has changed."""
@@ -197,6 +234,8 @@ class GatewayFeed:
         except GrampusError as error:
             log.warning("the gateway keeps its present table of endpoints: %s", error)
             return False
+        if any(map(self._may_get_visitors, views)):
+            self._needs_pages.set()
         is_new, self._endpoints = endpoints != self._endpoints, endpoints
         return is_new
 

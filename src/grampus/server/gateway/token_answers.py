@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from grampus.domain.access.caller import Caller
+from grampus.domain.access.people import FOR_EDITORS
 from grampus.errors import GrampusError, Unauthorized
 from grampus.gateway.core.token_holders import Holder
 from grampus.gateway.core.visitors.team import groups_text
@@ -49,7 +50,8 @@ class TokenAnswers:
 
 
 def holder_of(caller: Caller, *, has_users: bool) -> Holder:
-    if caller.operations:
+    editor = caller.token if FOR_EDITORS in caller.operations else ""
+    if caller.operations and not editor:
         return Holder(refusal="this token is limited to certain operations of the API")
     grants = caller.grants if has_users else None
-    return Holder("", caller.name, grants, groups_text(caller.groups), caller.barred)
+    return Holder("", caller.name, grants, groups_text(caller.groups), caller.barred, editor)

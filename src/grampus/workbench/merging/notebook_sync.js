@@ -112,6 +112,7 @@
         const stored = byId(this.#base.cells);
         const isStored = (cell) => !this.#hasOtherIds && text(stored.get(cell.id)?.source) === cell.sharedModel.getSource();
         if (!this.context.contentsModel.writable || this.#running().every(isStored)) return;
+        await window.grampusFollowMoves(this.context);
         await this.#save();
         this.#markIfSaved();
       };

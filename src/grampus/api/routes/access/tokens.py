@@ -37,8 +37,8 @@ from grampus.api.schemas.access import (
     RenewalRequest,
 )
 from grampus.auth.tokens import PREFIX, RANDOM_BYTES, make_secret
-from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
-from grampus.domain.access.people import ApiToken, TokenKind
+from grampus.domain.access.caller import NODE_USER, Caller, CallerKind, explain_refusal
+from grampus.domain.access.people import FOR_EDITORS, ApiToken, TokenKind
 from grampus.domain.access.roles import Role, narrow
 from grampus.domain.access.table import AccessTable
 from grampus.errors import Forbidden, InvalidInput, NotFound, Problem, Refused
@@ -133,15 +133,19 @@ async def create_token(
     asked: Annotated[ApiTokenRequest, json_body()],
 ) -> NewApiToken:
     table, now = await require_support(state), state.backend.clock.now()
-    user = _choose_user(table, caller, asked.user)
+    user = _choose_user(table, caller, asked)
     if not _NAME.fullmatch(asked.name):
         allowed = "up to 64 letters, digits and the characters _ . -"
         raise invalid("name", "not a valid name of a token", asked.name, allowed)
     role = asked.role and Role(asked.role)
     pattern = None if asked.pattern is None else check_pattern(asked.pattern)
-    _check_limits(table, user, role, pattern)
     operations = tuple(sorted(set(asked.operations)))
-    check_operations(request, operations, "operations")
+    if FOR_EDITORS not in operations:
+        _check_limits(table, user, role, pattern)
+        check_operations(request, operations, "operations")
+    elif role or pattern or len(operations) > 1:
+        text = "cells run with your rights, so this can't be combined with other limits"
+        raise invalid("operations", text, FOR_EDITORS)
     secret = make_secret(state.backend.entropy(RANDOM_BYTES))
     token = ApiToken(
         secret.id, user, TokenKind.TOKEN, secret.hash, now, now + asked.expires_in * 1000,
@@ -152,13 +156,20 @@ async def create_token(
     return NewApiToken.of(token, token=secret.text, **_fields(table, token, now))
 
 
-def _choose_user(table: AccessTable, caller: Caller, user: str | None) -> str:
+def _choose_user(table: AccessTable, caller: Caller, asked: ApiTokenRequest) -> str:
     """Returns the user of a new token. Raises if the caller must not create one for them."""
     login = table.tokens.get(caller.token)
     if caller.kind not in _PEOPLE or (login and (login.role or login.pattern or login.operations)):
         text = f"a {caller.kind} cannot create tokens: use `grampus login`, or ask an admin"
         raise Forbidden(text)
-    user = user or caller.user or NODE_USER
+    own = caller.user or NODE_USER
+    user = asked.user or own
+    if FOR_EDITORS in asked.operations:
+        if user != own:
+            raise Forbidden(f"only {user} can create a token for their Workbench")
+        if not caller.may(Role.AUTHOR, None):
+            raise Forbidden(explain_refusal(caller, Role.AUTHOR, None))
+        return user
     if user == NODE_USER:
         text = (
             "a token belongs to a user: name one with --user. To add one for a program:"

@@ -53,18 +53,17 @@ RAW = "application/octet-stream"
 _ID_OR_LAST = re.compile(r"([a-z2-7]{4,12}|last)\Z")
 
 
-async def find_run(
-    backend: TheBackend,
-    rights: TheRights,
-    id: Annotated[
-        str,
-        Path(
-            description="ID of the run, a unique prefix of at least 4 characters, or `last`.",
-            json_schema_extra={"pattern": "^([a-z2-7]{4,12}|last)$"},
-            examples=["k3v7x2m4q7ab"],
-        ),
-    ],
-) -> str:
+RunId = Annotated[
+    str,
+    Path(
+        description="ID of the run, a unique prefix of at least 4 characters, or `last`.",
+        json_schema_extra={"pattern": "^([a-z2-7]{4,12}|last)$"},
+        examples=["k3v7x2m4q7ab"],
+    ),
+]
+
+
+async def find_run(backend: TheBackend, rights: TheRights, id: RunId) -> str:
     """Returns the complete ID. Raises NotFound, Forbidden, or HttpProblem if the prefix is not
     unique."""
     if not _ID_OR_LAST.match(id):

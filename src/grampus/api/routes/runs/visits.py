@@ -21,7 +21,7 @@ from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
 from grampus.api.rights.rights import Rights, TheRights
-from grampus.api.routes.runs.runs import TaskName, TheRun
+from grampus.api.routes.runs.runs import RunId, TaskName, TheRun, find_run
 from grampus.api.schemas.runs.visits import (
     CommandAnswer,
     CommandInputRequest,
@@ -40,6 +40,7 @@ from grampus.ledger.access.scopes import read_scope
 from grampus.ledger.apply_versions import VISIT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView
+from grampus.ledger.services.queries.interpreters import InterpreterView, read_interpreter
 from grampus.protocol import CommandState, StartCommand, UseCommand
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
@@ -67,6 +68,17 @@ async def _admit(backend: Backend, rights: Rights, run: str) -> str:
     if workflow := await query(RunQueries.workflow, view.workflow, view.version):
         check_named(rights, workflow.definition)
     return scope.pattern
+
+
+async def _find_kernel(backend: Backend, rights: Rights, id: str) -> InterpreterView | None:
+    """Returns the kernel or terminal with this run, if the caller may open its pages."""
+    if rights.caller.is_admin:
+        return await backend.reads.query(read_interpreter, await find_run(backend, rights, id))
+    kernel = await backend.reads.query(read_interpreter, id)
+    if kernel is None or kernel.setup.person != rights.caller.user:
+        return None
+    rights.require(None)
+    return kernel
 
 
 async def _find_attempt(backend: Backend, run: str, name: str) -> AttemptView:
@@ -164,21 +176,26 @@ async def use_command(
     operation_id="openPort",
     summary="Open a port of a running task at the gateway",
     description="For the author of the run's version, and for admins. A process of the task must"
-    " listen on the port. This server's gateway serves it, to the caller only.",
+    " listen on the port. This server's gateway serves it, to the caller only. The run of a kernel"
+    " or terminal is for its owner, and for admins.",
     responses=_PROBLEMS,
 )
 async def open_port(
     backend: TheBackend,
     rights: TheRights,
-    run: TheRun,
+    id: RunId,
     task: TaskName,
     body: Annotated[PortRequest, json_body()],
 ) -> PortAnswer:
-    scope = await _admit(backend, rights, run)
+    visitor, kernel = rights.caller.user or NODE_USER, await _find_kernel(backend, rights, id)
+    run = kernel.run if kernel else await find_run(backend, rights, id)
+    scope = "" if kernel else await _admit(backend, rights, run)
     attempt = await _find_attempt(backend, run, task)
     await record(backend, f"{run}/{task}: port {body.port}")
-    owner = rights.caller.user or NODE_USER
-    name = await backend.opened_ports.open(attempt, body.port, owner, scope)
+    if kernel:
+        name = await backend.opened_ports.open_page(run, attempt, body.port, kernel.setup.person)
+    else:
+        name = await backend.opened_ports.open(attempt, body.port, visitor, scope)
     # The first endpoint starts the gateway.
     for _ in range(_GATEWAY_CHECKS):
         await asyncio.sleep(0.1)

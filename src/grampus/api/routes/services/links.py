@@ -18,6 +18,7 @@ from grampus.api.schemas.services.services import (
     ServiceLinkAnswer,
     ServiceLinkRequest,
 )
+from grampus.auth.kernel_pages import KERNEL_PAGE
 from grampus.auth.login import ID_BYTES
 from grampus.auth.tickets import link_scope
 from grampus.domain.access.caller import NODE_USER, CallerKind
@@ -75,7 +76,8 @@ async def create_link(
     if name == WORKBENCH:
         rights.require(None, Role.VIEWER)
     may_open = name == WORKBENCH or caller.may(Role.GUEST, name)
-    is_own_port = backend.opened_ports.owner_of(name) == (caller.user or NODE_USER)
+    owner, is_page = backend.opened_ports.owner_of(name), name.startswith(KERNEL_PAGE)
+    is_own_port = owner == (caller.user or NODE_USER) or (owner and is_page and caller.is_admin)
     exists = may_open and await backend.reads.query(read_service, name) is not None
     if not (exists or is_own_port):
         raise NotFound(f"there is no service {name} that {caller.name} may open")
@@ -83,7 +85,7 @@ async def create_link(
     url, problem = service_url_for(request, backend, name)
     if url is None or problem:
         raise Refused(f"{name} cannot be reached at this server: {problem}")
-    parts, domain = urlsplit(url), None if name == WORKBENCH else gateway.service_domain
+    parts, domain = urlsplit(url), None if name == WORKBENCH or is_page else gateway.service_domain
     port = f":{parts.port}" if parts.port else ""
     host = service_host(name, domain) + port if domain else parts.netloc
     home = f"{service_path(name)}/"

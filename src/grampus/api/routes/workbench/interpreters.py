@@ -122,7 +122,8 @@ async def start(
     prefer: Prefer = None,
 ) -> Response:
     id = body.id or new_uuid(state.backend.entropy(16))
-    setup = replace(await _setup(owner, body.setup, body.note), note=body.note)
+    setup = await _setup(owner, body.setup, body.note)
+    setup = replace(setup, note=setup.note or body.note)
     run = await start_interpreter(state.backend, id, body.kernel, body.group, setup, body.idle)
     return respond(await _read(state, owner, id, prefer), 202, {"Location": f"/api/v1/runs/{run}"})
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Annotated
 
 import typer
@@ -11,7 +11,7 @@ import typer
 from grampus.cli.console.service_links import PrintOnly, open_by_server
 from grampus.cli.options import Connect, RunArgument, find_run
 from grampus.cli.task_names import task_name
-from grampus.errors import Refused, UsageError
+from grampus.errors import Forbidden, NotFound, Refused, UsageError
 
 Task = Annotated[
     str | None,
@@ -65,21 +65,36 @@ def open_(
     task: Task = None,
     print_only: PrintOnly = False,
 ) -> None:
-    """Open a running task's port in your browser.
+    """Open a port of a running task or kernel in your browser.
 
     The task, or a command from `grampus run exec`, must listen on the port. Only the task's author
-    and admins can do this, and the page opens only for you."""
+    and admins can do this, and the page opens only for you.
+
+    ID can also name a kernel or terminal from `grampus kernel list`, or the path of its notebook.
+    """
     from grampus.cli.run.visits.remote_command import post_patiently
     from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
     from grampus.sdk.http.naming import segment
 
-    id, task = _choose(connect, run, task)
+    id, task = _choose_task_or_kernel(connect, run, task)
     again = f"grampus run open {id} {port} --task {task} --no-browser"
     with closing(Transport(connect.addresses(), TIMEOUT)) as transport:
         path = f"/runs/{id}/tasks/{segment(task)}/ports"
         name = post_patiently(transport, path, {"port": port})["service"]
         open_by_server(transport, name, "", print_only, again)
+
+
+def _choose_task_or_kernel(connect: Connect, text: str, task: str | None) -> tuple[str, str]:
+    from grampus.cli.kernel_choice import find_kernel
+    from grampus.domain.service import ENDPOINT_TASK
+
+    try:
+        return _choose(connect, text, task)
+    except NotFound as no_run:
+        with connect() as client, suppress(NotFound, Forbidden):
+            return find_kernel(client, text).run, task or ENDPOINT_TASK
+        raise NotFound(f"{no_run}. For a kernel, see `grampus kernel list`") from None
 
 
 def _choose(connect: Connect, run: str, task: str | None) -> tuple[str, str]:

@@ -1,7 +1,8 @@
 """Where browsers reach the console, the Workbench and each service.
 
 Pages of one origin can act for each other's visitors. So once there are users, the Workbench has a
-port of its own, and with the setting `service_domain` each service has a host of its own.
+port of its own, and with the setting `service_domain` each service has a host of its own. The
+pages that kernels serve always have a port of their own.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from urllib.parse import urlencode, urlsplit
 
 from msgspec import Struct
 
+from grampus.auth.kernel_pages import KERNEL_PAGE
 from grampus.domain.access.service_hosts import host_name, service_host
 from grampus.domain.service import WORKBENCH
 from grampus.gateway.core.forwarded import Sender
@@ -31,6 +33,11 @@ class Site(Struct, frozen=True):
     is_console_set: bool = False
     #: The setting of this name, or "".
     workbench_url: str = ""
+    #: The same three for kernels' pages, and why their port can't be used.
+    is_pages: bool = False
+    pages_port: int = 0
+    pages_url: str = ""
+    pages_problem: str = ""
 
     @property
     def separates(self) -> bool:
@@ -38,7 +45,12 @@ class Site(Struct, frozen=True):
         return self.team is not None or bool(self.service_domain)
 
     def has_own_host(self, service: str) -> bool:
-        return bool(self.service_domain and service) and service != WORKBENCH
+        has_own_port = service == WORKBENCH or service.startswith(KERNEL_PAGE)
+        return bool(self.service_domain and service) and not has_own_port
+
+    def is_at_pages(self, sender: Sender) -> bool:
+        """Returns True for a request to the origin of kernels' pages."""
+        return self.is_pages or sender.is_at_relayed_pages
 
     def elsewhere(self, service: str, sender: Sender) -> str | None:
         """Returns the origin at which a browser has to open a service; None if it is there."""
