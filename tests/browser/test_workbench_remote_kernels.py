@@ -60,18 +60,16 @@ class Person:
     def __init__(self, cluster, stack, browser, token_file):
         self.cluster, self._stack, self._browser = cluster, stack, browser
         self._options = [
+            "--server", f"https://{cluster.address('a')}",
             "--token-file", str(token_file), "--ca", f"{cluster.folder_of('a')}/tls/ca.pem",
         ]  # fmt: skip
 
-    def _at(self, server):
-        return ["--server", f"https://{self.cluster.address(server)}", *self._options]
-
-    def cli(self, *arguments, server="a"):
-        return self.cluster.cli(*arguments, *self._at(server), timeout=PATIENCE)
+    def cli(self, *arguments):
+        return self.cluster.cli(*arguments, *self._options, timeout=PATIENCE)
 
     def keep_running(self, *arguments):
         """Returns the address that the command prints."""
-        relay = Node(self.cluster, [*COMMAND, *arguments, *self._at("a")], "relay.log")
+        relay = Node(self.cluster, [*COMMAND, *arguments, *self._options], "relay.log")
         self._stack.callback(relay.kill)
         return relay.ready(PATIENCE, r"(http://\S+)\n").url
 
@@ -225,12 +223,12 @@ def test_an_editor_keeps_its_kernel_through_sleep_and_a_lost_server(team, cluste
         until(lambda: httpx.get(state, **ask).json().get("connections") == 1, PATIENCE, 1)
         editor.do("interrupt")
         numbers = [int(each) for each in re.findall(r"<(\d+)>", editor.do("finish"))]
-        print(len(numbers), len(set(numbers)))
+        print(f"{len(numbers) - len(set(numbers))} of {len(set(numbers))} outputs came twice")
         assert list(dict.fromkeys(numbers)) == list(range(max(numbers) + 1))
         assert editor.do("run", "x + 1") == "42"
         editor.do("reopen")
         assert editor.do("run", "x + 2") == "43"
 
-        assert team.anna.cli("token", "revoke", address.params["token"], server="b").returncode == 0
+        client.tokens.revoke(address.params["token"])
         until(lambda: editor.do("status") == "dead", PATIENCE, 0.5)
     cluster.lan.plug("a")

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from grampus.cli.service import browser
 from grampus.cli.workbench.command import workbench
-from grampus.errors import Refused
+from grampus.errors import Refused, UsageError
 from grampus.sdk.answers import ServiceInfo
 
 
@@ -66,3 +67,24 @@ def test_a_notebook_server_that_takes_long_is_no_bug(monkeypatch: pytest.MonkeyP
         Refused, match=r"no worker; .*\n.* grampus service explain grampus.workbench"
     ):
         workbench(connect)
+
+
+@pytest.mark.parametrize("options", [{"editor": True, "note": "."}, {"expires": "1d"}])
+def test_no_option_is_ignored(options: dict[str, Any]) -> None:
+    with pytest.raises(UsageError, match="--editor"):
+        workbench(Mock(), **options)
+
+
+@pytest.mark.parametrize(
+    ("url", "setting", "expected"),
+    [
+        ("http://127.0.0.1:9000", None, ["127.0.0.1:9008"]),
+        ("http://127.0.0.1:9000", 7, ["127.0.0.1:7"]),
+        ("https://server:9000", None, []),
+    ],
+)
+def test_the_advice_for_ssh_names_the_port_of_pages(
+    url: str, setting: int | None, expected: list[str]
+) -> None:
+    connect = Mock(config=lambda: Mock(pages=setting))
+    assert browser._local_pages(connect, Mock(url=url)) == expected

@@ -45,6 +45,9 @@ ASK_AGAIN_S = 0.3
 MAX_HELD = 1000
 #: Seconds after which a page that confirms nothing counts as gone, although it is connected.
 SILENT_AFTER_S = 10.0
+#: Seconds after which an editor that confirms nothing gets no more messages. It would show all
+#: unconfirmed output twice after a reconnect.
+EDITOR_SILENT_AFTER_S = 1.0
 #: WebSocket status code with which a browser closes the connections of a page that the user leaves.
 GOING_AWAY = 1001
 
@@ -77,9 +80,10 @@ class Page:
 
     @property
     def is_present(self) -> bool:
-        now = self._loop.time()
-        is_silent = self._question is not None and now - self._question.when() > SILENT_AFTER_S
-        return self.connection is not None and not is_silent
+        return self.connection is not None and not self._is_silent(SILENT_AFTER_S)
+
+    def _is_silent(self, seconds: float) -> bool:
+        return self._question is not None and self._loop.time() - self._question.when() > seconds
 
     def _on_reply(self, channel: str, messages: list[list[bytes]]) -> None:
         if PageConnection.masks is not None:
@@ -134,6 +138,8 @@ class Page:
             self._announcement.cancel()
             self._announcement = None
         if (connection := self.connection) is None:
+            return
+        if connection.is_editor and self._is_silent(EDITOR_SILENT_AFTER_S):
             return
         connection.send(iter(self.delivery.next, None))
         if self.delivery.last_sent is None or self._question is not None:
@@ -196,6 +202,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
     received: ClassVar[dict[str, int]] = {}
     #: None for a client that doesn't number its requests, and gets no heartbeats.
     _counter: RequestCounter | None = None
+    is_editor = False
 
     @cached_property
     def subprotocol(self) -> str | None:
@@ -288,6 +295,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
         self.multi_kernel_manager.notify_connect(self.kernel_id)
         # Without this, Nagle's algorithm delays each small output by 40 ms.
         handler.set_nodelay(True)
+        self.is_editor = "Grampus-Editor" in handler.request.headers
         page = self.pages.get(self.session_key)
         if page is None:
             page = self.pages[self.session_key] = Page(self)
