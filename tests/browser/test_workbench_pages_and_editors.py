@@ -12,7 +12,7 @@ from websocket import WebSocketConnectionClosedException
 from grampus.errors import Forbidden, InvalidInput
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground
-from tests.browser.test_workbench import PATIENCE, Notebook, notebook
+from tests.browser.test_workbench import PATIENCE, Notebook, Shell, notebook
 from tests.browser.test_workbench_team import User, statuses
 from tests.integration.workbench_ground import Page
 from tests.waiting import until
@@ -81,17 +81,24 @@ def test_a_notebook_shows_what_it_serves_and_follows_its_folder(node, browser):
         assert [each.path for each in client.notes.list()] == ["new"]
         client.notes.move("new", "newer")
         client.notes.put("new/a.ipynb", notebook("another one"))
-        page.get_by_text("has moved to newer/a.ipynb").wait_for()
+        page.wait_for_function("jupyterapp.shell.currentWidget.context.path === 'newer/a.ipynb'")
         until(lambda: client.interpreters.list()[0].note == "newer/a.ipynb", PATIENCE)
         assert [each.id for each in client.interpreters.list()] == [kernel.id]
         assert "another one" not in page.locator(".jp-Notebook").inner_text()
+        client.notes.delete("newer/a.ipynb")
+        page.get_by_text("a.ipynb was deleted").wait_for()
+
+        shell, printed = Shell(page), shown.output(0).split()[0]
+        shell.run(f"clear; echo {printed}$((6 * 7))")
+        expect(shell.click_link(f"{printed}42").locator("body")).to_have_text("at /link42 {None}")
 
         address = httpx.URL(ground.cli("workbench", "--editor", timeout=PATIENCE).stdout.strip())
         assert (
             ask("GET", address.copy_with(path="/workbench/api/kernels")).json()[0]["id"]
             == kernel.id
         )
-        client.interpreters.stop(kernel.id)
+        for each in client.interpreters.list():
+            client.interpreters.stop(each.id)
 
 
 def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):

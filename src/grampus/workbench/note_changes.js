@@ -40,6 +40,12 @@
   const warn = (app, message, actions = []) =>
     app.commands.execute('apputils:notify', { message, type: 'warning', options: { autoClose: false, actions } });
 
+  const warnOfLoss = async (app, { path, name, last_modified }) => {
+    if (told.get(path) === `gone ${last_modified}`) return;
+    told.set(path, `gone ${last_modified}`);
+    await warn(app, `${name} was deleted, or moved where this page can't follow. Saving creates it again.`);
+  };
+
   const reload = async (context, found) => {
     await context.revert();
     // JupyterLab keeps the old text if the new one is empty.
@@ -66,9 +72,12 @@
   const check = async (app, context) => {
     const { path, contentsModel: known } = context;
     if (context.isDisposed || !context.isReady || !known) return;
-    const found = await app.serviceManager.contents.get(path, { content: false }).catch(() => null);
-    if (found?.hash !== known.hash) await window.grampusFollowMoves(context);
-    if (!found || context.path !== path) return;
+    const found = await app.serviceManager.contents.get(path, { content: false }).catch((error) => {
+      if (error.response?.status !== 404) throw error;
+    });
+    if (!found || found.hash !== known.hash) await window.grampusFollowMoves(context);
+    if (context.isDisposed || context.path !== path) return;
+    if (!found) return warnOfLoss(app, known);
     // The page itself may have saved meanwhile. `contentsModel` is a new object at each read.
     if (context.isDisposed || context.contentsModel.last_modified !== known.last_modified) return;
     if (known.hash ? found.hash === known.hash : found.last_modified === known.last_modified) return;

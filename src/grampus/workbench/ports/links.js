@@ -3,27 +3,35 @@
 // gateway sends the browser on. Stored output keeps the original address. `served.py` is the other side.
 (() => {
   const WITH_PORT = /^http:\/\/[^/?#]+:\d+([/?#]|$)/;
+  const LOOPBACK = ['localhost', '127.0.0.1'];
   const FRAME = /(<iframe\s(?:[^<>]*?\s)?)(src=["']http:\/\/[^/?#"']+:\d)/gi;
   // How long a frame waits for the kernel of a notebook that has just been opened.
   const [KERNEL_TRIES, KERNEL_INTERVAL_MS] = [20, 250];
   const open = window.open.bind(window);
 
-  const kernelAt = (node) => {
-    const { shell } = window.jupyterapp;
-    const widget = [...shell.widgets('main'), ...shell.widgets('down')].find((each) => each.node.contains(node));
+  const allWidgets = () => ['main', 'down'].flatMap((area) => [...window.jupyterapp.shell.widgets(area)]);
+  const kernelAt = (node) => kernelOf(allWidgets().find((each) => each.node.contains(node)));
+  const kernelOf = (widget) => {
     const kernel = (widget?.context?.sessionContext ?? widget?.sessionContext)?.session?.kernel;
     return kernel?.id ?? window.grampusTerminals.get(widget?.content?.session?.name);
   };
 
   const mayBeServed = (address) => WITH_PORT.test(address) && URL.canParse(address) && new URL(address).origin !== location.origin;
 
-  const resolve = async (address, kernel) => {
-    if (!kernel || !mayBeServed(address)) return address;
+  const resolve = async (address, own) => {
+    if (!mayBeServed(address)) return address;
     const { baseUrl } = window.jupyterapp.serviceManager.serverSettings;
     const { hostname, port, pathname, search, hash } = new URL(address);
     const query = new URLSearchParams({ host: hostname });
-    const { body } = await window.grampusKernels.get(`${baseUrl}api/kernels/${kernel}/served/${port}?${query}`);
-    return body === true ? `${baseUrl}ports/${kernel}/${port}${pathname}${search}${hash}` : address;
+    const ask = (id) => window.grampusKernels.get(`${baseUrl}api/kernels/${id}/served/${port}?${query}`);
+    // A cell can also show what a terminal serves.
+    const ids = [...new Set([own, ...allWidgets().map(kernelOf)])].filter(Boolean);
+    const answers = ids.map(ask);
+    let kernel;
+    for (const [at, id] of ids.entries()) if (!kernel && (await answers[at]).body === true) kernel = id;
+    // If it is too busy to answer, the gateway waits for it.
+    if (!kernel && own && LOOPBACK.includes(hostname) && !(await answers[0]).status) kernel = own;
+    return kernel ? `${baseUrl}ports/${kernel}/${port}${pathname}${search}${hash}` : address;
   };
 
   // Browsers block a tab that is opened long after the click. So it opens first, and gets its address later.
