@@ -33,6 +33,7 @@ class ModelServices(ServiceBook):
     repeat = False
     gate: str | None = None
     checks_answers = True
+    compares = True
     record: Recording | None = None
 
     def __init__(self, steps: StepwiseUpdate | None = None, version: int = 0) -> None:
@@ -59,6 +60,7 @@ class ModelServices(ServiceBook):
             gate=self.gate,
             checks_answers=self.checks_answers,
             record=self.record,
+            compares=self.compares,
         )
         flow = Workflow(name, (task,), service=service, description=description)
         packed = pack_definition(flow.content())

@@ -29,8 +29,8 @@ ANY_UPDATE = pytest.mark.parametrize("steps", [None, STEPS, StepwiseUpdate(steps
 class Book(ModelServices):
     repeat = True
 
-    def __init__(self, steps=None, replicas=2, **settings):
-        super().__init__(steps)
+    def __init__(self, steps=None, replicas=2, version=0, **settings):
+        super().__init__(steps, version)
         vars(self).update(settings)
         self.serve(replicas=replicas, alias="prod")
         self.settle()

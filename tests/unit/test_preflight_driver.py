@@ -12,8 +12,9 @@ from grampus.domain.model import Manifest, ModelFile, ModelFormat
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.services.commands import StopService
+from grampus.ledger.services.queries.findings import read_findings
 from grampus.ledger.services.queries.preflights import list_needless_gates, list_preflights
-from grampus.server.preflight import driver
+from grampus.server.preflight import calls, driver
 from tests.looped import looped
 from tests.unit.test_ledger_service_preflight import Book
 from tests.waiting_async import until
@@ -27,6 +28,7 @@ REFUSED, BUSY = ServiceReply(400, b""), ServiceReply(429, b"")
 @pytest.fixture(autouse=True)
 def _no_pauses(monkeypatch):
     monkeypatch.setattr(driver, "INTERVAL_S", 0.001)
+    monkeypatch.setattr(calls, "BUSY_PAUSES_S", (0,))
 
 
 class Leader:
@@ -34,8 +36,8 @@ class Leader:
 
     description = ServiceReply(200, b'{"inputs": [{"data": [0]}]}')
 
-    def __init__(self, live=(GOOD,), following=GOOD, example="", gate=None):
-        self.book, self.live, self.following = Book(gate=gate), list(live), following
+    def __init__(self, live=(GOOD,), following=GOOD, example="", gate=None, **settings):
+        self.book, self.live, self.following = Book(gate=gate, **settings), list(live), following
         self.example, self.ticks = example, count(0, 20_000).__next__
         flow = Workflow("evaluate", (Task("check", Shell("true")),))
         self.book.do(ApplyWorkflow2(self.now(), "evaluate", 3, pack_definition(flow.content())))
@@ -85,16 +87,20 @@ class Leader:
         ([BUSY, BUSY, GOOD], BLANK, "", "all its answers had empty values"),
         ([BLANK], BLANK, "", ""),
         ([GOOD], OPTIONAL, "x", ""),
-        ([BUSY], OPTIONAL, "x", ""),
-        ([BUSY], REFUSED, "", ""),
-        ([BUSY], REFUSED, "x", "it refused the example"),
+        ([BUSY] * 5 + [GOOD], GOOD, "x", ""),
+        ([BUSY], OPTIONAL, "x", "it couldn't be tried: a request to m@1"),
+        ([BUSY], REFUSED, "", "it couldn't be tried: a request to m@1"),
+        ([GOOD], REFUSED, "x", "it refused the example"),
+        ([GOOD], None, "", "it couldn't be tried: AttributeError"),
         ([GOOD], REFUSED, "", "it refused a row"),
         ([REFUSED], REFUSED, "x", ""),
         ([GOOD], BUSY, "", "it couldn't be tried"),
     ],
 )
 @looped
-async def test_a_version_is_rejected_only_for_its_own_faults(live, following, example, reason):
+async def test_a_version_is_admitted_only_after_a_successful_check(
+    live, following, example, reason
+):
     leader = Leader(live, following, example)
     async with leader.leading():
         await until(lambda: not list_preflights(leader.book.queries))
@@ -130,7 +136,7 @@ async def test_a_gate_that_nobody_waits_for_is_cancelled(action, has_new_leader)
     [
         (Leader.description, None, b"it handled a row with the inputs of m@1"),
         (REFUSED, None, b"m@1 has no working example"),
-        (BUSY, None, b"m@1 doesn't answer"),
+        (BUSY, None, b"a request to m@1 got status 429"),
         (Leader.description, "missing", b"no such workflow"),
         (Leader.description, "web", b"no such workflow"),
     ],
@@ -143,3 +149,53 @@ async def test_the_history_says_what_was_tried(description, gate, story):
         await until(lambda: not list_preflights(leader.book.queries))
     events = leader.book.ledger.database.query("SELECT data FROM service_event")
     assert any(story in data for (data,) in events)
+
+
+ONE, TWO, TEXT = (GOOD._replace(body=b'{"price": %b}' % x) for x in (b"1.5", b"1.6", b'"high"'))
+COMPARED = "it disagrees with m@1 on 2 of 2 example requests"
+
+
+@pytest.mark.parametrize("version", [11, 12])
+@pytest.mark.parametrize("following", [TWO, TEXT])
+@looped
+async def test_versions_are_compared_during_an_upgrade_too(version, following):
+    leader = Leader([ONE], following, version=version)
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    rejected = leader.book.service().rejected
+    assert ("`price` is text instead of a float" in rejected) == (following is TEXT)
+    assert COMPARED in [*read_findings(leader.book.queries, "web"), *rejected.split("; ")]
+
+
+@pytest.mark.parametrize("version", [11, 12])
+@looped
+async def test_the_findings_outlast_a_change_of_leader_during_the_gate(version):
+    leader = Leader([ONE], TWO, gate="evaluate", version=version)
+    book = leader.book
+    async with leader.leading():
+        await until(leader.gates)
+    if version == 12:
+        assert COMPARED in read_findings(book.queries, "web")
+        leader.following = REFUSED  # Nobody asks it again.
+    book.ledger.database.execute("UPDATE run SET state = 'SUCCEEDED' WHERE workflow = 'evaluate'")
+    async with leader.leading():
+        await until(lambda: not list_preflights(book.queries))
+    assert not book.service().rejected
+    assert COMPARED in read_findings(book.queries, "web")
+
+
+@looped
+async def test_one_long_timeout_is_repeated():
+    leader = Leader([ServiceReply(504, b"")] * 2 + [GOOD])
+    leader.ticks = count(0, 300_000).__next__
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    assert not leader.book.service().rejected
+
+
+@looped
+async def test_the_comparison_can_be_turned_off():
+    leader = Leader([ONE], TEXT, compares=False)
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    assert read_findings(leader.book.queries, "web") == ["it handled a row with the inputs of m@1"]

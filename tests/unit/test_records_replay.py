@@ -9,6 +9,7 @@ from grampus.api.service_calls import ServiceReply
 from grampus.domain.answer_quality import Quality
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
+from grampus.server.preflight.calls import Calls
 from grampus.server.preflight.recorded import MAX_REQUESTS, choose_requests
 from grampus.server.preflight.replay import Replay
 from grampus.server.preflight.rules import judge_example
@@ -22,15 +23,15 @@ def verdict_for(count, live, following):
         statuses = live if call.credentials["Grampus-Revision"] == "1" else following
         status = dict(enumerate(statuses)).get(int(call.json), 200)
         if status is Quality.EMPTY:
-            return ServiceReply(200, b"", output=status)
+            return ServiceReply(200, b'{"error": null}', output=status)
         return ServiceReply(status, b'{"error": "private"}')
 
     revisions = (Revision(n, f"m@{n}", "", answers_since=0, has_own_program=True) for n in (1, 2))
-    replay = Replay(Preflight("web", *revisions, 0, 0, 0, True), b"key", ask, None)
+    preflight, calls = Preflight("web", *revisions, 0, 0, 0, True), Calls("web", "", ask, None)
     recorded = choose_requests("web", map(record, [0, 0, 0, *range(count)]))
     for _ in range(9):
         with suppress(ServerUnreachable):
-            return asyncio.run(replay.run(recorded))
+            return asyncio.run(Replay(preflight, calls).run(recorded)).verdict
     return None
 
 

@@ -78,7 +78,8 @@ function Signature({ model, version }: { model: string; version: number }) {
   const path = address(["models", model, "versions", String(version)])
   const { data } = useRead<ModelVersionDetail>(path, { isFixed: true })
   if (!data) return null
-  const inputs = describeTensors(data.manifest, "inputs")
+  const tensors = describeTensors(data.manifest, "inputs")
+  const inputs = tensors.length > 0 ? tensors : data.columns
   const outputs = describeTensors(data.manifest, "outputs")
   const lines = (data.manifest.requires as string[] | undefined) ?? []
   // That line is a mark for workers, which the user has not written.

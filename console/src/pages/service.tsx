@@ -1,6 +1,6 @@
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
-import type { Service } from "../api/types"
+import type { ServiceDetail } from "../api/types"
 import { ServedModels } from "../lineage/served_models"
 import { ExampleRequest } from "../models/example_request"
 import { TryModel } from "../models/try_model"
@@ -14,6 +14,7 @@ import { href, modelPath } from "../routes/hash"
 import { AfterRejection, ServiceActions } from "../services/actions"
 import { TrafficCharts } from "../services/charts"
 import { OpenLink } from "../services/open_link"
+import { Preflight } from "../services/preflight"
 import { conditionOf, describeVersion, isFirstStart, MARKS, needsPerson } from "../services/present"
 import { Records } from "../services/records"
 import { Replicas } from "../services/replicas"
@@ -27,7 +28,7 @@ import "./service.css"
 /** One service: why replicas are missing, its replicas, and what happened to it. */
 export function ServicePage({ name }: { name: string }) {
   const now = useNow()
-  const { data: service, error } = useRead<Service>(address(["services", name]), {
+  const { data: service, error } = useRead<ServiceDetail>(address(["services", name]), {
     every: LIVE_MS,
   })
   const condition = service && conditionOf(service, now)
@@ -107,6 +108,7 @@ export function ServicePage({ name }: { name: string }) {
         </div>
       )}
       {service.update && <UpdateSteps service={service} update={service.update} />}
+      <Preflight service={service} />
       {isFirst ? (
         <div className="service-first">
           <Loading>

@@ -105,6 +105,20 @@ export function AfterRejection({ service }: { service: Service }) {
           action: "Retry",
         }}
       />
+      {rejected.includes("If the change is deliberate") && (
+        <ActionButton
+          needs={["operator", name]}
+          label="Serve anyway"
+          name={name}
+          path={address(["services", name, "update"])}
+          body={{ action: "finish" }}
+          confirm={{
+            title: `Serve ${service.model}?`,
+            text: "It receives all requests, without further checks.",
+            action: "Serve",
+          }}
+        />
+      )}
     </>
   )
 }

@@ -120,6 +120,8 @@ function Outputs({ name }: { name: string }) {
   })
   const times = shown.flatMap(({ samples }) => samples.map(({ end }) => end))
   return (
+<>
+{versions.length > LOOKS.length && <p className="quiet">The charts show the {LOOKS.length} most recent of {versions.length} versions.</p>}
     <div className="charts-row">
       <ProblemText error={error} />
       {[...new Set(shown.map(({ output }) => output))].map((output) => (
@@ -136,5 +138,6 @@ function Outputs({ name }: { name: string }) {
         />
       ))}
     </div>
+</>
   )
 }

@@ -475,6 +475,18 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "the gate `answers`",
         lambda workflow: workflow.service is not None and not workflow.service.checks_answers,
     ),
+    Feature(
+        12,
+        "Service.compares",
+        "the gate `compare`",
+        lambda workflow: workflow.service is not None and not workflow.service.compares,
+    ),
+    Feature(
+        12,
+        "Service.max_disagreement",
+        "the gate `disagreement`",
+        partial(_has_setting, name="max_disagreement"),
+    ),
     Feature(10, "Workflow.tested_params", "type tests of params", lambda w: bool(w.tested_params)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     _schedule("Schedule.assets", "assets", lambda each: each.assets is not None, 11),

@@ -25,6 +25,10 @@ WORKBENCH = "grampus.workbench"
 OPENED_PORT = "_port-"
 #: States of a preflight: the version is being tried, or a user has finished its rollout by hand.
 PENDING, WAIVED = "pending", "waived"
+#: The change of a service that has a preflight's findings, and what stands between them.
+CHECKED, FINDINGS_SEPARATOR = "checked", "; "
+#: Begins the name of the metric with a version's score on its holdout.
+HOLDOUT_METRIC = "holdout_"
 
 
 def finish_command(name: str) -> str:
@@ -32,15 +36,27 @@ def finish_command(name: str) -> str:
     return f"`grampus service rollout {name} finish`"
 
 
+def confirmation_advice(name: str) -> str:
+    """Ends the reason for holding back a version that works, but gives different answers."""
+    return f"If the change is deliberate, run {finish_command(name)}"
+
+
 def is_replayed(live: Workflow, following: Workflow) -> bool:
     """Returns True if the next version of a service is tried on requests before it gets traffic."""
-    for each in (live, following):
+    return not why_unchecked(live, following)
+
+
+def why_unchecked(live: Workflow, following: Workflow) -> str:
+    for who, each in (("the service", following), ("the previous revision", live)):
         task, service = each.tasks[0], each.service
-        if service is None or service.exclusive:
-            return False
-        if task.served is None or task.endpoint is None or not task.endpoint.repeat:
-            return False
-    return following.service is not None and following.service.checks_answers
+        if service is None or task.served is None or task.endpoint is None:
+            return f"{who} has no model"
+        if service.exclusive:
+            return f"{who} is `exclusive`"
+        if not task.endpoint.repeat:
+            return f"{who} has `repeat: false`"
+    is_checked = following.service is not None and following.service.checks_answers
+    return "" if is_checked else "the service has `answers: false`"
 
 
 def service_path(name: str) -> str:

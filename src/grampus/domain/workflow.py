@@ -618,6 +618,10 @@ class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     gate: str | None = None
     #: None records nothing.
     record: Recording | None = None
+    #: Whether a preflight compares the outputs and the holdout scores of the two versions.
+    compares: bool = True
+    #: The share of rows on which they may disagree. None allows anything short of almost all.
+    max_disagreement: float | None = None
 
 
 class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -118,3 +118,4 @@ MOVED_CALL_VERSION = 12  # In a rerun, identical calls keep their order when ano
 CHECKSUM_VERSION = 12  # Pages may have checksums, which earlier releases would break.
 DATASET_FLOW_VERSION = 12  # A task gets the version that the writers before it have left.
 DATE_VERSION = 12  # Periods, accepted dates, renames and prunes. Workflows fail by date.
+FINDINGS_VERSION = 12  # A preflight's findings and holdout scores are recorded.

@@ -82,7 +82,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
-    services.REQUESTS, services.PREFLIGHTS,
+    services.REQUESTS, services.PREFLIGHTS, services.FINDINGS,
     backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS, OUTDATED,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,

@@ -15,7 +15,7 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 import numpy as np
 
-from grampus.domain.answer_quality import PINNED_LINE, STRICT_CALLERS
+from grampus.domain.answer_quality import INPUT_NAMES, LABELS, PINNED_LINE, STRICT_CALLERS
 from grampus.domain.base_urls import find_misdirected, is_from_openai
 from grampus.domain.model import Signature, Tensor
 from grampus.serving.blame import report_bug
@@ -212,10 +212,15 @@ class Routes:
         request.answer(200, text.encode(), content_type=b"text/plain; version=0.0.4; charset=utf-8")
 
     def _send_example(self, request: Request) -> None:
-        """Also tells the preflight of the next version whether that may drop an input."""
+        """Its `parameters` are for preflights."""
         example = sample_request(self._model)
-        if self._has_strict_callers:
-            example["parameters"] = {STRICT_CALLERS: True}
+        parameters = {
+            STRICT_CALLERS: self._has_strict_callers,
+            INPUT_NAMES: [] if example["inputs"] else list(self._model.input_names(())),
+            LABELS: self._model.labels,
+        }
+        if known := {name: value for name, value in parameters.items() if value}:
+            example["parameters"] = known
         request.answer(200, msgspec.json.encode(example))
 
     def _infer_pinned(self, request: Request) -> None:

@@ -10,7 +10,7 @@ from random import Random
 from msgspec import msgpack
 
 from grampus.api.backend import BlobStore
-from grampus.datasets.records.listing import Listing, Segment, read_listing
+from grampus.datasets.records.listing import Difference, Listing, Segment, read_listing
 from grampus.datasets.records.segments import Record, read_record, split_segment
 from grampus.domain.datasets.records import records_of
 from grampus.ledger.datasets.records import read_root
@@ -47,6 +47,10 @@ class StoredRecords:
         """The newest first."""
         return sorted(self.listing.segments, key=lambda each: -each.last)
 
+    @property
+    def differences(self) -> list[Difference]:
+        return list(filter(self._is_kept, self.listing.differences))
+
     async def newest(self, count: int, id: bytes | None = None) -> list[Record]:
         found: list[Record] = []
         for segment in self.segments:
@@ -76,5 +80,5 @@ class StoredRecords:
             found += filter(self._is_kept, map(read_record, chosen))
         return found
 
-    def _is_kept(self, record: Record) -> bool:
+    def _is_kept(self, record: Record | Difference) -> bool:
         return record.at + self.listing.keep > self.now

@@ -28,6 +28,7 @@ from grampus.cli.service import browser, logs, update
 from grampus.cli.service.last_output import find_crashed, print_last_output
 from grampus.cli.service.note_text import live_text, newest_text, note_text
 from grampus.cli.service.options import Name
+from grampus.cli.service.preflight import print_differences, print_findings, read_differences
 from grampus.cli.service.records import service_records
 from grampus.cli.service.served_models import service_models
 from grampus.cli.service.traffic import (
@@ -42,7 +43,7 @@ from grampus.domain.service import revision_text
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from grampus.sdk.answers import Explanation, Origin, Replica, ServiceInfo
+    from grampus.sdk.answers import Difference, Explanation, Origin, Replica, ServiceInfo
 
 app = CommandGroup("service")
 #: Maximum number of workers that a row of the table names.
@@ -111,6 +112,7 @@ def show(
         info = client.service(name).info(passwords=output is ShowFormat.yaml)
         traffic = read_traffic(client, name) if output is ShowFormat.text else None
         origin = find_origin(client, name, info.version) if output is ShowFormat.text else None
+        differences = read_differences(client, info) if output is ShowFormat.text else []
     if output is ShowFormat.json:
         print_json(info)
     elif output is ShowFormat.yaml:
@@ -118,12 +120,14 @@ def show(
 
         print(to_yaml(definition_of(info), info.replicas, with_bundle=True), end="")
     else:
-        _print(info, origin)
+        _print(info, origin, differences)
         if traffic is not None:
             print_traffic(info, traffic)
 
 
-def _print(info: ServiceInfo, origin: Origin | None = None) -> None:
+def _print(
+    info: ServiceInfo, origin: Origin | None = None, differences: Sequence[Difference] = ()
+) -> None:
     from grampus.clock import SystemClock
 
     now = SystemClock().now()
@@ -149,6 +153,8 @@ def _print(info: ServiceInfo, origin: Origin | None = None) -> None:
         print_line(f"scaling   {info.scaling}")
     if info.note:
         print(f"note      {escape(note_text(info))}")
+    print_findings(info)
+    print_differences(differences)
     if info.members:
         print()
         rows = [

@@ -292,6 +292,9 @@ def _tell_end(info: ServiceInfo, is_rejected: bool) -> bool:
         note(f"{name} {newest_text(info)} is ready: {count_text(info.ready, 'replica')}{where}")
         if info.note:
             note(f"note: {escape(info.note)}")
+        for text in info.preflight:
+            if text.startswith("warning: "):
+                note(escape(text))
         return True
     note(f"the update of {name} has stalled: {escape(info.note)}")
     if info.live not in (0, info.version):

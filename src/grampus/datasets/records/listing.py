@@ -38,6 +38,20 @@ class Input(Struct, frozen=True, array_like=True):
     columns: tuple[str, ...] = ()
 
 
+class Difference(Struct, frozen=True):
+    """A recorded request that a preflight has got two different answers to."""
+
+    #: The time and the ID of its record.
+    at: int
+    id: str
+    input: str
+    live_model: str
+    live_output: str
+    revision: int
+    model: str
+    output: str
+
+
 class Listing(Struct, frozen=True):
     #: The limits, which outlast the service.
     keep: int
@@ -51,6 +65,8 @@ class Listing(Struct, frozen=True):
     retired: dict[str, int] = {}
     #: The files that each server has added last, so that it never adds one twice.
     taken: dict[str, tuple[str, ...]] = {}
+    #: The examples of the last preflight.
+    differences: tuple[Difference, ...] = ()
 
 
 read_listing = msgpack.Decoder(Listing).decode
@@ -64,6 +80,12 @@ def with_inputs(listing: Listing, served: dict[str, tuple[Input, ...]], now: int
     return replace(
         listing, inputs={x: listing.inputs[x] for x in retired} | served, retired=retired
     )
+
+
+def without_orphans(listing: Listing) -> Listing:
+    """Drops the examples that are older than every record."""
+    kept = (x for x in listing.differences if any(each.first <= x.at for each in listing.segments))
+    return replace(listing, differences=tuple(kept))
 
 
 def fit(listing: Listing, new: Sequence[Segment], now: int) -> tuple[list[Segment], list[Segment]]:

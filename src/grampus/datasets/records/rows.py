@@ -62,6 +62,14 @@ def read_rows(record: Record, inputs: Sequence[Input]) -> Rows:
     return Rows(asked or answered or [{}], "; ".join(notes))
 
 
+def split_request(record: Record) -> list[Any]:
+    """Returns the rows as the caller has sent them, or [] if the request has none."""
+    try:
+        return list(_read_request(record, inflate(record.request) or b"", ())[0])
+    except UNREADABLE:
+        return []
+
+
 def _describe(body: bytes | None) -> str:
     return "is too large" if body is None else "has no columns"
 

@@ -117,6 +117,9 @@ def _check_update(service: Service) -> Iterator[Problem]:
     if service.gate is not None and service.exclusive:
         text = "needs both versions to run at once, which `exclusive` forbids: remove one of them"
         yield Problem(text, field="update.gates.workflow")
+    if (limit := service.max_disagreement) is not None and not 0 <= limit <= 1:
+        field, found = "update.gates.disagreement", f"{100 * limit:g}%"
+        yield Problem("out of range", None, None, field, found, "0% to 100%")
     if service.update is not None:
         yield from _check_steps(service.update, service.exclusive)
 

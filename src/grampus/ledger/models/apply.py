@@ -82,6 +82,23 @@ def add_version(tx: RunTransaction, command: AddModelVersion) -> tuple[int, bool
     return version, known is None
 
 
+def add_metrics(
+    tx: RunTransaction, at: int, model: str, version: int, metrics: dict[str, float]
+) -> None:
+    """Adds those that the version doesn't have yet, if it has room for them."""
+    where = "WHERE model = ? AND version = ?"
+    stored = tx.db.value(f"SELECT metrics FROM model_version {where}", (model, version))
+    if stored is None:
+        return
+    merged = metrics | _METRICS.decode(stored)
+    if len(merged) <= MAX_METRICS and (encoded := _encode_metrics(merged)) != stored:
+        tx.db.execute(f"UPDATE model_version SET metrics = ? {where}", (encoded, model, version))
+        tx.emit(
+            ModelChanged, at=at, model=model, change="measured", version=version, alias="",
+            by="Grampus",
+        )  # fmt: skip
+
+
 def _check_limits(
     tx: RunTransaction, model: str, metrics: dict[str, float], versions: int
 ) -> Refusal | None:

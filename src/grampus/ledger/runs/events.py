@@ -407,7 +407,7 @@ class ServiceChanged(Event, frozen=True, tag="service.changed", kw_only=True):
     `rejected`. `spread` means that a replica moves to a worker that is available again.
     `retiring` and `recalled` say that a replica gets no more requests, or gets them again. The
     outcomes of requests lead to `errors`, `errors-ended`, `probation-passed` and
-    `probation-failed`."""
+    `probation-failed`. `checked` has the findings of a preflight."""
 
     service: str
     change: str

@@ -273,6 +273,7 @@ def _for_replicas(workflow: Workflow) -> bytes:
     assert workflow.service is not None
     service = replace(workflow.service, scaling=None, concurrency=None, drain=None)
     service = replace(service, checks_answers=True, gate=None, record=None)
+    service = replace(service, compares=True, max_disagreement=None)
     return replace(workflow, service=service).content()
 
 

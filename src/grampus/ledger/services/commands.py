@@ -187,6 +187,21 @@ class MarkEmbeddings(
     embeds: bool
 
 
+class RecordFindings(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-findings"
+):
+    """Adds what the leader has found out about a revision to its history, and its model's score to
+    that version's metrics. Answer: "done", or "stale" if the service has moved on."""
+
+    at: int
+    name: str
+    version: int
+    #: When the preflight began; None for the live revision.
+    since: int | None
+    text: str
+    metrics: tuple[tuple[str, float], ...]
+
+
 class SpreadReplicas(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="spread-replicas"
 ):
@@ -221,6 +236,7 @@ ServiceCommand = (
     | RenewServiceToken
     | ControlUpdate
     | MarkEmbeddings
+    | RecordFindings
     | SpreadReplicas
     | FollowLoad
     | RetireReplica

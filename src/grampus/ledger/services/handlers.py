@@ -12,6 +12,7 @@ from typing import Any
 from grampus.ledger.access.scopes import keep_scope
 from grampus.ledger.apply_versions import (
     ACCESS_VERSION,
+    FINDINGS_VERSION,
     FLOW_VERSION,
     MODEL_VERSION,
     PREFLIGHT_VERSION,
@@ -55,6 +56,7 @@ from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, S
 from grampus.ledger.services import (
     apply,
     errors,
+    findings,
     guards,
     health,
     model_handlers,
@@ -70,6 +72,7 @@ from grampus.ledger.services.commands import (
     EndProbation,
     FollowLoad,
     MarkEmbeddings,
+    RecordFindings,
     RenewServiceToken,
     ReportErrors,
     ReportHealth,
@@ -184,6 +187,7 @@ PREFLIGHTS = Subject(
     replaces={ControlUpdate: control_update},
     wraps=[after(reconcile_changed, MarkEmbeddings)],
 )
+FINDINGS = Subject(FINDINGS_VERSION, commands={RecordFindings: findings.record_findings})
 SCOPES = Subject(
     ACCESS_VERSION,
     wraps=[around(keep_scope, ApplyWorkflow, ApplyWorkflow2, ApplyService, SubmitTrial)],

@@ -27,7 +27,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, pack_definition
 from grampus.ledger.services.apply import start_update
 from grampus.ledger.services.models import find_users, with_version
-from grampus.ledger.services.preflight import is_under_way
+from grampus.ledger.services.preflight import is_held_for_its_answers, is_under_way
 from grampus.ledger.services.probation import find_predecessor
 from grampus.ledger.services.scaling import read_scaling
 from grampus.ledger.services.withdrawn.targets import list_followers
@@ -175,6 +175,9 @@ def _refuse_used(tx: RunTransaction, service: str, action: Serve) -> Refusal:
     previous = find_predecessor(tx, service)
     if previous is None or Definitions.of(tx).serve(service, previous) != action:
         return Refusal("conflict", f"service {service} uses {model}")
+    if is_held_for_its_answers(tx, service):  # `finish` would serve that version.
+        text = f"service {service} keeps {model} while its successor is on probation"
+        return Refusal("conflict", text)
     return Refusal(
         "conflict",
         f"service {service} keeps {model} while its successor is on probation. To end the"

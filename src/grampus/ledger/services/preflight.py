@@ -6,12 +6,13 @@ admits or rejects it (`server/preflight/`). Rollbacks have no preflight.
 
 from __future__ import annotations
 
-from grampus.domain.service import PENDING, WAIVED, finish_command, is_replayed
-from grampus.ledger.apply_versions import PREFLIGHT_VERSION
+from grampus.domain.service import PENDING, WAIVED, confirmation_advice, finish_command, is_replayed
+from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
+from grampus.ledger.services.findings import note_unchecked
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.steps import begin_steps, reject, set_preflight
 from grampus.ledger.subject import Handler
@@ -39,8 +40,11 @@ def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool
     assert after.service is not None
     if switches_at_once(tx, name, live, version):
         _ask_for_confirmation(tx, at, name)
-    elif after.service.gate or (not was_stopped and is_replayed(before, after)):
+        return
+    if after.service.gate or (not was_stopped and is_replayed(before, after)):
         set_preflight(tx, name, PENDING)
+    if not (is_in_preflight(tx, name) and is_replayed(before, after)):
+        note_unchecked(tx, at, name, live, version)
 
 
 def _ask_for_confirmation(tx: RunTransaction, at: int, name: str) -> None:
@@ -79,6 +83,14 @@ def needs_confirmation(tx: RunTransaction, name: str) -> bool:
         "SELECT live, version FROM service WHERE name = ? AND rejected IS NOT NULL", (name,)
     )
     return row is not None and switches_at_once(tx, name, *row)
+
+
+def is_held_for_its_answers(tx: RunTransaction, name: str) -> bool:
+    """Returns True if the newest version was rejected because it differs from the live one."""
+    if tx.version < FINDINGS_VERSION:
+        return False
+    reason = tx.db.value("SELECT rejected FROM service WHERE name = ?", (name,))
+    return confirmation_advice(name) in (reason or "")
 
 
 def mark_embeddings(tx: RunTransaction, command: MarkEmbeddings) -> str:
@@ -120,7 +132,8 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
         return Refusal("conflict", f"the rollout of {name} has no steps: finish or reject it")
     if command.action != "finish":
         return handler(tx, command)
-    if rejected is not None and tx.db.one(_ON_PROBATION, (name,)):
+    is_broken = rejected is not None and not is_held_for_its_answers(tx, name)
+    if is_broken and tx.db.one(_ON_PROBATION, (name,)):
         return handler(tx, command)  # Of its two meanings, ending the probation is the safe one.
     if is_pending or finish_command(name) in (rejected or ""):
         follows = tx.db.value("SELECT follows FROM service WHERE name = ?", (name,))

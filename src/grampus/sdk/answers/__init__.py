@@ -86,7 +86,7 @@ from grampus.sdk.answers.packages import (
 from grampus.sdk.answers.pools import PoolHolder, PoolInfo
 from grampus.sdk.answers.questions import Question
 from grampus.sdk.answers.quotas import QuotaInfo
-from grampus.sdk.answers.records import RecordedRequest, ServiceRecords
+from grampus.sdk.answers.records import Difference, RecordedRequest, ServiceRecords
 from grampus.sdk.answers.reruns import DependentRun, RerunPlan, RerunStep
 from grampus.sdk.answers.resources import (
     GpuInfo,
@@ -176,6 +176,7 @@ __all__ = [
     "Deployment",
     "DeploymentChange",
     "DiagnosedNode",
+    "Difference",
     "ExpiryInfo",
     "ExpiryItem",
     "Explanation",

@@ -26,6 +26,19 @@ class RecordedRequest(Struct, frozen=True, kw_only=True):
     note: str
 
 
+class Difference(Struct, frozen=True, kw_only=True):
+    """A recorded request that two versions answer differently. Long values are cut."""
+
+    id: str
+    input: str
+    live_model: str
+    live_output: str
+    #: The revision that was tried, with its model and its answer.
+    revision: int
+    model: str
+    output: str
+
+
 class ServiceRecords(Struct, frozen=True, kw_only=True):
     """Some records of a service, the newest first, and the totals of all."""
 
@@ -36,3 +49,5 @@ class ServiceRecords(Struct, frozen=True, kw_only=True):
     size: int
     #: How many sampled requests couldn't be stored.
     dropped: int
+    #: Examples from the last preflight.
+    differences: tuple[Difference, ...] = ()

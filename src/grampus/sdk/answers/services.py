@@ -128,6 +128,7 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
         do; None in a list of services.
     `errors`: "" unless its callers get errors, such as "12 of 60 requests failed".
     `probation`: while `live` is on probation, the version that it would be rolled back to; else 0.
+    `preflight`: what the checks of `version` have found; empty in a list of services.
     """
 
     name: str
@@ -158,6 +159,7 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
     errors: str = ""
     probation: int = 0
     scaling: str = ""
+    preflight: tuple[str, ...] = ()
 
     @property
     def is_complete(self) -> bool:

@@ -145,10 +145,17 @@ def make_service(
         drain=done.get("drain"),
         checks_answers=update.get("answers", True),
         gate=update.get("workflow"),
+        compares=update.get("compare", True),
+        max_disagreement=update.get("disagreement"),
         record=_read_recording(reader, done.get("record", False)),
     )
-    if "answers" in update and not (is_model or model):
-        reader.add_problem("update.gates.answers", "is only for a service with a `model`")
+    for gate in ("answers", "compare", "disagreement"):
+        if gate in update and not (is_model or model):
+            reader.add_problem(f"update.gates.{gate}", "is only for a service with a `model`")
+    is_compared = service.checks_answers and service.compares and endpoint.repeat and not exclusive
+    if "disagreement" in update and (is_model or model) and not is_compared:
+        text = "has no effect with `exclusive`, or if `compare`, `answers` or `repeat` is false"
+        reader.add_problem("update.gates.disagreement", text)
     task = Task(
         ENDPOINT_TASK,
         action,

@@ -21,6 +21,11 @@ def percentage(value: Any) -> float | None:
     return None if found is None else round(float(found[1]) / 100, 6)
 
 
+def _share_or_all(value: Any) -> float:
+    share = percentage(value)
+    return 1.0 if share is None else share
+
+
 def multiple(value: Any) -> float | None:
     """Returns 1.5 for `1.5x`. None for `none`."""
     found = _MULTIPLE.match(value) if isinstance(value, str) else None
@@ -40,7 +45,12 @@ _UPDATE: dict[str, Convert] = {
     "surge": integer, "ready_within": duration, **_STEPS, "gates": lambda value: value,
 }  # fmt: skip
 #: These gates also apply to an update without steps.
-_GENERAL_GATES: dict[str, Convert] = {"answers": switch, "workflow": text}
+_GENERAL_GATES: dict[str, Convert] = {
+    "answers": switch,
+    "compare": switch,
+    "disagreement": _share_or_all,
+    "workflow": text,
+}
 _GATES: dict[str, Convert] = {"errors": percentage, "p99": multiple, **_GENERAL_GATES}
 
 

@@ -1,6 +1,7 @@
 """Runs the preflights of services, and finds out which of them serve embeddings.
 
-Only a preflight's end is stored. A new leader replays the requests again, but finds the gate's run.
+Only a preflight's findings and its end are stored. A new leader starts over, unless only the gate's
+run is left.
 """
 
 from __future__ import annotations
@@ -8,10 +9,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from random import Random
 
 from grampus.api.backend import BlobStore
 from grampus.api.datasets.records import StoredRecords
+from grampus.auth.endpoints import service_token
 from grampus.clock import Clock
 from grampus.domain.model import read_manifest
 from grampus.errors import GrampusError, Refused
@@ -19,7 +22,8 @@ from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import CancelRun, Refusal, SubmitRun
 from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
+from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings, RecordFindings
+from grampus.ledger.services.queries.findings import can_record_findings, has_findings
 from grampus.ledger.services.queries.preflights import (
     Preflight,
     find_gate_run,
@@ -29,21 +33,35 @@ from grampus.ledger.services.queries.preflights import (
 )
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
+from grampus.server.preflight.calls import Ask, Calls
 from grampus.server.preflight.gate import follow_gate
+from grampus.server.preflight.holdout.live_scores import LiveScores
 from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_requests
-from grampus.server.preflight.replay import Ask, LiveUnavailable, Replay
+from grampus.server.preflight.replay import Replay
+from grampus.server.preflight.report import Report
 from grampus.server.preflight.rules import Verdict, computes_embeddings, is_due, refuse
+from grampus.server.records.differences import store_differences
 
 log = logging.getLogger("grampus.master")
 
 INTERVAL_S = 0.25
 #: A version is rejected if it couldn't be tried for this long, although it answers health checks.
-#: If the live version is the cause, the preflight continues without it instead.
-MAX_TROUBLE_MS = 120_000
+MAX_TROUBLE_MS, LEAST_TRIES = 120_000, 3
 #: The pause after a manifest couldn't be read, or a gate couldn't start.
 RETRY_S = 5.0
 #: Requests are replayed from so many of the newest segments of records.
 RECENT_SEGMENTS = 8
+
+
+@dataclass
+class _Progress:
+    """What outlasts one try of a preflight."""
+
+    recorded: list[Recorded] = field(default_factory=list)
+    #: True once only its gate is left.
+    has_passed: bool = False
+    #: Findings that have to become a part of the verdict.
+    unrecorded: str = ""
 
 
 class PreflightDriver:
@@ -65,6 +83,7 @@ class PreflightDriver:
         self._key = key
         self._ask = ask
         self._changed, self._models_changed = WakeSignal(), WakeSignal()
+        self._scores = LiveScores(proposer, reads, clock, self._call)
         #: The newest state of each preflight, by its key.
         self._preflights: dict[str, Preflight] = {}
 
@@ -72,15 +91,18 @@ class PreflightDriver:
         if any(isinstance(event, ServiceChanged) for event in events):
             self._changed.set()
             self._models_changed.set()
+            self._scores.changed.set()
 
     def stop(self) -> None:
         self._changed.stop()
         self._models_changed.stop()
+        self._scores.changed.stop()
 
     async def run(self, epoch: int) -> None:
         running: dict[str, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             marking = tasks.create_task(self._mark_embeddings())
+            scoring = tasks.create_task(self._scores.run())
             has_ended = True  # Perhaps under the previous leader.
             while not self._changed.stopped:
                 self._changed.clear()
@@ -97,7 +119,7 @@ class PreflightDriver:
                     await asyncio.sleep(INTERVAL_S)
                 else:
                     await self._changed.wait()
-            for task in (marking, *running.values()):
+            for task in (marking, scoring, *running.values()):
                 task.cancel()
 
     async def _cancel_gates(self) -> bool:
@@ -123,36 +145,39 @@ class PreflightDriver:
 
     async def _find_verdict(self, key: str) -> Verdict:
         verdict: Verdict | None = None
-        trouble_since: int | None = None
-        live_until: int | None = None
-        recorded: list[Recorded] = []
+        progress = _Progress()
+        failed: list[int] = []  # When each of the last tries began.
         while verdict is None:
-            await asyncio.sleep(INTERVAL_S)
+            await asyncio.sleep(INTERVAL_S * min(1 + len(failed), 20))
             preflight, began = self._preflights[key], self._clock.ticks()
-            waits_for_live = live_until is None or began < live_until
             try:
-                verdict = await self._look(preflight, recorded, waits_for_live)
-                trouble_since = None
-            except LiveUnavailable:
-                trouble_since, live_until = None, live_until or began + MAX_TROUBLE_MS
-            except GrampusError as error:
-                trouble_since = began if trouble_since is None else trouble_since
-                if self._clock.ticks() - trouble_since >= MAX_TROUBLE_MS:
-                    verdict = refuse(preflight.service, f"it couldn't be tried: {error}")
-        return verdict
+                verdict = await self._look(preflight, progress)
+                failed.clear()
+            except Exception as error:  # Even a bug of ours must neither admit nor stall it.
+                why = str(error)
+                if not isinstance(error, GrampusError):
+                    log.exception("the preflight of %s has failed", preflight.service)
+                    why = f"{type(error).__name__} in the leader's log"
+                failed.append(began)
+                if len(failed) >= LEAST_TRIES and self._clock.ticks() - failed[0] >= MAX_TROUBLE_MS:
+                    verdict = refuse(preflight.service, f"it couldn't be tried: {why}")
+        return verdict.with_findings(progress.unrecorded)
 
-    async def _look(
-        self, preflight: Preflight, recorded: list[Recorded], waits_for_live: bool
-    ) -> Verdict | None:
+    async def _look(self, preflight: Preflight, progress: _Progress) -> Verdict | None:
         _, state = await self._reads.query_with_retries(find_gate_run, preflight)
-        if not state and not is_due(preflight, self._clock.now()):
+        needs_replay = preflight.is_replayed and not progress.has_passed
+        if state and needs_replay and await self._reads.query_with_retries(has_findings, preflight):
+            progress.has_passed, needs_replay = True, False  # Under the previous leader.
+        if (needs_replay or not state) and not is_due(preflight, self._clock.now()):
             return None
-        if not state and preflight.is_replayed:
-            recorded[:] = recorded or await self._read_recorded(preflight.service)
-            replay = Replay(preflight, self._key(), self._ask, self._read_blob)
-            verdict = await replay.run(recorded, waits_for_live=waits_for_live)
-            if not (verdict.has_passed and preflight.gate):
-                return verdict
+        if needs_replay:
+            progress.recorded = progress.recorded or await self._read_recorded(preflight.service)
+            calls = self._call(preflight.service, preflight.token_number)
+            report = await Replay(preflight, calls).run(progress.recorded)
+            progress.unrecorded = await self._record(preflight, report)
+            if not (report.verdict.has_passed and preflight.gate):
+                return report.verdict
+            progress.has_passed, progress.recorded = True, []
         found = await self._reads.query_with_retries(follow_gate, preflight, self._clock.now())
         if not isinstance(found, SubmitRun):
             return found
@@ -162,9 +187,30 @@ class PreflightDriver:
             raise Refused(answer.reason)
         return None
 
+    def _call(self, service: str, token_number: int) -> Calls:
+        token = service_token(self._key(), service, token_number)
+        return Calls(service, token, self._ask, self._read_blob)
+
+    async def _record(self, preflight: Preflight, report: Report) -> str:
+        """Returns the findings if the ledger can't take them yet, because of an older server."""
+        service, now = preflight.service, self._clock.now()
+        try:
+            await store_differences(
+                self._proposer, self._reads, self._blobs(), now, service, report.examples
+            )
+        except (GrampusError, OSError) as error:
+            log.warning("the examples of the preflight of %s can't be stored: %s", service, error)
+        if not (report.findings and await self._reads.query_with_retries(can_record_findings)):
+            return report.findings
+        version, since = preflight.following.number, preflight.since
+        await self._proposer.propose(
+            RecordFindings(now, service, version, since, report.findings, report.metrics)
+        )
+        return ""
+
     async def _read_recorded(self, service: str) -> list[Recorded]:
         stored = await StoredRecords.open(self._reads, self._blobs(), service, self._clock.now())
-        records = await stored.sample(stored.segments[:RECENT_SEGMENTS], 10 * MAX_REQUESTS)
+        records = await stored.sample(stored.segments[:RECENT_SEGMENTS], 20 * MAX_REQUESTS)
         Random(0).shuffle(records)
         return await asyncio.to_thread(choose_requests, service, records)
 

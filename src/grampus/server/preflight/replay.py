@@ -1,4 +1,4 @@
-"""Sends the same requests to the live version and to the next one, through the leader's gateway."""
+"""Sends the same requests to the live version and to the next one."""
 
 from __future__ import annotations
 
@@ -7,16 +7,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any
 
-import msgspec
-
-from grampus.api.service_calls import ServiceCall, ServiceReply
-from grampus.auth.endpoints import service_token
-from grampus.domain.answer_quality import STRICT_CALLERS
-from grampus.domain.model import read_manifest
-from grampus.domain.service import service_path
+from grampus.api.service_calls import ServiceReply
+from grampus.domain.answer_quality import LABELS, STRICT_CALLERS
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
-from grampus.server.preflight.recorded import Recorded
+from grampus.server.preflight.calls import Calls
+from grampus.server.preflight.holdout.trial import try_holdout
+from grampus.server.preflight.recorded import Answered, Recorded
+from grampus.server.preflight.report import Evidence, Report, weigh
 from grampus.server.preflight.rules import (
     BlankOutputs,
     Verdict,
@@ -27,71 +25,83 @@ from grampus.server.preflight.rules import (
     refuse,
 )
 
-Ask = Callable[[ServiceCall], Awaitable[ServiceReply]]
-ReadBlob = Callable[[str], Awaitable[bytes]]
+Send = Callable[[Revision], Awaitable[ServiceReply]]
 
-TIMEOUT_S = 300.0
-#: The time for one recorded request, and the time after which no further one is sent.
-RECORDED_S, REPLAY_S = 40.0, 30.0
+#: The time for one recorded request.
+RECORDED_S = 40.0
+#: After this time no further one is sent, but a slow machine must not cut the check too short.
+REPLAY_S, LEAST_REPLAYED = 60.0, 30
 #: With fewer recorded requests, the example is tried too.
 ENOUGH_RECORDED = 10
+#: The live version gets so many requests twice, to find out what varies by itself.
+MAX_REPEATED = 30
 #: A replica refuses a larger request.
 _MAX_EXAMPLE_BYTES = 16 << 20
 
 
-class LiveUnavailable(ServerUnreachable):
-    """The live version gave no answer to compare with. That isn't the next version's fault."""
-
-
 class Replay:
-    """Its methods raise GrampusError if the preflight should be tried again."""
+    """One try. Its methods raise GrampusError if the preflight should be tried again."""
 
-    def __init__(self, preflight: Preflight, key: bytes, ask: Ask, read_blob: ReadBlob) -> None:
-        """`key` is the one from which the tokens of services are derived."""
+    def __init__(self, preflight: Preflight, calls: Calls) -> None:
         self._preflight = preflight
-        self._token = service_token(key, preflight.service, preflight.token_number)
-        self._ask = ask
-        self._read_blob = read_blob
+        self._calls = calls
         self._blanks = BlankOutputs()
         self._has_live = preflight.live.answers_since is not None
-        self._waits_for_live = True
+        self._answered: list[Answered] = []
 
-    async def run(
-        self, recorded: Sequence[Recorded] = (), *, waits_for_live: bool = True
-    ) -> Verdict:
-        """Pass the same `recorded` for each try. Unless it `waits_for_live`, it goes on without a
-        live version that doesn't answer."""
-        self._waits_for_live = waits_for_live
+    async def run(self, recorded: Sequence[Recorded] = ()) -> Report:
+        """Pass the same `recorded` for each try."""
+        preflight = self._preflight
         verdict = await self._judge(recorded)
         if verdict.has_passed and self._blanks.are_found:
             reason = "all its answers had empty values, unlike the live version's"
-            return refuse(self._preflight.service, reason)
-        return verdict
+            return Report(refuse(preflight.service, reason))
+        if not (verdict.has_passed and preflight.compares):
+            return Report(verdict)
+        live = preflight.live if self._has_live else None
+        evidence = Evidence(
+            recorded=[each for each in self._answered if each.request is not None],
+            example=[each for each in self._answered if each.request is None],
+            holdout=await try_holdout(self._calls, preflight.following, live),
+            live_labels=await self._read_labels(preflight.live),
+            new_labels=await self._read_labels(preflight.following),
+        )
+        return await asyncio.to_thread(weigh, preflight, verdict, evidence)
 
-    async def _ask_live(
-        self, ask: Callable[[Revision], Awaitable[ServiceReply]]
-    ) -> ServiceReply | None:
-        try:
-            return await ask(self._preflight.live) if self._has_live else None
-        except ServerUnreachable as error:
-            if self._waits_for_live:
-                raise LiveUnavailable(str(error)) from None
-            self._has_live = False
-            return None
+    async def _read_labels(self, revision: Revision) -> list[Any]:
+        return list((await self._calls.describe(revision)).get("parameters", {}).get(LABELS, ()))
+
+    async def _ask_next(self, send: Send) -> ServiceReply:
+        reply = await send(self._preflight.following)
+        return await send(self._preflight.following) if reply.status >= 500 else reply
 
     async def _is_telling(
-        self,
-        reply: ServiceReply,
-        ask: Callable[[Revision], Awaitable[ServiceReply]],
-        without_live: bool,
+        self, reply: ServiceReply, send: Send, without_live: bool, request: Recorded | None = None
     ) -> bool:
         """Returns True if either version handles the request. `reply` is the next one's."""
-        if self._blanks.add(reply):
-            self._blanks.add_live(await self._ask_live(ask))
-        if is_handled(reply):
+        live, may_be_blank = self._preflight.live, self._blanks.add(reply)
+        if is_handled(reply) and not (may_be_blank or self._preflight.compares):
             return True
-        other = await self._ask_live(ask)
-        return without_live if other is None else is_handled(other)
+        other = await send(live) if self._has_live else None
+        if may_be_blank:
+            self._blanks.add_live(other)
+        if not is_handled(reply):
+            return without_live if other is None else is_handled(other)
+        if other is None and request is not None:
+            other = request.answer_of(live.model)
+        if other is not None and is_handled(other) and not other.is_cut:
+            self._answered.append(Answered(request, other.body, reply.body))
+            await self._repeat(self._answered[-1], send)
+        return True
+
+    async def _repeat(self, answered: Answered, send: Send) -> None:
+        if not (self._has_live and self._preflight.compares):
+            return
+        if sum(each.again is not None for each in self._answered) >= MAX_REPEATED:
+            return
+        if await asyncio.to_thread(answered.has_difference):
+            reply = await send(self._preflight.live)
+            answered.again = reply.body if is_handled(reply) and not reply.is_cut else None
 
     async def _judge(self, recorded: Sequence[Recorded]) -> Verdict:
         replies = await self._replay(recorded)
@@ -106,32 +116,34 @@ class Replay:
         return Verdict(True, f"it handled {handled} of {len(replies)} recorded requests")
 
     async def _replay(self, recorded: Sequence[Recorded]) -> list[ServiceReply]:
-        live, following = self._preflight.live, self._preflight.following
         now, replies = asyncio.get_running_loop().time, []
         until = now() + REPLAY_S
         # One request may even crash a replica, or make it hang.
         odd = next((each for each in recorded if each.losses > 1), None)
-        for each in recorded:
-            if each is odd or now() > until:
+        for at, each in enumerate(recorded):
+            is_late = now() > until and at >= LEAST_REPLAYED
+            if each is odd or (not self._preflight.compares if each.is_extra else is_late):
                 continue
-            reply = await self._send(following, each)
-            was_handled = each.version == live.model and reply.status >= 400
-            if await self._is_telling(reply, partial(self._send, each=each), was_handled):
+            send = partial(self._send, each=each)
+            reply = await self._ask_next(send)
+            was_handled = each.record.version == self._preflight.live.model and reply.status >= 400
+            is_telling = await self._is_telling(reply, send, was_handled, each)
+            if is_telling and not (each.is_extra and is_handled(reply)):
                 replies.append(reply)
         return replies
 
     async def _send(self, revision: Revision, each: Recorded) -> ServiceReply:
         try:
-            return await self._call(revision, each.path, each.body, each.headers, RECORDED_S)
+            return await self._calls.send(revision, each.path, each.body, each.headers, RECORDED_S)
         except ServerUnreachable:
-            each.losses += revision is self._preflight.following
+            each.losses += 1
             raise
 
     async def _try_example(self) -> Verdict:
         live, following = self._preflight.live, self._preflight.following
         if live.has_own_program or following.has_own_program:
             return Verdict(True, "it wasn't tried, because its program has its own API")
-        described = await self._describe_live()
+        described = await self._calls.describe(live)
         is_strict = bool(described.get("parameters", {}).get(STRICT_CALLERS))
         if example := await self._read_example():
             bodies, what = [example], f"the example of {live.model}"
@@ -139,52 +151,19 @@ class Replay:
             bodies, what = make_up_requests(described), f"a row with the inputs of {live.model}"
         replies = []
         for body in bodies:
-            reply = await self._infer(following, body, is_strict)
+            send = partial(self._calls.infer, body=body)
+            reply = await self._ask_next(partial(send, is_strict=is_strict))
             # The live version has handled its stored example at its start.
-            ask = partial(self._infer, body=body, is_strict=False)
-            if await self._is_telling(reply, ask, without_live=bool(example)):
+            if await self._is_telling(reply, send, without_live=bool(example)):
                 replies.append(reply)
         if not replies:
             why = "has no working example" if self._has_live else "doesn't answer"
             return Verdict(True, f"it wasn't tried, because {live.model} {why}")
         return judge_example(self._preflight.service, what, replies)
 
-    async def _describe_live(self) -> dict[str, Any]:
-        reply = await self._ask_live(partial(self._call, path="/example", body=None, headers={}))
-        if reply is None or reply.status != 200 or reply.is_cut:
-            return {}
-        return msgspec.json.decode(reply.body, type=dict)
-
     async def _read_example(self) -> bytes:
-        manifest = read_manifest(await self._read_blob(self._preflight.live.manifest))
+        manifest = await self._calls.read_manifest(self._preflight.live)
         for file in manifest.files:
             if file.path == manifest.example and file.size <= _MAX_EXAMPLE_BYTES:
-                return b"".join([await self._read_blob(part) for part in file.parts])
+                return b"".join([await self._calls.read_blob(part) for part in file.parts])
         return b""
-
-    async def _infer(self, revision: Revision, body: bytes, is_strict: bool) -> ServiceReply:
-        version = revision.model.rpartition("@")[2]
-        path = f"/v2/models/{self._preflight.service}/versions/{version}/infer"
-        headers = {} if is_strict else {"Ignore-Unknown-Inputs": "true"}
-        return await self._call(revision, path, body, headers)
-
-    async def _call(
-        self,
-        revision: Revision,
-        path: str,
-        body: bytes | None,
-        headers: dict[str, str],
-        timeout_s: float = TIMEOUT_S,
-    ) -> ServiceReply:
-        headers = headers | {
-            "Authorization": f"Bearer {self._token}",
-            "Grampus-Revision": str(revision.number),
-        }
-        path = service_path(self._preflight.service) + path
-        reply = await self._ask(ServiceCall(path, headers, body, timeout_s))
-        if reply.status == 401 and revision.has_own_program:
-            return reply  # It may want a header of its own, which no record has.
-        if reply.status in (401, 429, 502, 503, 504):
-            # The gateway may not know the replica yet, or its worker has gone.
-            raise ServerUnreachable(f"a request to {revision.model} got status {reply.status}")
-        return reply

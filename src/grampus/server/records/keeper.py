@@ -23,6 +23,7 @@ from grampus.datasets.records.listing import (
     group,
     read_listing,
     with_inputs,
+    without_orphans,
 )
 from grampus.datasets.records.segments import Spooled, join_segments
 from grampus.domain.datasets.records import records_of
@@ -103,9 +104,10 @@ class RecordKeeper:
             dropped=before.dropped + sampled - sum(each.records for each in new),
             taken=before.taken | ({self.server: tuple(map(str, files))} if files else {}),
         )
+        listing = without_orphans(listing)
         if listing == before:
             return []
-        hash, _ = await self.blobs.add(_once(msgpack.encode(listing)))
+        hash, _ = await self.blobs.add(once(msgpack.encode(listing)))
         had = {root, *(each.hash for each in before.segments)} - {""}
         has = {hash, *(each.hash for each in listing.segments)}
         content = Content(hash, None, sum(each.size for each in listing.segments), 1)
@@ -119,10 +121,10 @@ class RecordKeeper:
     async def _store(self, parts: list[Segment], contents: dict[Segment, bytes]) -> Segment:
         if len(parts) == 1:
             if parts[0] in contents:
-                await self.blobs.put(parts[0].hash, _once(contents[parts[0]]))
+                await self.blobs.put(parts[0].hash, once(contents[parts[0]]))
             return parts[0]
         pieces = [contents.get(x) or await read_whole(self.blobs, x.hash) for x in parts]
-        hash, size = await self.blobs.add(_once(await asyncio.to_thread(join_segments, pieces)))
+        hash, size = await self.blobs.add(once(await asyncio.to_thread(join_segments, pieces)))
         first, last = min(each.first for each in parts), max(each.last for each in parts)
         return Segment(hash, size, sum(each.records for each in parts), first, last)
 
@@ -133,5 +135,5 @@ class RecordKeeper:
             await asyncio.sleep(INTERVAL_S)
 
 
-async def _once(data: bytes) -> AsyncIterator[bytes]:
+async def once(data: bytes) -> AsyncIterator[bytes]:
     yield data

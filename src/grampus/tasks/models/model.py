@@ -62,6 +62,11 @@ class Model(ABC):
         return self.signature
 
     @property
+    def labels(self) -> Sequence[str | float]:
+        """A classifier's labels in the order of its probabilities, if it declares them."""
+        return ()
+
+    @property
     def upload_inputs(self) -> Sequence[str]:
         """The inputs that a caller can upload a file for."""
         return sorted(self.file_inputs)

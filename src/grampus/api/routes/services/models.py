@@ -16,6 +16,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 
 from grampus.api.attempt_credentials import find_attempt
 from grampus.api.backend import Backend
+from grampus.api.datasets.records import read_whole
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.lineage_recording import note_version_read, trace_new_versions
 from grampus.api.problems import WRITES, HttpProblem, convert_msgspec_error, responses
@@ -51,6 +52,7 @@ from grampus.api.schemas.services.models import (
 from grampus.domain import model
 from grampus.domain.access.caller import CallerKind
 from grampus.domain.access.visible import Visible
+from grampus.domain.column_types import COLUMNS_PATH, ColumnTypes
 from grampus.domain.model import Manifest, ModelOrigin, ModelReference, manifest_hash
 from grampus.domain.model_warning import find_warning
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -96,6 +98,8 @@ _FIELDS = sorted(
         for name in struct.__struct_fields__
     }
 )
+
+_MAX_COLUMNS_BYTES = 1 << 20
 
 Name = Annotated[
     str, Path(alias="model", description="Name of the model.", max_length=64, examples=["delay"])
@@ -387,7 +391,8 @@ async def get_version(
         raise NotFound(f"model {name} has no {what} {which}")
     content = b"".join([piece async for piece in backend.blobs.open(found.manifest)])
     alias = ModelReference(name, which)
-    warning = find_warning(model.read_manifest(content))
+    manifest = model.read_manifest(content)
+    warning = find_warning(manifest)
     rejected = why and describe_rejection(alias, found.version, why)
     caller = rights.caller
     if not (rejected or caller.is_admin) and caller.kind is CallerKind.TASK:
@@ -397,9 +402,20 @@ async def get_version(
         warning=warning and f"{name}@{found.version} {warning}",
         rejected=rejected,
         **_version_fields(found, view.aliases),
+        columns=await _read_columns(backend, manifest),
         manifest=msgspec.json.decode(content),
     )
     return respond(answer, headers=tag.headers)
+
+
+async def _read_columns(backend: TheBackend, manifest: model.Manifest) -> list[str]:
+    files = (x for x in manifest.files if x.path == COLUMNS_PATH and x.size <= _MAX_COLUMNS_BYTES)
+    content = b"".join([await read_whole(backend.blobs, part) for x in files for part in x.parts])
+    try:
+        found = msgspec.json.decode(content, type=ColumnTypes)
+    except msgspec.DecodeError:
+        return []  # There is no such file, or a replica reports what is wrong with it.
+    return [f"{each.name} ({each.kind})" for each in found.columns]
 
 
 def read_which(text: str) -> int | str:

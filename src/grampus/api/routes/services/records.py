@@ -14,6 +14,7 @@ from grampus.api.problems import responses
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.services.services import Name
 from grampus.api.schemas.services.records import (
+    DifferenceAnswer,
     OutputPoint,
     OutputSeries,
     OutputSeriesList,
@@ -65,6 +66,7 @@ async def list_records(
         stored=sum(each.records for each in listing.segments),
         size=sum(each.size for each in listing.segments),
         dropped=listing.dropped,
+        differences=[DifferenceAnswer.of(each) for each in stored.differences],
     )
 
 

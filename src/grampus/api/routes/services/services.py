@@ -59,6 +59,7 @@ from grampus.ledger.services.commands import (
     ServiceCommand,
     StopService,
 )
+from grampus.ledger.services.queries.findings import read_findings
 from grampus.ledger.services.queries.rollbacks import read_rollback_plan
 from grampus.ledger.services.queries.services import list_services, read_service
 from grampus.ledger.services.queries.story import read_service_story
@@ -127,6 +128,7 @@ async def _detail(
     plan = await state.backend.reads.query(read_rollback_plan, name)
     return ServiceDetailAnswer(
         rollback=None if plan is None else RollbackPlanAnswer(**msgspec.structs.asdict(plan)),
+        preflight=await state.backend.reads.query(read_findings, name),
         **_fields(state, request, view),
         definition={} if workflow is None else definition_fields(workflow.definition, passwords),
     )

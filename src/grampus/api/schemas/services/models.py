@@ -44,6 +44,10 @@ class ModelVersionAnswer(Answer):
 
 class ModelVersionDetailAnswer(ModelVersionAnswer):
     manifest: dict[str, Any] = Field(description="Its files, its signature and what it needs.")
+    columns: list[str] = Field(
+        description="The columns that an example table or `--type` has declared.",
+        examples=[["area (number)"]],
+    )
     rejected: str = Field(
         description="If you asked for an alias whose version a service has rejected or rolled back:"
         " why batch jobs must not use it, and what to do. Otherwise empty."

@@ -21,12 +21,25 @@ class RecordAnswer(Answer):
     note: str = Field(description="Why values are missing, or empty.")
 
 
+class DifferenceAnswer(Answer):
+    """A recorded request that two versions answer differently. Long values are cut."""
+
+    id: str
+    input: str
+    live_model: str = Field(examples=["churn@1"])
+    live_output: str
+    revision: int = Field(description="The revision that was tried.")
+    model: str = Field(examples=["churn@2"])
+    output: str
+
+
 class RecordList(Answer):
     items: list[RecordAnswer] = Field(description="The newest first.")
     sample: float = Field(description="The share of requests that is being recorded, from 0 to 1.")
     stored: int = Field(description="How many requests are stored.")
     size: int = Field(description="Their size in bytes.")
     dropped: int = Field(description="How many sampled requests couldn't be stored.")
+    differences: list[DifferenceAnswer] = Field(description="Examples from the last preflight.")
 
 
 class OutputPoint(Answer):

@@ -46,6 +46,9 @@ class Preflight(Struct, frozen=True):
     is_replayed: bool
     #: The workflow that has to succeed, or "".
     gate: str = ""
+    #: As in `Service`.
+    compares: bool = True
+    max_disagreement: float | None = None
 
     @property
     def key(self) -> str:
@@ -97,14 +100,15 @@ def list_preflights(queries: RunQueries) -> list[Preflight]:
         if before and after and after.service:
             found.append(
                 Preflight(
-                    name, _read_revision(ledger, name, live), _read_revision(ledger, name, version),
+                    name, read_revision(ledger, name, live), read_revision(ledger, name, version),
                     step, since, token_number, is_replayed(before, after), after.service.gate or "",
+                    after.service.compares, after.service.max_disagreement,
                 )
             )  # fmt: skip
     return found
 
 
-def _read_revision(ledger: Definitions, name: str, version: int) -> Revision:
+def read_revision(ledger: Definitions, name: str, version: int) -> Revision:
     workflow = ledger.workflow(name, version)
     return Revision(
         version,

@@ -135,6 +135,8 @@ def _describe_change(queries: RunQueries, change: ServiceChanged) -> str:
         case "step":
             text = f"{revision} gets {change.share} % of requests"
             return with_reason(f"{text}, by {change.by}" if change.by else text, reason)
+        case "checked":
+            return f"{revision}: {reason}"
         case "admitted":
             return with_reason(f"{revision} is admitted", reason)
         case "spread":

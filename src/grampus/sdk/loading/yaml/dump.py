@@ -124,11 +124,15 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
             "size": format_size(record.size),
         }
     elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain", "checks_answers", "gate")
-    update = _changed(service, Service(), (*elsewhere, "record"))
+    update = _changed(service, Service(), (*elsewhere, "record", "compares", "max_disagreement"))
     if service.update is not None:
         update |= write_steps(service.update, _changed(service.update, StepwiseUpdate()))
     if not service.checks_answers:
         update.setdefault("gates", {})["answers"] = False
+    if not service.compares:
+        update.setdefault("gates", {})["compare"] = False
+    if (limit := service.max_disagreement) is not None:
+        update.setdefault("gates", {})["disagreement"] = f"{round(100 * limit, 4):g}%"
     if service.gate is not None:
         update.setdefault("gates", {})["workflow"] = service.gate
     if endpoint.ready_within != Endpoint().ready_within and endpoint.ready_within is not None:

@@ -29,6 +29,7 @@ from grampus.tasks.wrong_input import WrongInput
 
 #: Name of the rows that an estimator takes.
 ROWS = "X"
+_MAX_LABELS = 2_000
 
 
 class SklearnModel(TableModel):
@@ -67,6 +68,13 @@ class SklearnModel(TableModel):
             layout.check()
         elif doubt := layout.doubt():
             print(f"warning: {self._entry} {doubt}", file=sys.stderr)
+
+    @property
+    def labels(self) -> Sequence[str | float]:
+        classes = getattr(self._estimator, "classes_", None)
+        if not isinstance(classes, np.ndarray) or classes.ndim != 1 or len(classes) > _MAX_LABELS:
+            return ()
+        return [x if type(x) in (int, float, bool) else str(x) for x in classes.tolist()]
 
     def columns(self, names: Sequence[str]) -> Mapping[str, Column]:
         return self._columns(tuple(names))

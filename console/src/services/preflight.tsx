@@ -1,0 +1,61 @@
+import { address } from "../api/http"
+import { useMe } from "../api/me"
+import { CALM_MS, useRead } from "../api/queries"
+import { allows } from "../api/rights"
+import type { RecordList, ServiceDetail } from "../api/types"
+import { Table } from "../datasets/parts"
+import { ProblemText } from "../parts/problem_text"
+import { revisionName } from "./present"
+import "./preflight.css"
+
+/** How the newest revision differs from the one before. Only authors may see the examples. */
+export function Preflight({ service }: { service: ServiceDetail }) {
+  const me = useMe()
+  const { name, version, model, preflight, rejected } = service
+  // During an upgrade, the findings are a part of the rejection.
+  const isCompared = [...preflight, rejected].some((text) => text.includes("disagrees with"))
+  if (preflight.length === 0 && !isCompared) return null
+  return (
+    <section className="preflight" aria-label="Preflight">
+      <h2>Preflight of {revisionName(version, model)}</h2>
+      <ul>
+        {preflight.map((text) => (
+          <li key={text} className={text.startsWith("warning") ? "preflight-warning" : undefined}>
+            <Sentence text={text} />
+          </li>
+        ))}
+      </ul>
+      {isCompared && me && allows(me.grants, "author", name) && (
+        <Examples key={version} name={name} revision={version} />
+      )}
+    </section>
+  )
+}
+
+function Sentence({ text }: { text: string }) {
+  const parts = `${text.charAt(0).toUpperCase()}${text.slice(1)}.`.split("`")
+  return <>{parts.map((part, at) => (at % 2 ? <code key={part}>{part}</code> : part))}</>
+}
+
+function Examples({ name, revision }: { name: string; revision: number }) {
+  const path = address(["services", name, "records"], { limit: 1 })
+  const { data, error } = useRead<RecordList>(path, { every: CALM_MS })
+  const examples = data?.differences.filter((each) => each.revision === revision) ?? []
+  const [first] = examples
+  if (!first) return <ProblemText error={error} />
+  return (
+    <Table
+      label="Requests with different answers"
+      head={["Request", "Input", `Before (${first.live_model})`, `After (${first.model})`]}
+    >
+      {examples.map((each) => (
+        <tr key={`${each.id} ${each.input}`}>
+          <td className="id">{each.id}</td>
+          <td className="preflight-value">{each.input}</td>
+          <td className="preflight-value">{each.live_output}</td>
+          <td className="preflight-value">{each.output}</td>
+        </tr>
+      ))}
+    </Table>
+  )
+}

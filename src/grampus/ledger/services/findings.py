@@ -1,0 +1,37 @@
+"""Records what the leader has found out about a revision, or why nobody has checked it."""
+
+from __future__ import annotations
+
+from grampus.domain.service import CHECKED, PENDING, why_unchecked
+from grampus.ledger.apply_versions import FINDINGS_VERSION
+from grampus.ledger.models.apply import add_metrics
+from grampus.ledger.models.rejections import Definitions
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.services.commands import RecordFindings
+from grampus.ledger.services.history import record_change
+from grampus.ledger.services.queries.findings import list_findings
+
+
+def record_findings(tx: RunTransaction, command: RecordFindings) -> str:
+    name, version = command.name, command.version
+    row = tx.db.one(
+        "SELECT iif(rejected IS NULL, version, live), iif(preflight = ?, step_since, NULL)"
+        " FROM service WHERE name = ?",
+        (PENDING, name),
+    )
+    action = Definitions.of(tx).serve(name, version)
+    if action is not None and action.version and command.metrics:
+        add_metrics(tx, command.at, action.model, action.version, dict(command.metrics))
+    if row != (version, command.since):
+        return "stale"
+    if command.text not in list_findings(tx.db, name, version, command.since or 0):
+        record_change(tx, command.at, name, CHECKED, reason=command.text)
+    return "done"
+
+
+def note_unchecked(tx: RunTransaction, at: int, name: str, live: int, version: int) -> None:
+    """Call it when an update begins without a replay."""
+    before, after = (tx.graph(name, each).workflow for each in (live, version))
+    if tx.version >= FINDINGS_VERSION and after.tasks[0].served is not None:
+        why = why_unchecked(before, after) or "the service was stopped"
+        record_change(tx, at, name, CHECKED, reason=f"it wasn't tried, because {why}")

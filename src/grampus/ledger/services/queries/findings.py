@@ -1,0 +1,98 @@
+"""Queries about what preflights have found, and about the versions that still need a score."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec import Struct
+
+from grampus.domain.service import (
+    CHECKED,
+    FINDINGS_SEPARATOR,
+    HOLDOUT_METRIC,
+    PENDING,
+    WAIVED,
+    why_unchecked,
+)
+from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
+from grampus.ledger.models.rejections import Definitions
+from grampus.ledger.runs.events import ServiceChanged
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.preflights import Preflight, Revision, read_revision
+from grampus.storage.sqlite import Database
+
+_DECODER = msgspec.json.Decoder(ServiceChanged)
+
+
+class Unscored(Struct, frozen=True):
+    service: str
+    token_number: int
+    live: Revision
+
+
+def list_findings(db: Database, name: str, version: int, since: int = 0) -> list[str]:
+    """Returns the texts of a revision's last try, oldest first."""
+    found: list[str] = []
+    sql = "SELECT data FROM service_event WHERE service = ? ORDER BY revision DESC"
+    for (data,) in db.query(sql, (name,)):
+        event = _DECODER.decode(data)
+        if event.version != version:
+            continue
+        if event.change == "applied" and (found or event.at == since):
+            break
+        if event.change in (CHECKED, "admitted") and event.reason:
+            found.insert(0, event.reason)
+        elif event.change == "rolled-back":
+            return ["it wasn't tried, because rollbacks are never held back", *found]
+    return found
+
+
+def read_findings(queries: RunQueries, name: str) -> list[str]:
+    """Returns what is known about the newest revision of a model service, as single sentences."""
+    row = queries.has_version(PREFLIGHT_VERSION) and queries.database.one(
+        "SELECT version, first, preflight, step_since FROM service WHERE name = ?", (name,)
+    )
+    if not row:
+        return []
+    version, first, state, since = row
+    workflow = Definitions.of(queries).workflow(name, version)
+    if workflow is None or workflow.tasks[0].served is None:
+        return []
+    found = list_findings(queries.database, name, version, since)
+    # An earlier apply version didn't record this.
+    if not found and version > first and state != PENDING:
+        if why := why_unchecked(workflow, workflow):
+            found.append(f"it wasn't tried, because {why}")
+    if state == WAIVED:
+        found.append("its rollout was finished by hand")
+    return list(dict.fromkeys(each for text in found for each in text.split(FINDINGS_SEPARATOR)))
+
+
+def has_findings(queries: RunQueries, preflight: Preflight) -> bool:
+    version, since = preflight.following.number, preflight.since
+    return bool(list_findings(queries.database, preflight.service, version, since))
+
+
+def can_record_findings(queries: RunQueries) -> bool:
+    return queries.has_version(FINDINGS_VERSION)
+
+
+def list_unscored(queries: RunQueries) -> list[Unscored]:
+    """Returns the live versions without a score. Only the manifest says which have a holdout."""
+    if not queries.has_version(FINDINGS_VERSION):
+        return []
+    ledger, found = Definitions.of(queries), []
+    for name, live, token_number in ledger.db.query(
+        "SELECT name, live, token_number FROM service WHERE live AND NOT stopped ORDER BY name"
+    ):
+        workflow, action = ledger.workflow(name, live), ledger.serve(name, live)
+        if workflow is None or workflow.service is None or action is None:
+            continue
+        service, endpoint = workflow.service, workflow.tasks[0].endpoint
+        if not (service.checks_answers and service.compares and endpoint and endpoint.repeat):
+            continue
+        if ledger.db.value(
+            "SELECT 1 FROM model_version WHERE model = ? AND version = ? AND NOT instr(metrics, ?)",
+            (action.model, action.version, f'"{HOLDOUT_METRIC}'.encode()),
+        ):
+            found.append(Unscored(name, token_number, read_revision(ledger, name, live)))
+    return [each for each in found if each.live.answers_since is not None]

@@ -1,0 +1,1 @@
+"""Compares what two versions answer to the same requests. It does no I/O."""

@@ -1,0 +1,129 @@
+"""Decides whether an output differs by more than retraining explains.
+
+The yardstick is chance: how much the answers to two unrelated requests differ.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from statistics import StatisticsError, correlation, fmean
+from typing import Any
+
+from grampus.domain.cluster.significance import is_above
+from grampus.server.preflight.comparison.findings import Finding, Weight
+from grampus.server.preflight.comparison.values import Value, Values, distance
+
+#: Fewer rows prove no disagreement.
+LEAST_ROWS = 5
+#: So many rows that all change in the same way are no accident.
+CLEAR_ROWS = 8
+ALMOST_ALL = 0.75
+#: The shares of chance at which answers count as unrelated, and at which they get a warning.
+UNRELATED, SUSPICIOUS = 0.8, 0.45
+
+
+def is_almost_all(hits: int, rows: int) -> bool:
+    """Two weak but honest models can disagree on a third of the rows."""
+    return hits >= ALMOST_ALL * rows and is_above(hits, rows, 1 / 3, 0.005)
+
+
+def check_constant(values: Values, *, is_whole_answer: bool) -> Iterator[Finding]:
+    """A rare label can be absent by chance, which is likelier if other outputs still vary."""
+    if values.is_constant and values.exceptions:
+        is_clear = values.exceptions >= (3 if is_whole_answer else CLEAR_ROWS)
+        text = f"{values.name} is constant, unlike in the live version"
+        yield Finding(Weight.FAULT if is_clear else Weight.WARNING, text)
+
+
+def check_label_set(values: Values, known: Collection[Any]) -> Iterator[Finding]:
+    """`known` are labels that the live version has, even if it didn't return them here."""
+    before, after = values.seen, Counter(each for value in values.new.values() for each in value)
+    gained = {x: n for x, n in after.items() if x not in before and x not in known}
+    lost = {x: n for x, n in before.items() if x not in after}
+    is_closed = 5 * len(before) <= len(values.live)
+    is_respelled = {_spelling(x) for x in gained} & {_spelling(x) for x in lost}
+    is_renamed = is_closed and any(
+        lost.get(old[0]) == gained.get(new[0]) == rows >= 3
+        for (old, new), rows in _count_moves(values).items()
+    )
+    if is_respelled or is_renamed:
+        yield Finding(Weight.FAULT, f"{values.name} has different labels")
+    elif is_closed and gained:
+        weight = Weight.FAULT if max(gained.values()) >= CLEAR_ROWS else Weight.WARNING
+        yield Finding(weight, f"{values.name} has a label that the live version didn't return")
+    if is_closed and lost and not values.is_constant and not (is_respelled or is_renamed):
+        weight = Weight.FAULT if max(lost.values()) >= CLEAR_ROWS else Weight.WARNING
+        yield Finding(weight, f"{values.name} lacks a label that the live version returns")
+
+
+def _spelling(label: Any) -> str:
+    return str(label).strip().casefold()
+
+
+def _count_moves(values: Values) -> Counter[tuple[Value, Value]]:
+    return Counter((each, values.new[id]) for id, each in values.live.items())
+
+
+def check_labels(values: Values) -> Iterator[Finding]:
+    rows, moves = len(values.live), _count_moves(values)
+    before, after = Counter(values.live.values()), Counter(values.new.values())
+    if any(len(each) > 1 for each in before):
+        yield from _check_lists(values)
+        return
+    changed = sum(count for (old, new), count in moves.items() if old != new)
+    chance = rows - sum(count * after[label] for label, count in before.items()) / rows
+    text = f"{values.name} differs in {changed} of {rows} rows"
+    moved = {(a, b): n for (a, b), n in moves.items() if a != b and n >= ALMOST_ALL * before[a]}
+    if any(moved.get((b, a), 0) > 1 and n >= LEAST_ROWS for (a, b), n in moved.items()):
+        yield Finding(Weight.FAULT, f"two labels of {values.name} have changed places")
+    elif is_almost_all(changed, rows):
+        yield Finding(Weight.DISAGREEMENT, text)
+    elif changed >= UNRELATED * chance and is_above(changed, rows, 0.3, 0.005):
+        yield Finding(Weight.DISAGREEMENT, f"{text}, about as often as by chance")
+    elif changed >= max(SUSPICIOUS * chance, CLEAR_ROWS) or changed > rows / 2:
+        yield Finding(Weight.WARNING, text)
+
+
+def _check_lists(values: Values) -> Iterator[Finding]:
+    """Two good rankings differ somewhere, but they have items in common."""
+    rows = [(each, values.new[id]) for id, each in values.live.items()]
+    moved = sum(
+        fmean([a != b for a, b in zip(old, new, strict=False)]) >= ALMOST_ALL for old, new in rows
+    )
+    foreign = sum(set(old).isdisjoint(new) for old, new in rows)
+    if is_almost_all(moved, len(rows)):
+        is_clear = len(values.seen) <= 2 or is_almost_all(foreign, len(rows))
+        text = f"most items of {values.name} differ in {moved} of {len(rows)} rows"
+        yield Finding(Weight.DISAGREEMENT if is_clear else Weight.WARNING, text)
+
+
+def check_numbers(values: Values, changed: int, *, is_score: bool) -> Iterator[Finding]:
+    """`changed` is the number of rows that differ by more than the tolerance."""
+    rows = len(values.live)
+    if _is_reversed(values):
+        text = f"{values.name} is high where the live version's is low"
+        yield Finding(Weight.DISAGREEMENT, text)
+        return
+    if values.may_be_ids:
+        yield from _check_lists(values)
+        return
+    gap = fmean([distance(each, values.new[id]) for id, each in values.live.items()]) - values.noise
+    # If all requests are alike, the spread is no yardstick.
+    chance = max(values.spread, (0.05 if rows >= LEAST_ROWS else 1) * values.size)
+    text = f"{values.name} is far from the live version's, and differs in {changed} of {rows} rows"
+    is_aligned = len({len(each) for each in values.live.values()}) == 1
+    if is_aligned and gap >= UNRELATED * chance and is_almost_all(changed, rows):
+        yield Finding(Weight.DISAGREEMENT, text)
+    elif gap >= SUSPICIOUS * chance and changed > (rows / 3 if is_score else 0):
+        yield Finding(Weight.WARNING, text)
+
+
+def _is_reversed(values: Values) -> bool:
+    if values.exceptions < 2 * CLEAR_ROWS:
+        return False
+    live, new = ([each[0] for each in side.values()] for side in (values.live, values.new))
+    try:
+        return correlation(live, new) < -0.7
+    except StatisticsError:  # One of them is constant.
+        return False

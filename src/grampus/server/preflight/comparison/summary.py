@@ -1,0 +1,138 @@
+"""Applies all rules to the answers of two versions, and counts where they disagree."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, NamedTuple
+
+from grampus.server.preflight.comparison.contract import check_contract, check_row_counts, kinds_of
+from grampus.server.preflight.comparison.disagreement import (
+    LEAST_ROWS,
+    check_constant,
+    check_label_set,
+    check_labels,
+    check_numbers,
+)
+from grampus.server.preflight.comparison.findings import Finding, Weight
+from grampus.server.preflight.comparison.outputs import FLOAT, INTEGER, Output, Pair, RowId, line_up
+from grampus.server.preflight.comparison.values import Nature, Values
+
+
+class Comparison(NamedTuple):
+    findings: list[Finding]
+    #: These four leave out the extra requests.
+    requests: int
+    differing_requests: int
+    rows: int
+    differing_rows: int
+    #: A row of each request that is worth looking at, the most telling first.
+    examples: list[RowId]
+
+    def describe(self, live: str, what: str) -> str:
+        text = f"it disagrees with {live} on {self.differing_requests} of {self.requests} {what}"
+        if self.rows > self.requests:
+            text += f" ({self.differing_rows} of {self.rows} rows)"
+        return text
+
+    def check_limit(self, limit: float) -> Iterator[Finding]:
+        """Rows count, because nearly every large batch has one that differs."""
+        setting = f"`disagreement: {100 * limit:g}%`"
+        if self.rows < LEAST_ROWS:
+            yield Finding(Weight.WARNING, f"there are too few requests to apply {setting}")
+        elif self.differing_rows / self.rows > limit:
+            text = f"{self.differing_rows} of {self.rows} rows differ, more than {setting} allows"
+            yield Finding(Weight.FAULT, text)
+
+
+def compare(pairs: Sequence[Pair], known_labels: Collection[Any] = ()) -> Comparison:
+    outputs = line_up(pairs)
+    findings = [*check_row_counts(pairs), *check_contract(outputs)]
+    differing = {RowId(at, 0) for at, each in enumerate(pairs) if each.live.size != each.new.size}
+    for output in outputs.values():
+        differing |= _find_reshaped(output)
+    reworded: set[RowId] = set()
+    filled = [values for each in outputs.values() if (values := _read_values(each))]
+    has_label = any(_is_decision(each) for each in filled)
+    is_constant = all(each.is_constant for each in filled if not each.varies)
+    for values in filled:
+        if len(filled) == 1 or values.nature is Nature.GENERATED or not values.varies:
+            findings += check_constant(values, is_whole_answer=is_constant)
+        is_score = has_label and values.is_probability
+        rows = values.find_differing(is_score=is_score)
+        if why := _why_not_compared(values, is_alone=len(filled) == 1):
+            if rows or values.varies:
+                findings.append(Finding(Weight.NOTE, f"{values.name} {why}, so it doesn't count"))
+            reworded |= rows if values.nature is Nature.GENERATED else set()
+            continue
+        differing |= rows
+        if values.nature is Nature.LABEL:
+            findings += check_label_set(values, known_labels)
+            findings += check_labels(values)
+        else:
+            findings += check_numbers(values, len(rows), is_score=is_score)
+    return _count(pairs, findings, differing, reworded)
+
+
+def _read_values(output: Output) -> Values | None:
+    """Returns None for lists and objects, and for an output whose type has changed."""
+    if kinds_of(output.live.values()).isdisjoint(kinds_of(output.new.values())):
+        return None
+    values = Values(output)
+    return values if values.live else None
+
+
+def _find_reshaped(output: Output) -> set[RowId]:
+    if any(cell.lengths != output.live.get(id, cell).lengths for id, cell in output.again.items()):
+        return set()
+    has_floats = FLOAT in kinds_of(output.live.values()) & kinds_of(output.new.values())
+    alike = {INTEGER, FLOAT} if has_floats else set()
+    return {
+        id
+        for id, cell in output.live.items()
+        if (new := output.new.get(id)) is None
+        or new.lengths != cell.lengths
+        or new.kinds - alike != cell.kinds - alike
+    }
+
+
+def _is_decision(values: Values) -> bool:
+    is_label = values.nature is Nature.LABEL and not values.varies
+    return is_label and (values.exceptions > 0 or _looks_like_a_class(values))
+
+
+def _looks_like_a_class(values: Values) -> bool:
+    """Tells an output that shows only its usual class from a version, a date or a threshold."""
+    found = {*values.seen, *(each for value in values.new.values() for each in value)}
+    return values.output.is_prediction or all(
+        each in (-1, 0, 1) or not any(map(str.isdigit, str(each))) for each in found
+    )
+
+
+def _why_not_compared(values: Values, *, is_alone: bool) -> str:
+    if values.varies:
+        return "varies by itself"
+    if values.nature is Nature.GENERATED:
+        return "differs, but is free text or a file"
+    is_known = len(values.live) >= LEAST_ROWS or values.nature is Nature.LABEL
+    is_fixed = is_known and values.is_constant and not values.exceptions
+    if is_fixed and not is_alone and not _looks_like_a_class(values):
+        return "has changed, but looks like a version or a setting"
+    return ""
+
+
+def _count(
+    pairs: Sequence[Pair], findings: list[Finding], differing: set[RowId], reworded: set[RowId]
+) -> Comparison:
+    sample = [each for each in pairs if not each.is_extra]
+    counted = [id for id in differing if not pairs[id.request].is_extra]
+    examples: dict[int, RowId] = {}
+    for id in (*sorted(differing), *sorted(reworded)):
+        examples.setdefault(id.request, id)
+    return Comparison(
+        findings,
+        requests=len(sample),
+        differing_requests=len({id.request for id in counted}),
+        rows=sum(min(len(each.live.rows), len(each.new.rows)) or 1 for each in sample),
+        differing_rows=len(counted),
+        examples=list(examples.values()),
+    )

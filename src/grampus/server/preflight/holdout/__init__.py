@@ -1,0 +1,1 @@
+"""Scores versions on a holdout. Their replicas predict, so each runs its own code."""

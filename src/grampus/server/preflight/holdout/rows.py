@@ -1,0 +1,167 @@
+"""Reads a sample of a holdout, and writes it as requests. Servers don't have numpy."""
+
+from __future__ import annotations
+
+import ast
+import math
+import re
+import struct
+import zipfile
+import zlib
+from collections import Counter
+from collections.abc import Sequence
+from itertools import product
+from random import Random
+from typing import IO, Any, NamedTuple
+
+import msgspec
+
+#: The limits of the sample.
+MAX_ROWS, MAX_CELLS, MAX_SAMPLE_BYTES = 2_000, 2_000_000, 64 << 20
+#: The limit of the file and of each array in it, and the rows from which the sample is drawn.
+MAX_BYTES, MAX_DRAWN_ROWS = 2 << 30, 200_000
+MAX_CLASSES = 100
+_MAX_HEADER_BYTES = 4096
+_CODES = {
+    "b1": "?", "i1": "b", "i2": "h", "i4": "i", "i8": "q", "u1": "B", "u2": "H", "u4": "I",
+    "u8": "Q", "f2": "e", "f4": "f", "f8": "d",
+}  # fmt: skip
+_DATATYPES = {bool: "BOOL", int: "INT64", float: "FP64", str: "BYTES"}
+_DAMAGED = (
+    zipfile.BadZipFile, zlib.error, struct.error, EOFError, LookupError, SyntaxError, TypeError,
+    ValueError, RuntimeError,
+)  # fmt: skip
+
+
+class Unscorable(Exception):
+    """No version could be scored on this holdout. The text says why."""
+
+
+class Holdout(NamedTuple):
+    #: In random order. Each row is flat, and `shape` is its real shape.
+    x: list[list[Any]]
+    y: list[Any]
+    shape: tuple[int, ...]
+
+
+class _Array:
+    """A file in numpy's format, which is read forwards only."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        length = int.from_bytes(file.read(2 if file.read(8)[6] == 1 else 4), "little")
+        header = ast.literal_eval(file.read(min(length, _MAX_HEADER_BYTES)).decode())
+        found = re.fullmatch(r"([<>|])([biufUS])([1-9]\d*)", str(header["descr"]))
+        if found is None:
+            raise Unscorable("it has values that are neither numbers nor text")
+        self._order, self._kind = found[1].replace("|", "<"), found[2]
+        self._item_bytes = int(found[3]) * (4 if self._kind == "U" else 1)
+        self._is_by_column, self._start = header["fortran_order"], file.tell()
+        self.rows, *self.shape = map(int, header["shape"])
+        if min([self.rows, *self.shape]) < 1:
+            raise Unscorable("it is empty")
+        self.width = math.prod(self.shape)
+        self.row_bytes = self.width * self._item_bytes
+        self.most_rows = min(MAX_CELLS // self.width, MAX_SAMPLE_BYTES // self.row_bytes)
+        if self.rows * self.row_bytes > MAX_BYTES or not self.most_rows:
+            raise Unscorable("it is too large")
+
+    def read(self, rows: Sequence[int]) -> list[list[Any]]:
+        """`rows` are in ascending order."""
+        if not self._is_by_column:
+            return [self._read(row * self.width, self.width) for row in rows]
+        places = product(*map(range, reversed(self.shape)))
+        columns = {
+            place[::-1]: [self._read(at * self.rows + row, 1)[0] for row in rows]
+            for at, place in enumerate(places)
+        }
+        return [list(row) for row in zip(*(columns[x] for x in sorted(columns)), strict=True)]
+
+    def _read(self, first: int, count: int) -> list[Any]:
+        size = self._item_bytes
+        while (gap := self._start + first * size - self._file.tell()) > 0:
+            if not self._file.read(min(gap, 1 << 20)):
+                break
+        data = self._file.read(count * size)
+        if len(data) < count * size:
+            raise EOFError
+        if self._kind not in "US":
+            return list(struct.unpack(f"{self._order}{count}{_CODES[f'{self._kind}{size}']}", data))
+        wide = "utf-32-le" if self._order == "<" else "utf-32-be"
+        texts = (data[at : at + size] for at in range(0, len(data), size))
+        return [each.decode(wide if self._kind == "U" else "utf-8").rstrip("\0") for each in texts]
+
+
+def read_holdout(file: IO[bytes]) -> Holdout:
+    """Returns the same sample each time. Raises Unscorable."""
+    try:
+        with zipfile.ZipFile(file) as npz, npz.open("x.npy") as xs, npz.open("y.npy") as ys:
+            x, y = _Array(xs), _Array(ys)
+            if x.rows != y.rows or y.width != 1:
+                raise Unscorable("`y` must have one value for each row of `x`")
+            drawn = Random(0).sample(range(y.rows), min(y.rows, y.most_rows, MAX_DRAWN_ROWS))
+            read = dict(zip(sorted(drawn), y.read(sorted(drawn)), strict=True))
+            labels = {row: read[row][0] for row in drawn if _is_finite(read[row][0])}
+            chosen = _choose(labels, min(MAX_ROWS, x.most_rows))
+            rows = dict(zip(sorted(chosen), x.read(sorted(chosen)), strict=True))
+    except _DAMAGED:
+        raise Unscorable("it isn't a valid npz file") from None
+    if not chosen:
+        raise Unscorable("`y` has no finite value")
+    return Holdout([rows[at] for at in chosen], [labels[at] for at in chosen], tuple(x.shape))
+
+
+def _is_finite(value: Any) -> bool:
+    return type(value) is not float or math.isfinite(value)
+
+
+def _choose(labels: dict[int, Any], count: int) -> list[int]:
+    """Makes sure that rare classes are in the sample, in up to a tenth of its rows."""
+    classes = len(set(labels.values()))
+    quota = count // 10 // classes if 0 < classes <= MAX_CLASSES else 0
+    taken: Counter[Any] = Counter()
+    first: list[int] = []
+    others: list[int] = []
+    for row, label in labels.items():
+        taken[label] += 1
+        (first if taken[label] <= quota else others).append(row)
+    chosen = (first + others)[:count]
+    Random(0).shuffle(chosen)
+    return chosen
+
+
+def write_request(
+    rows: Sequence[list[Any]], shape: tuple[int, ...], inputs: Sequence[dict[str, Any]]
+) -> bytes:
+    """`inputs` are those of a replica's example: one for all columns, or one for each. Raises
+    Unscorable."""
+    if len(inputs) == 1:
+        columns = [[value for row in rows for value in row]]
+    elif shape == (len(inputs),):
+        columns, shape = [list(each) for each in zip(*rows, strict=True)], ()
+    else:
+        text = f"`x` has {math.prod(shape)} columns, and the model has {len(inputs)} inputs"
+        raise Unscorable(text)
+    tensors = []
+    for each, column in zip(inputs, columns, strict=True):
+        datatype, data = _convert(column, each.get("datatype", ""))
+        is_single = math.prod(shape) == 1 and math.prod(each.get("shape", [0])) == 1
+        own = [len(rows), *(each["shape"][1:] if is_single else shape)]
+        tensors.append({"name": each["name"], "datatype": datatype, "shape": own, "data": data})
+    return msgspec.json.encode({"inputs": tensors})
+
+
+def _convert(values: list[Any], datatype: str) -> tuple[str, list[Any]]:
+    """An array has one type, so a table's integers may be floats in it, and its numbers text."""
+    own = _DATATYPES[type(values[0])]
+    if datatype in ("", "BYTES", own):
+        return own, values
+    try:
+        numbers = [float({"True": 1, "False": 0, "": "nan"}.get(x, x)) for x in values]
+    except ValueError:
+        return own, values
+    if datatype.startswith("FP"):
+        return datatype, numbers
+    if not all(each.is_integer() for each in numbers):
+        return "FP64", numbers
+    return datatype, [bool(each) if datatype == "BOOL" else int(each) for each in numbers]

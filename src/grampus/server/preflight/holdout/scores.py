@@ -1,0 +1,103 @@
+"""Scores predictions row by row, so that a real difference can be told from chance.
+
+The metrics are those of incremental updates (`tasks/models/judging.py`).
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from statistics import fmean
+from typing import Any, NamedTuple
+
+from grampus.server.preflight.comparison.outputs import MAX_NUMBER
+from grampus.server.preflight.holdout.rows import MAX_CLASSES, Unscorable
+
+ACCURACY, R2 = "balanced_accuracy", "r2"
+#: A score is clearly worse if it is this much lower, or half as much with twice the squared error.
+MARGIN = 0.05
+#: It also has to be lower by so many standard errors, which happens once in 200 by chance.
+STANDARD_ERRORS = 2.6
+
+
+class Score(NamedTuple):
+    metric: str
+    #: What each row takes away from the perfect score of 1.
+    losses: list[float]
+    #: The score of the best constant.
+    baseline: float
+
+    @property
+    def value(self) -> float:
+        return 1 - math.fsum(self.losses)
+
+    @property
+    def variance(self) -> float:
+        mean = fmean(self.losses)
+        return sum((each - mean) * (each - mean) for each in self.losses)
+
+
+def is_clearly_worse(one: Score, other: Score, *, on_same_rows: bool = True) -> bool:
+    drop = other.value - one.value
+    has_doubled = one.metric == R2 and 1 - one.value > 2 * (1 - other.value)
+    if one.metric != other.metric or drop <= (MARGIN / 2 if has_doubled else MARGIN):
+        return False
+    if has_doubled and drop > 1:
+        return True  # A few huge errors make the standard error as large as the drop.
+    if on_same_rows:
+        return drop > STANDARD_ERRORS * math.dist(one.losses, other.losses)
+    return drop > STANDARD_ERRORS * math.sqrt(one.variance + other.variance)
+
+
+def choose_output(rows: Sequence[dict[str, Any]], y: Sequence[Any]) -> str:
+    """Returns `predict`, or else the output that fits the labels best. Raises Unscorable."""
+    scores, problem = {}, Unscorable("the model has no outputs")
+    for name in ["predict"] if "predict" in rows[0] else list(rows[0])[:20]:
+        try:
+            scores[name] = score(rows, name, y).value
+        except Unscorable as error:
+            problem = error
+    if not scores:
+        raise problem
+    return max(scores, key=scores.__getitem__)
+
+
+def score(rows: Sequence[dict[str, Any]], output: str, y: Sequence[Any]) -> Score:
+    """Raises Unscorable."""
+    answers = [_unwrap(row.get(output)) for row in rows]
+    if type(y[0]) is str:
+        if not all(type(each) in (str, int, bool) for each in answers):
+            raise Unscorable("`y` has text, and the predictions don't")
+        return _score_classes([str(each) for each in answers], y)
+    are_whole = all(each == int(each) for each in y)
+    if are_whole and all(type(each) is str for each in answers):
+        return _score_classes(answers, [str(each) for each in y])
+    if are_whole and all(type(x) is list and x and all(map(_is_number, x)) for x in answers):
+        return _score_classes([each.index(max(each)) for each in answers], y)
+    if not all(map(_is_number, [*answers, *y])):
+        raise Unscorable("the predictions aren't single numbers, as in `y`")
+    if set(y) <= {0, 1} and all(0 <= each <= 1 for each in answers):
+        return _score_classes([each >= 0.5 for each in answers], y)
+    are_few = len(set(y)) <= max(2, min(MAX_CLASSES, len(y) // 4))
+    if are_whole and are_few and all(each == int(each) for each in answers):
+        return _score_classes(answers, y)
+    mean = fmean(y)
+    spread = sum((each - mean) ** 2 for each in y)
+    if spread < 1 / MAX_NUMBER:
+        raise Unscorable("`y` has only one value")
+    return Score(R2, [(a - b) ** 2 / spread for a, b in zip(answers, y, strict=True)], 0)
+
+
+def _unwrap(value: Any) -> Any:
+    return value[0] if type(value) is list and len(value) == 1 else value
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int | float) and abs(value) < MAX_NUMBER
+
+
+def _score_classes(answers: Sequence[Any], y: Sequence[Any]) -> Score:
+    sizes = Counter(y)
+    losses = [(a != b) / sizes[b] / len(sizes) for a, b in zip(answers, y, strict=True)]
+    return Score(ACCURACY, losses, 1 / len(sizes))

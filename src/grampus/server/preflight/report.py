@@ -1,0 +1,96 @@
+"""Weighs all that a preflight has found, and puts it into words. It does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from grampus.datasets.records.listing import Difference
+from grampus.domain.service import FINDINGS_SEPARATOR, HOLDOUT_METRIC, confirmation_advice
+from grampus.ledger.services.queries.preflights import Preflight
+from grampus.server.preflight.comparison.contract import ENOUGH_ROWS, check_declared_labels
+from grampus.server.preflight.comparison.findings import (
+    Finding,
+    Weight,
+    excuse_disagreement,
+    texts_of,
+)
+from grampus.server.preflight.comparison.summary import compare
+from grampus.server.preflight.holdout.trial import Trial
+from grampus.server.preflight.recorded import Answered
+from grampus.server.preflight.rules import Verdict
+
+MAX_EXAMPLES = 5
+
+
+class Report(NamedTuple):
+    verdict: Verdict
+    findings: str = ""
+    #: The version's score on its own holdout.
+    metrics: tuple[tuple[str, float], ...] = ()
+    examples: tuple[Difference, ...] = ()
+
+
+class Evidence(NamedTuple):
+    recorded: Sequence[Answered]
+    #: The live version's example, or rows that were made up.
+    example: Sequence[Answered]
+    holdout: Trial
+    #: The labels that the models themselves declare, if they do.
+    live_labels: Sequence[Any]
+    new_labels: Sequence[Any]
+
+
+def describe(findings: Sequence[Finding]) -> str:
+    warnings = [f"warning: {text}" for text in texts_of(findings, Weight.WARNING)]
+    return FINDINGS_SEPARATOR.join(texts_of(findings, Weight.NOTE) + warnings)
+
+
+def metrics_of(trial: Trial) -> tuple[tuple[str, float], ...]:
+    if trial.new is None or not trial.is_own:
+        return ()
+    return ((HOLDOUT_METRIC + trial.new.metric, trial.new.value),)
+
+
+def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
+    """`verdict` says that the version handles the requests."""
+    holdout, limit = evidence.holdout, preflight.max_disagreement
+    known = {*evidence.live_labels, *holdout.live_labels}
+    recorded = compare([each.read() for each in evidence.recorded], known)
+    sources = {"recorded requests": recorded, "holdout rows": compare(holdout.pairs, known)}
+    if all(each.rows < ENOUGH_ROWS for each in sources.values()):
+        sources["example requests"] = compare([each.read() for each in evidence.example], known)
+    findings = [
+        Finding(Weight.NOTE, each.describe(preflight.live.model, what))
+        for what, each in sources.items()
+        if each.requests
+    ]
+    findings += check_declared_labels(evidence.live_labels, evidence.new_labels)
+    findings += [each for each in holdout.findings if each.weight is Weight.NOTE]
+    findings += [finding for each in sources.values() for finding in each.findings]
+    findings += holdout.findings
+    largest = max(sources.values(), key=lambda each: each.rows)
+    if largest.rows < ENOUGH_ROWS:
+        findings.append(Finding(Weight.NOTE, _explain_lack(preflight)))
+    if limit is not None:
+        findings += (recorded if recorded.rows >= ENOUGH_ROWS else largest).check_limit(limit)
+    if limit is not None or holdout.is_better:
+        findings = excuse_disagreement(findings)
+    if faults := texts_of(findings, Weight.FAULT) or texts_of(findings, Weight.DISAGREEMENT)[:1]:
+        advice = confirmation_advice(preflight.service)
+        verdict = Verdict(False, f"{FINDINGS_SEPARATOR.join(faults[:3])}. {advice}")
+        findings = [each for each in findings if each.weight is Weight.NOTE]
+    examples = tuple(
+        evidence.recorded[id.request].show(id.row, preflight)
+        for id in recorded.examples[:MAX_EXAMPLES]
+    )
+    return Report(verdict, describe(findings), metrics_of(holdout), examples)
+
+
+def _explain_lack(preflight: Preflight) -> str:
+    if preflight.live.answers_since is None:
+        return f"its answers couldn't be compared, because {preflight.live.model} isn't running"
+    return (
+        f"to judge its values, Grampus needs a holdout or {ENOUGH_ROWS} different recorded requests"
+        " (`record: true`)"
+    )

@@ -1,0 +1,95 @@
+"""What a preflight has found is recorded, and no finding stands in the way of a rollback."""
+
+import pytest
+from msgspec.structs import replace
+
+from grampus.domain.service import confirmation_advice
+from grampus.domain.workflow import StepwiseUpdate
+from grampus.ledger.models.commands import RollBackModelAlias
+from grampus.ledger.models.queries import read_version
+from grampus.ledger.services.commands import RecordFindings, RollBackService, StopService
+from grampus.ledger.services.queries.findings import list_unscored, read_findings
+from grampus.ledger.services.queries.story import read_service_story
+from tests.unit.test_ledger_service_preflight import Book
+
+
+def history(book):
+    return [line.text for line in read_service_story(book.queries, "web", 200)]
+
+
+def roll_out(book, version, action):
+    book.set(version)
+    book.settle()
+    book.do(replace(book.verdict(action), reason=confirmation_advice("web")))
+    book.settle()
+
+
+def test_findings_are_recorded_once_and_belong_to_one_try():
+    book = Book()
+    book.set(2)
+    found = RecordFindings(
+        book.at, "web", 2, book.verdict("").since, "a; b", (("holdout_r2", 0.5),)
+    )
+    assert [book.do(found), book.do(found)] == ["done", "done"]
+    assert history(book).count("revision 2 (m@2): a; b") == 1
+    assert read_version(book.queries, "m", 2).metrics["holdout_r2"] == 0.5
+    book.do(book.verdict("reject"))
+    assert read_findings(book.queries, "web") == ["a", "b"]
+    book.at += 1
+    book.by_hand("retry")
+    assert book.do(found) == "stale"
+    assert read_findings(book.queries, "web") == []
+
+
+def test_a_live_version_is_scored_once():
+    book = Book()
+    assert [each.live.model for each in list_unscored(book.queries)] == ["m@1"]
+    book.do(RecordFindings(book.at, "web", 1, None, "scored", (("holdout_r2", 0.5),)))
+    assert (list_unscored(book.queries), read_findings(book.queries, "web")) == ([], ["scored"])
+    for setting in ("repeat", "compares", "checks_answers"):
+        assert list_unscored(Book(**{setting: False}).queries) == []
+
+
+@pytest.mark.parametrize(
+    ("settings", "why"),
+    [
+        ({"repeat": False}, "has `repeat: false`"),
+        ({"repeat": False, "gate": "evaluate"}, "has `repeat: false`"),
+        ({"checks_answers": False}, "has `answers: false`"),
+        ({}, "was stopped"),
+    ],
+)
+def test_a_version_without_a_replay_gets_a_note(settings, why):
+    book = Book(**settings)
+    if not settings:
+        book.do(StopService(book.at, "web", "ann"))
+    book.set(2)
+    assert f"revision 2 (m@2): it wasn't tried, because the service {why}" in history(book)
+
+
+def test_a_deliberate_change_takes_one_command_even_during_a_probation():
+    book = Book(StepwiseUpdate(steps=(100,)))
+    roll_out(book, 2, "admit")
+    roll_out(book, 3, "reject")
+    assert book.service().probation == 1
+    book.by_hand("finish")
+    assert book.phases()[-1] == {3}
+    book.do(RollBackService(book.at, "web", "ann"))
+    assert book.phases()[-1] == {2}
+    assert "rollbacks are never held back" in read_findings(book.queries, "web")[0]
+
+
+def test_a_rollback_serves_an_earlier_version_that_was_just_held_back():
+    book = Book()
+    roll_out(book, 2, "admit")
+    roll_out(book, 1, "reject")
+    book.do(RollBackModelAlias(book.at, "m", "prod", 1, None, "ann"))
+    assert book.phases()[-1] == {1}
+
+
+def test_turning_the_comparison_off_replaces_no_replica():
+    book = Book()
+    before, book.compares = book.keys("web"), False
+    book.serve(alias="prod")
+    book.settle()
+    assert (book.keys("web"), book.service().live) == (before, 2)
