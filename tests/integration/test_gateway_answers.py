@@ -88,6 +88,18 @@ async def test_a_held_version_gets_only_the_requests_that_name_it():
         assert (await ground.ask(f"{INFER}\nGrampus-Revision: new", b"abc")).status == 400
 
 
+@looped
+async def test_answers_to_callers_who_name_a_version_are_counted_apart():
+    async with gateway() as ground:
+        await roll_out(ground, says("live", *NAN), says("next", *NAN), is_held=True)
+        first, second = (INFER.replace("/infer", f"/versions/{n}/infer") for n in (1, 2))
+        for request in (first, second, f"{first}\nGrampus-Revision: 1"):
+            await ground.ask(request, b"abc")
+        live = counts_of(ground, 1)
+        assert (live.non_finite, live.named) == (0, {0: 0, 1: 0, 2: 1, 3: 0})
+        assert counts_of(ground, 2).named == {}
+
+
 @FORMS
 def test_every_answer_has_the_id_of_its_request(form):
     @looped

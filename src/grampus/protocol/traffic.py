@@ -49,6 +49,10 @@ class VersionTraffic(Struct, frozen=True, array_like=True):
     pinned_failed: Count = 0
     #: How many of `good` and `empty` have each member of `domain.answer_quality.Filled`.
     filled: dict[int, int] = {}
+    #: The answers to callers who name a model's version, by `Quality` and as in `filled`. They can
+    #: raise an alert, but never reject a version.
+    named: dict[int, int] = {}
+    named_filled: dict[int, int] = {}
 
     @property
     def predictions(self) -> int:

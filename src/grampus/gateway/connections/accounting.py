@@ -110,7 +110,12 @@ class Accounting:
         if marks.is_pinned:
             self._is_pinned = True
         self._count(_NOT_FAILED if marks.is_own_fault else status)
-        if tally is None or quality is None or self._is_pinned:
+        if tally is None or quality is None:
+            return
+        if self._is_pinned:
+            # A 404 is for another version, and the requests of preflights aren't traffic.
+            if not (status == 404 or self.request.headers.is_trial or view.is_held):
+                tally.add_named(quality, filled if status < 300 else NO_MARKS.filled)
             return
         if self._doubted is None:
             tally.add_prediction(quality, filled if status < 300 else NO_MARKS.filled)

@@ -45,13 +45,15 @@ class Counts(NamedTuple):
     pinned: int
     pinned_failed: int
     filled: dict[int, int]
+    named: dict[int, int]
+    named_filled: dict[int, int]
 
 
 class Tally:
     __slots__ = (
         "_beginnings", "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "left",
-        "missed", "pinned", "pinned_failed", "predictions", "refused", "repeat_limit", "repeated",
-        "requests", "shapes",
+        "missed", "named", "pinned", "pinned_failed", "predictions", "refused", "repeat_limit",
+        "repeated", "requests", "shapes",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -65,6 +67,8 @@ class Tally:
         self.missed = self.pinned = self.pinned_failed = 0
         #: Predictions by their filled outputs.
         self.shapes: dict[Filled, int] = {}
+        #: Has the predictions for callers who name the version, once there are any.
+        self.named: Tally | None = None
         self.repeat_limit = RepeatLimit()
         #: Time since which no replica of the version answers, in s; None while one does.
         self.gone_since: float | None = None
@@ -93,6 +97,10 @@ class Tally:
         elif len(self.shapes) < MAX_SHAPES:
             self.shapes[filled] = 1
 
+    def add_named(self, quality: Quality, filled: Filled) -> None:
+        self.named = self.named or Tally()
+        self.named.add_prediction(quality, filled)
+
     def add_pinned(self, status: int) -> None:
         """Notes that a request which `add` has counted names a version."""
         if status and not 400 <= status < 500:
@@ -116,11 +124,17 @@ class Tally:
     def read(self, service: str, version: int, waiting: int) -> Counts:
         latency = {bucket: count for bucket, count in enumerate(self._buckets) if count}
         good, empty, non_finite, invalid = self.predictions
-        filled: Counter[int] = Counter()
-        for shape, count in self.shapes.items():
-            filled.update(dict.fromkeys(shape, count))
+        named = self.named
         return Counts(
             service, version, self.requests, self.refused, self.failed, self.repeated, waiting,
             latency, round(self._ms), self.batches, self.batched, self.left, good, empty,
-            non_finite, invalid, self.missed, self.pinned, self.pinned_failed, dict(filled),
+            non_finite, invalid, self.missed, self.pinned, self.pinned_failed, self._count_filled(),
+            dict(enumerate(named.predictions)) if named else {},
+            named._count_filled() if named else {},
         )  # fmt: skip
+
+    def _count_filled(self) -> dict[int, int]:
+        filled: Counter[int] = Counter()
+        for shape, count in self.shapes.items():
+            filled.update(dict.fromkeys(shape, count))
+        return dict(filled)

@@ -10,7 +10,7 @@ import re
 from collections import Counter, deque
 from dataclasses import dataclass, field, replace
 
-from grampus.domain.answer_quality import HAS_CONTENT, LISTED, count_blanks
+from grampus.domain.answer_quality import HAS_CONTENT, LISTED, Quality, count_blanks
 from grampus.domain.cluster.significance import exceeds, is_above
 from grampus.protocol import VersionTraffic
 
@@ -91,10 +91,18 @@ class AnswerWatch:
         self._before: _Answers | None = None
 
     def add(self, now: int, new: VersionTraffic) -> None:
-        if not (new.predictions or new.missed):
+        if not (new.predictions or new.missed or new.named):
             return
-        answers = _Answers(now, new.predictions, new.invalid, new.non_finite, new.empty, new.missed)
-        answers.filled.update(new.filled)
+        named = Counter(new.named)
+        answers = _Answers(
+            now,
+            requests=new.predictions + named.total(),
+            refused=new.invalid + named[Quality.REFUSED],
+            non_finite=new.non_finite + named[Quality.NON_FINITE],
+            empty=new.empty + named[Quality.EMPTY],
+            missed=new.missed,
+            filled=Counter(new.filled) + Counter(new.named_filled),
+        )
         self._totals.setdefault(new.version, _Answers()).add(answers)
         slices = self._slices.setdefault(new.version, deque(maxlen=OLDEST_MS // SLICE_MS))
         if slices and now - slices[-1].began < SLICE_MS:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -25,14 +26,24 @@ SLICE_MS, RECENT_MS = 10_000, 300_000
 SILENT_MS = 60_000
 #: Limit of the versions whose totals are kept.
 MAX_TOTALS = 5_000
+_KEYED = ("latency", "filled", "named", "named_filled")
 _COUNTS = tuple(
     name
     for name in VersionTraffic.__struct_fields__
-    if name not in ("service", "version", "waiting", "latency", "filled")
+    if name not in ("service", "version", "waiting", *_KEYED)
 )
 
 #: By service and version.
 Counts = dict[tuple[str, int], VersionTraffic]
+
+
+class _Step(NamedTuple):
+    key: object
+    since: int
+    counts: Counts
+
+
+_NO_STEP = _Step(None, 0, {})
 
 
 class TrafficCounts:
@@ -41,8 +52,8 @@ class TrafficCounts:
         self._reports: dict[str, tuple[int, Counts]] = {}
         #: The requests in each slice of time, after the beginning of the slice in ms.
         self._slices: deque[tuple[int, Counts]] = deque()
-        #: The requests since `begin_step`, after the step that it was called with, by service.
-        self._steps: dict[str, tuple[object, Counts]] = {}
+        #: The requests since `begin_step`, by service.
+        self._steps: dict[str, _Step] = {}
         self._series = TrafficSeries()
         #: The requests to each version during this leadership. The last one was used last.
         self._totals: Counts = {}
@@ -87,7 +98,7 @@ class TrafficCounts:
             for counts in self._probations.get(each.service, {}).values():
                 _count(counts, new)
             if each.service in self._steps:
-                _count(self._steps[each.service][1], new)
+                _count(self._steps[each.service].counts, new)
 
     def _add_to_total(self, new: VersionTraffic) -> None:
         key = new.service, new.version
@@ -118,11 +129,12 @@ class TrafficCounts:
         while self._slices and now - self._slices[0][0] > RECENT_MS:
             self._slices.popleft()
 
-    def begin_step(self, service: str, step: object) -> None:
+    def begin_step(self, service: str, step: object, now: int = 0) -> int:
         """Starts to count the requests during a step of an update from 0, unless `step` is the same
-        as before."""
-        if self._steps.get(service, (None,))[0] != step:
-            self._steps[service] = step, {}
+        as before. Returns since when they are counted."""
+        if service not in self._steps or self._steps[service].key != step:
+            self._steps[service] = _Step(step, now, {})
+        return self._steps[service].since
 
     def end_steps(self, but: Iterable[str]) -> None:
         """Deletes the counts of steps for all services except `but`, which are still updated."""
@@ -130,7 +142,7 @@ class TrafficCounts:
 
     def in_step(self, service: str, version: int) -> VersionTraffic:
         """Returns the requests to a version since the present step began."""
-        _, counts = self._steps.get(service, (None, {}))
+        counts = self._steps.get(service, _NO_STEP).counts
         return counts.get((service, version), VersionTraffic(service, version))
 
     def of(self, now: int, service: str, span: int = 0) -> ServiceTraffic:
@@ -147,7 +159,7 @@ class TrafficCounts:
                 if key[0] == service and each.waiting:
                     known = recent.get(key, VersionTraffic(*key))
                     recent[key] = replace(known, waiting=known.waiting + each.waiting)
-        _, step = self._steps.get(service, (None, {}))
+        step = self._steps.get(service, _NO_STEP).counts
         return ServiceTraffic(
             RECENT_MS,
             [recent[key] for key in sorted(recent)],
@@ -166,9 +178,9 @@ def _combine(one: VersionTraffic, other: VersionTraffic, sign: int) -> VersionTr
     """Returns the sum, or the difference if `sign` is -1. The number of waiting requests becomes 0,
     because it is no sum over time."""
     counts = {name: getattr(one, name) + sign * getattr(other, name) for name in _COUNTS}
-    latency = _combine_keys(one.latency, other.latency, sign)
-    filled = _combine_keys(one.filled, other.filled, sign)
-    return replace(one, **counts, waiting=0, latency=latency, filled=filled)
+    for name in _KEYED:
+        counts[name] = _combine_keys(getattr(one, name), getattr(other, name), sign)
+    return replace(one, **counts, waiting=0)
 
 
 def _combine_keys(one: dict[int, int], other: dict[int, int], sign: int) -> dict[int, int]:
