@@ -72,6 +72,12 @@ def test_a_probation_adds_up_the_misses_of_all_steps():
     assert judge_probation(replace(probation, compares_answers=False), 0, before, its) is None
 
 
+def test_a_probation_does_not_pass_on_the_requests_that_follow_its_misses():
+    probation = Probation("web", 2, 1, replace(RULES, least=40), compares_answers=True)
+    its = answers(2, good=40, invalid=40, missed=3)
+    assert not judge_probation(probation, 0, answers(1, good=90), its).has_passed
+
+
 def test_simulated_canaries():
     chance = random.Random(1)
     for cases, expected in ((GOOD, True), (BAD, False)):
@@ -101,6 +107,9 @@ class Health:
         ({"non_finite": 60}, "60 of 60 requests got NaN, infinity or null"),
         ({"invalid": 30, "good": 30}, ""),
         ({"invalid": 3}, ""),
+        ({"named": {2: 60}}, "60 of 60 requests got NaN, infinity or null"),
+        ({"named": {3: 60}}, "60 of 60 requests were refused"),
+        ({"named": {0: 50, 2: 10}}, ""),
         ({"empty": 60}, ""),
     ],
 )

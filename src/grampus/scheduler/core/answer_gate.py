@@ -19,6 +19,8 @@ TOLERANCE = 0.01
 #: The limit for `chance` in the comparison of shares, which a rollout makes several times.
 MAX_CHANCE = 0.001
 _LEAST_MISSED = 2
+#: For a step that has run out of time: the chance that is enough, and too few requests to pass.
+_LIKELY, _FEW = 0.1, 10
 
 
 def without_pinned(traffic: VersionTraffic) -> VersionTraffic:
@@ -43,8 +45,12 @@ def find_misses(live: VersionTraffic, following: VersionTraffic, chance: float) 
         return ""
     if not _is_worse_overall(live, following, min(chance, MAX_CHANCE)):
         return ""
+    return _describe_misses(live, following, missed)
+
+
+def _describe_misses(live: VersionTraffic, following: VersionTraffic, missed: int) -> str:
     return (
-        f"it {_name_fault(live, following)} {missed} of {valid} requests"
+        f"it {_name_fault(live, following)} {missed} of {count_valid(following)} requests"
         " that the live version handles"
     )
 
@@ -54,6 +60,23 @@ def is_in_doubt(live: VersionTraffic, following: VersionTraffic) -> bool:
     valid = count_valid(following)
     has_misses = is_above(min(following.missed, valid), valid, TOLERANCE, MAX_CHANCE)
     return has_misses and _is_worse_overall(*_by_same_output(live, following), 0.5)
+
+
+def find_doubt(live: VersionTraffic, following: VersionTraffic, share: float) -> str | None:
+    """Judges a step that has run out of time, whose few requests rarely prove anything. Returns
+    what speaks against the version, "" if the callers may be at fault, or None. `share` is the
+    part of the requests that it should get."""
+    valid, everybody = count_valid(following), live.predictions + following.requests
+    if following.requests < _FEW and is_above(
+        live.predictions, everybody, 1 - share / 2, MAX_CHANCE
+    ):
+        return f"it answered only {following.requests} of {everybody} requests"
+    is_likely_worse = _is_worse_overall(*_by_same_output(live, following), _LIKELY)
+    missed = min(following.missed, valid)
+    if is_above(missed, valid, TOLERANCE, _LIKELY):
+        return _describe_misses(live, following, missed) if is_likely_worse else ""
+    # The live version's answers to these may still be on their way.
+    return "" if is_likely_worse and following.invalid + following.non_finite > missed else None
 
 
 def _by_same_output(

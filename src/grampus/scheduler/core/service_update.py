@@ -22,7 +22,13 @@ from grampus.domain.workflow import StepwiseUpdate
 from grampus.ledger.services.commands import ControlUpdate, EndProbation
 from grampus.ledger.services.queries.views import Probation, UpdateInStep
 from grampus.protocol import VersionTraffic
-from grampus.scheduler.core.answer_gate import count_valid, find_misses, is_in_doubt, without_pinned
+from grampus.scheduler.core.answer_gate import (
+    count_valid,
+    find_doubt,
+    find_misses,
+    is_in_doubt,
+    without_pinned,
+)
 from grampus.scheduler.core.traffic import TrafficCounts
 
 #: Maximum probability that a version is rejected by chance: at each check, of which there is one
@@ -32,8 +38,11 @@ EARLY_CHANCE, FINAL_CHANCE = 0.0001, 0.05
 MIN_ANSWERS = 100
 #: Minimum number of failed requests for a rejection, because one failure alone proves nothing.
 MIN_FAILED = 2
-#: While a version's answers are in doubt, its step lasts for up to this many times `least`.
+#: While a version's answers are in doubt, its step lasts for up to this many times `least`, and
+#: its time limit is so many times as long.
 DOUBT_TIMES = 3
+#: A new or stalled leader counts for this long before it ends a step that has run out of time.
+LEAST_WATCHED_MS = 30_000
 
 
 def decide_all(
@@ -45,20 +54,26 @@ def decide_all(
     commands = []
     for update in updates:
         name = update.service
+        counted_since = 0
         if update.began is not None:
-            counts.begin_step(name, (update.version, update.step, update.began))
+            step = update.version, update.step, update.began
+            counted_since = counts.begin_step(name, step, now)
         live, following = counts.in_step(name, update.live), counts.in_step(name, update.version)
-        command = decide(update, now, live, following)
+        command = decide(update, now, live, following, counted_since)
         if command is not None and (clock_trusted or command.action == "reject"):
             commands.append(command)
     return commands
 
 
 def decide(
-    update: UpdateInStep, now: int, live: VersionTraffic, following: VersionTraffic
+    update: UpdateInStep,
+    now: int,
+    live: VersionTraffic,
+    following: VersionTraffic,
+    counted_since: int = 0,
 ) -> ControlUpdate | None:
     """Returns the command that ends the present step, or None. `live` and `following` have the
-    requests of both versions since the step began."""
+    requests of both versions since the step began, or since this leader began to count them."""
 
     def command(action: str, reason: str) -> ControlUpdate:
         return ControlUpdate(
@@ -77,7 +92,9 @@ def decide(
     if update.began is None or update.step == len(update.rules.steps):
         return None
     elapsed, each = now - update.began, update.rules.each
-    is_overdue = elapsed >= MAX_STEP_TIMES * each
+    watched = now - max(update.began, counted_since)
+    limit = MAX_STEP_TIMES * each
+    is_overdue = elapsed >= limit and watched >= min(limit, LEAST_WATCHED_MS)
     counted = following.requests
     if update.compares_answers and following.predictions:
         counted = count_valid(following) + following.failed
@@ -91,6 +108,12 @@ def decide(
         may_wait = counted < DOUBT_TIMES * update.rules.least and not is_overdue
         if may_wait and is_in_doubt(live, following):
             return None
+        if is_overdue and not update.paused and counted < DOUBT_TIMES * update.rules.least:
+            doubt = find_doubt(live, following, update.rules.steps[update.step - 1] / 100)
+            if doubt is not None and watched < DOUBT_TIMES * limit:
+                return None
+            if doubt:
+                return command("reject", f"its step ran out of time, and {doubt}{advice}")
     if _fails_more(update, live, following, FINAL_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.rules.errors is not None and _has_only_failed(live, following):
@@ -131,12 +154,12 @@ def judge_probation(
     has_enough = answered >= rules.least
     reason = describe_errors(before, its, "before")
     has_failed = False
+    chance = FINAL_CHANCE if has_enough else EARLY_CHANCE
     if rules.errors is not None and its.failed >= MIN_FAILED:
         # A predecessor without requests counts as failing 5 % of them.
         allowed = rules.errors + (before.failed + 1) / (_count_telling(before) + 20)
-        chance = FINAL_CHANCE if has_enough else EARLY_CHANCE
         has_failed = is_above(its.failed, answered, allowed, chance)
-    if probation.compares_answers and (why := find_misses(before, its, EARLY_CHANCE)):
+    if probation.compares_answers and (why := find_misses(before, its, chance)):
         has_failed, reason = True, why
     # The latency of a service that sleeps depends on how often it had to wake up.
     if not has_failed and has_enough and not probation.sleeps and _is_slower(rules, before, its):
