@@ -3,13 +3,19 @@
 import pytest
 from msgspec.structs import replace
 
+from grampus.api.datasets.records import StoredRecords
+from grampus.cli.definitions import load_all
+from grampus.datasets.records.listing import Difference, Listing, Segment, without_orphans
+from grampus.domain.required_version import required_apply_version
 from grampus.domain.service import confirmation_advice
-from grampus.domain.workflow import StepwiseUpdate
+from grampus.domain.workflow import Service, StepwiseUpdate
+from grampus.errors import InvalidInput
 from grampus.ledger.models.commands import RollBackModelAlias
 from grampus.ledger.models.queries import read_version
 from grampus.ledger.services.commands import RecordFindings, RollBackService, StopService
 from grampus.ledger.services.queries.findings import list_unscored, read_findings
 from grampus.ledger.services.queries.story import read_service_story
+from grampus.sdk.loading.load import to_yaml
 from tests.unit.test_ledger_service_preflight import Book
 
 
@@ -93,3 +99,44 @@ def test_turning_the_comparison_off_replaces_no_replica():
     book.serve(alias="prod")
     book.settle()
     assert (book.keys("web"), book.service().live) == (before, 2)
+
+
+def test_examples_expire_with_their_records():
+    examples = tuple(Difference(at, "id", "x", "m@1", "a", 2, "m@2", "b") for at in (5, 10, 20))
+    listing = without_orphans(Listing(100, 0, (Segment("", 1, 1, 10, 20),), differences=examples))
+    assert listing.differences == examples[1:]
+    assert StoredRecords(None, listing, now=110).differences == [examples[2]]
+
+
+def load(folder, gates, program="model: m@prod"):
+    (folder / "web.yaml").write_text(f"service: web\n{program}\nupdate: {{gates: {{{gates}}}}}\n")
+    return load_all([str(folder / "web.yaml")])[0].workflow
+
+
+@pytest.mark.parametrize(
+    ("gates", "expected"),
+    [
+        ("compare: false", Service(compares=False)),
+        ("disagreement: 12.5%", Service(max_disagreement=0.125)),
+        ("disagreement: 0%", Service(max_disagreement=0)),
+    ],
+)
+def test_each_gate_is_one_line(tmp_path, gates, expected):
+    workflow = load(tmp_path, gates)
+    assert workflow.service == expected
+    assert gates in to_yaml(workflow)
+    assert required_apply_version(workflow) == 12
+
+
+@pytest.mark.parametrize(
+    ("gates", "program"),
+    [
+        ("compare: false", "shell: x"),
+        ("disagreement: 101%", "model: m"),
+        ("disagreement: 1%, answers: false", "model: m"),
+        ("disagreement: 1%", "model: m\nrepeat: false"),
+    ],
+)
+def test_a_gate_without_effect_is_refused(tmp_path, gates, program):
+    with pytest.raises(InvalidInput, match=r"update\.gates"):
+        load(tmp_path, gates, program)

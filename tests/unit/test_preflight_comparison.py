@@ -87,6 +87,8 @@ BROKEN = {
     "constant label": (label, lambda x: label(0 * x), "is constant"),
     "constant number": (price, lambda x: price(0 * x), "is constant"),
     "constant text": (lambda x: essay(noise(x)[:, None]), lambda x: essay(x - x), "is constant"),
+    "almost constant": (price, lambda x: price(x / 20), "is almost constant"),
+    "blanks": (essay, lambda x: np.where(x[:, 1] > 0, "", essay(x)), "is null or empty in"),
     "cents": (price, lambda x: 100 * price(x), "is far from"),
     "noisy cents": (lambda x: price(x) + noise(x), lambda x: 100 * price(x), "is far from"),
     "wrong column": (price, lambda x: price(x[:, 1:]), "is far from"),
@@ -138,6 +140,8 @@ def test_an_honest_version_passes_without_a_warning(case, records):
     ("live", "new"),
     [
         (price, lambda x: price(x) + 32),
+        (price, lambda x: price(x) * (x[:, 1] < 1.3)),
+        (essay, lambda x: essay(x, "")),
         (label, lambda x: label(x, cuts=(0.8,))),
         (ranking, lambda x: ranking(x, step=-1)),
         (label, lambda x: label(x, ("stays", "leaves", "?"), (0, 1.7))),
@@ -187,6 +191,14 @@ def test_a_rare_label_is_found_among_the_other_records():
 def test_the_contract_needs_no_records(case):
     report = run_preflight(*map(Version, BROKEN[case][:2]), FEW, records=False)
     assert not report.verdict.has_passed
+
+
+def test_a_second_output_changes_what_invocations_returns():
+    versions = Version(label), Version(churn)
+    assert "only if a model has several outputs" in run_preflight(*versions, FEW).verdict.reason
+    report = run_preflight(*versions, FEW, records=False)
+    assert report.verdict.has_passed
+    assert "warning: it has a second output" in report.findings
 
 
 def test_declared_labels_need_no_sample():

@@ -8,7 +8,11 @@ from typing import Any, NamedTuple
 from grampus.datasets.records.listing import Difference
 from grampus.domain.service import FINDINGS_SEPARATOR, HOLDOUT_METRIC, confirmation_advice
 from grampus.ledger.services.queries.preflights import Preflight
-from grampus.server.preflight.comparison.contract import ENOUGH_ROWS, check_declared_labels
+from grampus.server.preflight.comparison.contract import (
+    ENOUGH_ROWS,
+    check_declared_labels,
+    check_second_output,
+)
 from grampus.server.preflight.comparison.findings import (
     Finding,
     Weight,
@@ -56,10 +60,15 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     """`verdict` says that the version handles the requests."""
     holdout, limit = evidence.holdout, preflight.max_disagreement
     known = {*evidence.live_labels, *holdout.live_labels}
-    recorded = compare([each.read() for each in evidence.recorded], known)
-    sources = {"recorded requests": recorded, "holdout rows": compare(holdout.pairs, known)}
+    replayed = [each.read() for each in evidence.recorded]
+    example = [each.read() for each in evidence.example]
+    recorded = compare(replayed, known, holdout.pairs)
+    sources = {
+        "recorded requests": recorded,
+        "holdout rows": compare(holdout.pairs, known, replayed),
+    }
     if all(each.rows < ENOUGH_ROWS for each in sources.values()):
-        sources["example requests"] = compare([each.read() for each in evidence.example], known)
+        sources["example requests"] = compare(example, known)
     findings = [
         Finding(Weight.NOTE, each.describe(preflight.live.model, what))
         for what, each in sources.items()
@@ -69,6 +78,8 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     findings += [each for each in holdout.findings if each.weight is Weight.NOTE]
     findings += [finding for each in sources.values() for finding in each.findings]
     findings += holdout.findings
+    if not replayed:
+        findings += check_second_output(holdout.pairs or example)
     largest = max(sources.values(), key=lambda each: each.rows)
     if largest.rows < ENOUGH_ROWS:
         findings.append(Finding(Weight.NOTE, _explain_lack(preflight)))

@@ -29,6 +29,7 @@ def check_contract(outputs: Mapping[Place, Output]) -> Iterator[Finding]:
         if place and place[-1] != ITEMS:
             yield from _check_presence(output, outputs[place[:-1]])
         yield from _check_type(output)
+        yield from _check_blanks(output)
         yield from _check_length(output, outputs.get((*place, ITEMS)))
 
 
@@ -38,6 +39,17 @@ def check_row_counts(pairs: Sequence[Pair]) -> Iterator[Finding]:
     if is_fixed or all(0 < each.asked == each.live.size for each in pairs):
         if changed := sum(each.new.size != each.live.size for each in pairs):
             yield Finding(_weigh(changed, len(pairs)), "it returns a different number of rows")
+
+
+def check_second_output(pairs: Sequence[Pair]) -> Iterator[Finding]:
+    """Takes answers in the V2 format, where a second output does no harm."""
+    for pair in pairs[:1]:
+        live, new = (
+            {place[0] for row in x.rows for place in row if place} for x in (pair.live, pair.new)
+        )
+        if len(live) == 1 < len(new):
+            text = "it has a second output, so /invocations now returns an object for each row"
+            yield Finding(Weight.WARNING, text)
 
 
 def check_declared_labels(live: Sequence[Any], new: Sequence[Any]) -> Iterator[Finding]:
@@ -86,6 +98,17 @@ def _check_type(output: Output) -> Iterator[Finding]:
         text += " (/invocations returns objects only if a model has several outputs)"
     changed = sum(bool(cell.kinds & added) for cell in output.new.values())
     yield Finding(_weigh(changed, len(output.new)), text)
+
+
+def _check_blanks(output: Output) -> Iterator[Finding]:
+    blanks, rows = sum(map(_is_blank, output.new.values())), len(output.new)
+    if blanks > RARE * rows and not any(map(_is_blank, output.live.values())):
+        text = f"{output.name} is null or empty in {blanks} of {rows} rows, unlike before"
+        yield Finding(Weight.FAULT if blanks >= ENOUGH_ROWS else Weight.WARNING, text)
+
+
+def _is_blank(cell: Cell) -> bool:
+    return not cell.kinds or cell.values == [""]
 
 
 def _check_length(output: Output, items: Output | None) -> Iterator[Finding]:

@@ -12,7 +12,7 @@ from typing import Any
 
 from grampus.domain.cluster.significance import is_above
 from grampus.server.preflight.comparison.findings import Finding, Weight
-from grampus.server.preflight.comparison.values import Value, Values, distance
+from grampus.server.preflight.comparison.values import Value, Values, distance, find_spread
 
 #: Fewer rows prove no disagreement.
 LEAST_ROWS = 5
@@ -20,7 +20,7 @@ LEAST_ROWS = 5
 CLEAR_ROWS = 8
 ALMOST_ALL = 0.75
 #: The shares of chance at which answers count as unrelated, and at which they get a warning.
-UNRELATED, SUSPICIOUS = 0.8, 0.45
+UNRELATED, SUSPICIOUS = 0.8, 0.65
 
 
 def is_almost_all(hits: int, rows: int) -> bool:
@@ -81,7 +81,7 @@ def check_labels(values: Values) -> Iterator[Finding]:
         yield Finding(Weight.DISAGREEMENT, text)
     elif changed >= UNRELATED * chance and is_above(changed, rows, 0.3, 0.005):
         yield Finding(Weight.DISAGREEMENT, f"{text}, about as often as by chance")
-    elif changed >= max(SUSPICIOUS * chance, CLEAR_ROWS) or changed > rows / 2:
+    elif changed > rows / 2 or changed >= max(min(rows / 5, 0.9 * chance), CLEAR_ROWS):
         yield Finding(Weight.WARNING, text)
 
 
@@ -108,14 +108,35 @@ def check_numbers(values: Values, changed: int, *, is_score: bool) -> Iterator[F
     if values.may_be_ids:
         yield from _check_lists(values)
         return
-    gap = fmean([distance(each, values.new[id]) for id, each in values.live.items()]) - values.noise
+    gaps = [distance(each, values.new[id]) - values.noise for id, each in values.live.items()]
+    gap = fmean(gaps)
     # If all requests are alike, the spread is no yardstick.
     chance = max(values.spread, (0.05 if rows >= LEAST_ROWS else 1) * values.size)
     text = f"{values.name} is far from the live version's, and differs in {changed} of {rows} rows"
     is_aligned = len({len(each) for each in values.live.values()}) == 1
+    is_shifted = changed >= max(0.97 * rows, CLEAR_ROWS) and gap >= chance / 3
+    outliers = sum(each > 2.5 * chance for each in gaps)
     if is_aligned and gap >= UNRELATED * chance and is_almost_all(changed, rows):
         yield Finding(Weight.DISAGREEMENT, text)
-    elif gap >= SUSPICIOUS * chance and changed > (rows / 3 if is_score else 0):
+    elif is_score and changed <= rows / 3:
+        return
+    elif changed >= CLEAR_ROWS and find_spread(values.new) < values.spread / 10:
+        yield Finding(Weight.DISAGREEMENT, f"{values.name} is almost constant")
+    elif is_shifted or (changed and gap >= SUSPICIOUS * chance):
+        yield Finding(Weight.WARNING, text)
+    elif outliers >= max(rows / 20, 3):
+        text = f"{values.name} is very far from the live version's in {outliers} of {rows} rows"
+        yield Finding(Weight.WARNING, text)
+
+
+def check_generated(values: Values) -> Iterator[Finding]:
+    """Only a person can judge the wording, but text that is cut off or runs on is easy to see."""
+    before, after = (
+        fmean(len(str(each)) for value in side.values() for each in value)
+        for side in (values.live, values.new)
+    )
+    if len(values.live) >= CLEAR_ROWS and not before / 3 <= after <= 3 * before:
+        text = f"{values.name} has {after:.0f} characters on average, instead of {before:.0f}"
         yield Finding(Weight.WARNING, text)
 
 

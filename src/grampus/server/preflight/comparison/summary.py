@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from grampus.server.preflight.comparison.contract import check_contract, check_row_counts, kinds_of
 from grampus.server.preflight.comparison.disagreement import (
     LEAST_ROWS,
     check_constant,
+    check_generated,
     check_label_set,
     check_labels,
     check_numbers,
@@ -44,7 +46,10 @@ class Comparison(NamedTuple):
             yield Finding(Weight.FAULT, text)
 
 
-def compare(pairs: Sequence[Pair], known_labels: Collection[Any] = ()) -> Comparison:
+def compare(
+    pairs: Sequence[Pair], known_labels: Collection[Any] = (), others: Sequence[Pair] = ()
+) -> Comparison:
+    """`others` are answers from another source, which may show that a version isn't constant."""
     outputs = line_up(pairs)
     findings = [*check_row_counts(pairs), *check_contract(outputs)]
     differing = {RowId(at, 0) for at, each in enumerate(pairs) if each.live.size != each.new.size}
@@ -54,6 +59,8 @@ def compare(pairs: Sequence[Pair], known_labels: Collection[Any] = ()) -> Compar
     filled = [values for each in outputs.values() if (values := _read_values(each))]
     has_label = any(_is_decision(each) for each in filled)
     is_constant = all(each.is_constant for each in filled if not each.varies)
+    other_rows = (row for each in others for row in each.new.rows)
+    is_constant &= all(one == other for one, other in pairwise(other_rows))
     for values in filled:
         if len(filled) == 1 or values.nature is Nature.GENERATED or not values.varies:
             findings += check_constant(values, is_whole_answer=is_constant)
@@ -62,7 +69,9 @@ def compare(pairs: Sequence[Pair], known_labels: Collection[Any] = ()) -> Compar
         if why := _why_not_compared(values, is_alone=len(filled) == 1):
             if rows or values.varies:
                 findings.append(Finding(Weight.NOTE, f"{values.name} {why}, so it doesn't count"))
-            reworded |= rows if values.nature is Nature.GENERATED else set()
+            if values.nature is Nature.GENERATED:
+                findings += check_generated(values)
+                reworded |= rows
             continue
         differing |= rows
         if values.nature is Nature.LABEL:

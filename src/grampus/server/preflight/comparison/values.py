@@ -32,6 +32,13 @@ def distance(one: Value, other: Value) -> float:
     return fmean([abs(a - b) for a, b in zip(one, other, strict=False)])
 
 
+def find_spread(values: Mapping[RowId, Value]) -> float:
+    """Returns the mean distance between the numbers of two unrelated rows."""
+    rows = list(values.values())
+    Random(0).shuffle(rows)
+    return fmean(map(distance, rows, rows[1:] + rows[:1]))
+
+
 def _read(cells: Mapping[RowId, Cell]) -> dict[RowId, Value]:
     return {id: tuple(cell.values) for id, cell in cells.items() if cell.values}
 
@@ -67,10 +74,7 @@ class Values:
 
     @cached_property
     def spread(self) -> float:
-        """The mean distance between the live version's numbers for two unrelated rows."""
-        rows = list(self.live.values())
-        Random(0).shuffle(rows)
-        return fmean(map(distance, rows, rows[1:] + rows[:1]))
+        return find_spread(self.live)
 
     @cached_property
     def size(self) -> float:

@@ -83,7 +83,7 @@ async def try_holdout(calls: Calls, new: Revision, live: Revision | None) -> Tri
     if trial.is_worse:
         text = f"it is clearly worse on the holdout, where its {scores}"
         trial.findings.append(Finding(Weight.FAULT, text))
-    elif trial.new.metric == trial.live.metric and trial.new.value < trial.live.value - MARGIN:
+    elif trial.new.metric == trial.live.metric and trial.new.value < trial.live.value - 2 * MARGIN:
         text = f"its {scores}, but the holdout is too small to rule out chance"
         trial.findings.append(Finding(Weight.WARNING, text))
     return trial
