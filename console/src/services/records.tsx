@@ -120,24 +120,28 @@ function Outputs({ name }: { name: string }) {
   })
   const times = shown.flatMap(({ samples }) => samples.map(({ end }) => end))
   return (
-<>
-{versions.length > LOOKS.length && <p className="quiet">The charts show the {LOOKS.length} most recent of {versions.length} versions.</p>}
-    <div className="charts-row">
-      <ProblemText error={error} />
-      {[...new Set(shown.map(({ output }) => output))].map((output) => (
-        <Chart
-          key={output}
-          title={output}
-          series={shown.filter((each) => each.output === output)}
-          format={(value) => String(Number(value.toPrecision(3)))}
-          least={0.001}
-          from={Math.min(...times)}
-          to={Math.max(...times)}
-          pointed={pointed}
-          onPoint={setPointed}
-        />
-      ))}
-    </div>
-</>
+    <>
+      {versions.length > LOOKS.length && (
+        <p className="quiet">
+          The charts show the {LOOKS.length} most recent of {versions.length} versions.
+        </p>
+      )}
+      <div className="charts-row">
+        <ProblemText error={error} />
+        {[...new Set(shown.map(({ output }) => output))].map((output) => (
+          <Chart
+            key={output}
+            title={output}
+            series={shown.filter((each) => each.output === output)}
+            format={(value) => String(Number(value.toPrecision(3)))}
+            least={0.001}
+            from={Math.min(...times)}
+            to={Math.max(...times)}
+            pointed={pointed}
+            onPoint={setPointed}
+          />
+        ))}
+      </div>
+    </>
   )
 }

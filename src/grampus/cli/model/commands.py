@@ -108,7 +108,7 @@ def add(
     holdout: Annotated[
         Path | None,
         typer.Option(
-            metavar="FILE", help="npz file with x and y, used to evaluate incremental updates."
+            metavar="FILE", help="An npz file with x and y, on which rollouts and updates score it."
         ),
     ] = None,
     columns: Annotated[

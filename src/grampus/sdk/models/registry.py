@@ -115,7 +115,7 @@ class Models:
         `example`: training rows that show the names and types of the columns, as a data frame or a
             Parquet or CSV file. You can also pass a dict of arrays, an image or audio file, or a
             file with a request.
-        `holdout`: an `npz` file with `x` and `y`, used to evaluate incremental updates.
+        `holdout`: an `npz` file with `x` and `y`, on which rollouts and updates score it.
         `replaceable`: the weights of an ONNX model that incremental updates may replace.
         `columns`: names for the columns of the model's input matrix, so that tables are matched by
             name. With an example table, the columns that the model takes.
