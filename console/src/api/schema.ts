@@ -891,6 +891,15 @@ export interface components {
             name: string;
             to_version: number;
         };
+        DifferenceAnswer: {
+            id: string;
+            input: string;
+            live_model: string;
+            live_output: string;
+            model: string;
+            output: string;
+            revision: number;
+        };
         ElementAnswer: {
             attempt: number;
             ended: string | null;
@@ -1693,6 +1702,7 @@ export interface components {
             aliases: string[];
             author: string;
             base: number | null;
+            columns: string[];
             /** Format: date-time */
             created: string;
             files: number;
@@ -2353,6 +2363,7 @@ export interface components {
             size: number;
         };
         RecordList: {
+            differences: components["schemas"]["DifferenceAnswer"][];
             dropped: number;
             items: components["schemas"]["RecordAnswer"][];
             sample: number;
@@ -2895,6 +2906,8 @@ export interface components {
         Service: {
             /** @default true */
             checks_answers: boolean;
+            /** @default true */
+            compares: boolean;
             /** @default null */
             concurrency: number | null;
             /** @default null */
@@ -2903,6 +2916,8 @@ export interface components {
             exclusive: boolean;
             /** @default null */
             gate: string | null;
+            /** @default null */
+            max_disagreement: number | null;
             /** @default null */
             record: components["schemas"]["Recording"] | null;
             /** @default null */
@@ -2968,6 +2983,7 @@ export interface components {
             model: string;
             name: string;
             note: string;
+            preflight: string[];
             probation: number;
             ready: number;
             rejected: string;
