@@ -35,7 +35,14 @@ router = new_router("/api/v1", wait_until_current, tags=["services"])
 
 #: The values of `history` in ms.
 _SPANS: dict[str | None, int] = {"15m": 900_000, "3h": 10_800_000, "24h": 86_400_000}
-_COUNTS = set(VersionTraffic.__struct_fields__) - {"service", "version", "latency", "filled"}
+_COUNTS = set(VersionTraffic.__struct_fields__) - {
+    "service",
+    "version",
+    "latency",
+    "filled",
+    "named",
+    "named_filled",
+}
 
 
 @router.get(
