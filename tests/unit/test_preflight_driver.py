@@ -199,3 +199,12 @@ async def test_the_comparison_can_be_turned_off():
     async with leader.leading():
         await until(lambda: not list_preflights(leader.book.queries))
     assert read_findings(leader.book.queries, "web") == ["it handled a row with the inputs of m@1"]
+
+
+@looped
+async def test_answers_that_are_too_long_to_compare_get_a_warning():
+    leader = Leader([ONE], GOOD._replace(body=b'{"price": 1.5, "map": [', is_cut=True))
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    assert not leader.book.service().rejected
+    assert "exceed 1 MiB" in str(read_findings(leader.book.queries, "web"))

@@ -48,6 +48,7 @@ class Replay:
         self._blanks = BlankOutputs()
         self._has_live = preflight.live.answers_since is not None
         self._answered: list[Answered] = []
+        self._too_long = 0
 
     async def run(self, recorded: Sequence[Recorded] = ()) -> Report:
         """Pass the same `recorded` for each try."""
@@ -65,6 +66,7 @@ class Replay:
             holdout=await try_holdout(self._calls, preflight.following, live),
             live_labels=await self._read_labels(preflight.live),
             new_labels=await self._read_labels(preflight.following),
+            too_long=self._too_long,
         )
         return await asyncio.to_thread(weigh, preflight, verdict, evidence)
 
@@ -89,7 +91,9 @@ class Replay:
             return without_live if other is None else is_handled(other)
         if other is None and request is not None:
             other = request.answer_of(live.model)
-        if other is not None and is_handled(other) and not other.is_cut:
+        if other is not None and (other.is_cut or reply.is_cut):
+            self._too_long += 1
+        elif other is not None and is_handled(other):
             self._answered.append(Answered(request, other.body, reply.body))
             await self._repeat(self._answered[-1], send)
         return True

@@ -43,6 +43,8 @@ class Evidence(NamedTuple):
     #: The labels that the models themselves declare, if they do.
     live_labels: Sequence[Any]
     new_labels: Sequence[Any]
+    #: The number of requests whose answers were cut off.
+    too_long: int
 
 
 def describe(findings: Sequence[Finding]) -> str:
@@ -78,6 +80,9 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     findings += [each for each in holdout.findings if each.weight is Weight.NOTE]
     findings += [finding for each in sources.values() for finding in each.findings]
     findings += holdout.findings
+    if evidence.too_long:
+        text = f"{evidence.too_long} of its answers weren't compared, because they exceed 1 MiB"
+        findings.append(Finding(Weight.WARNING, text))
     if not replayed:
         findings += check_second_output(holdout.pairs or example)
     largest = max(sources.values(), key=lambda each: each.rows)

@@ -7,6 +7,7 @@ from collections import Counter
 from contextlib import suppress
 from typing import Annotated, Literal
 
+import msgspec
 from fastapi import Query
 from pydantic import ValidationError
 
@@ -35,14 +36,7 @@ router = new_router("/api/v1", wait_until_current, tags=["services"])
 
 #: The values of `history` in ms.
 _SPANS: dict[str | None, int] = {"15m": 900_000, "3h": 10_800_000, "24h": 86_400_000}
-_COUNTS = set(VersionTraffic.__struct_fields__) - {
-    "service",
-    "version",
-    "latency",
-    "filled",
-    "named",
-    "named_filled",
-}
+_COUNTS = [each.name for each in msgspec.structs.fields(VersionTraffic) if each.default == 0]
 
 
 @router.get(

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from grampus.clock import Clock
 from grampus.errors import GrampusError
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.commands import RecordFindings
 from grampus.ledger.services.queries.findings import Unscored, list_unscored
@@ -49,13 +50,15 @@ class LiveScores:
         """Returns False if it should be tried again."""
         try:
             trial = await try_holdout(self._call(each.service, each.token_number), each.live, None)
-        except (GrampusError, OSError) as error:
-            log.info("%s can't be scored yet: %s", each.live.model, error)
+        except Exception as error:  # One model must not interrupt the preflights of all others.
+            is_bug = not isinstance(error, GrampusError)
+            log.info("%s can't be scored yet: %s", each.live.model, error, exc_info=is_bug)
             return False
         if trial.findings:
             command = RecordFindings(
                 self._clock.now(), each.service, each.live.number, None,
                 describe(trial.findings), metrics_of(trial),
             )  # fmt: skip
-            await propose_or_refuse(self._proposer, [command], RETRY_S)
+            (answer,) = await propose_or_refuse(self._proposer, [command], RETRY_S)
+            return not isinstance(answer, Refusal)
         return True
