@@ -10,6 +10,7 @@ import httpx
 import pytest
 from playwright.sync_api import Route, expect
 
+from grampus.domain.service import confirmation_advice
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
 
@@ -217,3 +218,25 @@ def test_long_ids_and_output_names_of_records_stay_in_their_place(
     assert first.evaluate(right_edge) <= second.bounding_box()["x"]
     last_cell = page.get_by_role("cell", name="42", exact=True)
     assert last_cell.evaluate(right_edge) <= page.viewport_size["width"]
+
+
+def test_a_held_version_shows_its_findings_and_examples(
+    site: Site, tabs: Tabs, services: Services
+) -> None:
+    services.apply("churn", SERVE)
+    findings = ["it disagrees with churn@1 on 97 of 100 recorded requests"]
+    example = {
+        "id": "order-17", "input": MARKUP, "live_model": "churn@1", "live_output": "stays",
+        "revision": 1, "model": "churn@2", "output": "leaves",
+    }  # fmt: skip
+    page = tabs.new()
+    for path, fields in {
+        "services/churn": {"preflight": findings, "rejected": confirmation_advice("churn")},
+        "services/churn/records": {"differences": [example, example | {"revision": 9}]},
+    }.items():
+        answer_with(page, path, read(site, path) | fields)
+    page.goto("/#/services/churn")
+    panel = page.get_by_role("region", name="Preflight")
+    expect(panel).to_contain_text("on 97 of 100 recorded requests")
+    expect(panel.get_by_role("cell")).to_have_text(["order-17", MARKUP, "stays", "leaves"])
+    expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()

@@ -2,14 +2,36 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from grampus.domain.service import CHECKED, PENDING, why_unchecked
 from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.models.apply import add_metrics
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.services.commands import RecordFindings
 from grampus.ledger.services.history import record_change
-from grampus.ledger.services.queries.findings import list_findings
+from grampus.storage.sqlite import Database
+
+_DECODER = msgspec.json.Decoder(ServiceChanged)
+
+
+def list_findings(db: Database, name: str, version: int, since: int = 0) -> list[str]:
+    """Returns the texts of a revision's last try, oldest first."""
+    found: list[str] = []
+    sql = "SELECT data FROM service_event WHERE service = ? ORDER BY revision DESC"
+    for (data,) in db.query(sql, (name,)):
+        event = _DECODER.decode(data)
+        if event.version != version:
+            continue
+        if event.change == "applied" and (found or event.at == since):
+            break
+        if event.change in (CHECKED, "admitted") and event.reason:
+            found.insert(0, event.reason)
+        elif event.change == "rolled-back":
+            return ["it wasn't tried, because rollbacks are never held back", *found]
+    return found
 
 
 def record_findings(tx: RunTransaction, command: RecordFindings) -> str:

@@ -35,7 +35,7 @@ from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.calls import Ask, Calls
 from grampus.server.preflight.gate import follow_gate
-from grampus.server.preflight.holdout.live_scores import LiveScores
+from grampus.server.preflight.live_scores import LiveScores
 from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_requests
 from grampus.server.preflight.replay import Replay
 from grampus.server.preflight.report import Report
@@ -200,7 +200,8 @@ class PreflightDriver:
             )
         except (GrampusError, OSError) as error:
             log.warning("the examples of the preflight of %s can't be stored: %s", service, error)
-        if not (report.findings and await self._reads.query_with_retries(can_record_findings)):
+        can_record = await self._reads.query_with_retries(can_record_findings)
+        if not (report.findings and can_record):
             return report.findings
         version, since = preflight.following.number, preflight.since
         await self._proposer.propose(

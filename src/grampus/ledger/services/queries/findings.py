@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import msgspec
 from msgspec import Struct
 
 from grampus.domain.service import (
-    CHECKED,
     FINDINGS_SEPARATOR,
     HOLDOUT_METRIC,
     PENDING,
@@ -15,35 +13,15 @@ from grampus.domain.service import (
 )
 from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions
-from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.findings import list_findings
 from grampus.ledger.services.queries.preflights import Preflight, Revision, read_revision
-from grampus.storage.sqlite import Database
-
-_DECODER = msgspec.json.Decoder(ServiceChanged)
 
 
 class Unscored(Struct, frozen=True):
     service: str
     token_number: int
     live: Revision
-
-
-def list_findings(db: Database, name: str, version: int, since: int = 0) -> list[str]:
-    """Returns the texts of a revision's last try, oldest first."""
-    found: list[str] = []
-    sql = "SELECT data FROM service_event WHERE service = ? ORDER BY revision DESC"
-    for (data,) in db.query(sql, (name,)):
-        event = _DECODER.decode(data)
-        if event.version != version:
-            continue
-        if event.change == "applied" and (found or event.at == since):
-            break
-        if event.change in (CHECKED, "admitted") and event.reason:
-            found.insert(0, event.reason)
-        elif event.change == "rolled-back":
-            return ["it wasn't tried, because rollbacks are never held back", *found]
-    return found
 
 
 def read_findings(queries: RunQueries, name: str) -> list[str]:

@@ -157,7 +157,7 @@ def _convert(values: list[Any], datatype: str) -> tuple[str, list[Any]]:
     if datatype in ("", "BYTES", own):
         return own, values
     try:
-        numbers = [float({"True": 1, "False": 0, "": "nan"}.get(x, x)) for x in values]
+        numbers = [float({"True": "1", "False": "0", "": "nan"}.get(x, x)) for x in values]
     except ValueError:
         return own, values
     if datatype.startswith("FP"):
