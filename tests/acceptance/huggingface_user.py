@@ -493,6 +493,10 @@ def reranker():
     assert "at most 512" in rank([LONG])["error"]["message"]
     (cut,) = rank([LONG], truncate=True)["results"]
     assert_same([cut["relevance_score"]], own.predict([(QUESTION, LONG)]))
+    late = "Bananas aren't blue, Mr. Über. " * 60 + FACTS[1]
+    first, best = (rank([late], max_chunks_per_doc=n)["results"][0] for n in (1, 5))
+    assert_same([first["relevance_score"]], own.predict([(QUESTION, late)]))
+    assert best["relevance_score"] > first["relevance_score"]
     wanted = own.predict([(QUESTION, each) for each in FACTS])
     assert_same(served.invoke({"text": QUESTION, "text_pair": FACTS}), wanted)
 

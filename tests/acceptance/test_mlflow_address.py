@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 from contextlib import closing, suppress
@@ -826,10 +827,10 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
     ground.env["GRAMPUS_TOKEN"] = author
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("GRAMPUS_TOKEN", author)
-        run = train(
-            ground, "etl_fit", JOB, env={"EARLIER": earlier, "PASSWORD": "{{ secrets.password }}"}
-        )
-        inner = {"fit": {"shell": f"python {ground.write('create.py', CREATE)}", "mlflow": True}}
+        # A team's tasks can't read the files of this test.
+        env = {"EARLIER": earlier, "PASSWORD": "{{ secrets.password }}"}
+        run = train(ground, "etl_fit", "", shell=shlex.join(["python", "-c", JOB]), env=env)
+        inner = {"fit": {"shell": shlex.join(["python", "-c", CREATE]), "mlflow": True}}
         outer = {"call": {"workflow": {"name": "etl_inner"}}}
         for verb, name, tasks in (
             ("workflow apply", "etl_inner", inner),
