@@ -336,6 +336,15 @@ def test_going_back_in_a_run_that_had_finished_is_not_silent(why, step, count):
     assert len(warnings) == count
 
 
+def test_only_what_was_logged_before_is_replaced_whatever_the_workers_clock_says():
+    earlier = EarlierValues(old_run(), print)
+    points = [point(0, 9), point(3, 9), point(4), point(1, key="new", model_id="m")]
+    assert not any(map(earlier.is_repeat, points))
+    batch = earlier.mark({"metrics": points, "params": as_pairs({"p": "2", "new": "1"})})
+    assert [x.get(REPLACES_FIELD) for x in batch["metrics"]] == [True, True, None, None]
+    assert [x.get(REPLACES_FIELD) for x in batch["params"]] == [True, None]
+
+
 FIND_PLUGIN = """
 import atexit, importlib.metadata, threading
 (found,) = importlib.metadata.entry_points(group="mlflow.request_header_provider", name="grampus")
