@@ -141,4 +141,4 @@ def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):
         anna.cli(*revoke)
         with pytest.raises((WebSocketConnectionClosedException, ConnectionError)):
             editor.receive_until("nothing")
-    assert ask("GET", sessions).status_code == 401
+    assert "revoked" in ask("GET", sessions).json()["message"]

@@ -27,13 +27,14 @@ from grampus.gateway.core.answers import (
     not_allowed,
     overview,
     redirect,
+    refuse_editor,
     send_to,
     stopped,
     wrong_port,
 )
 from grampus.gateway.core.credentials import (
     EDITOR_TOKEN,
-    NOT_FOR_EDITORS,
+    USER_TOKEN,
     Caller,
     CredentialChecker,
     Denial,
@@ -345,12 +346,11 @@ class GatewayRouter:
         holder = self.tokens.find(token.text)
         if holder is None:
             return token
-        if holder.refusal:
-            return login_needed(holder.refusal, service)
+        if service == WORKBENCH and not holder.editor:
+            return refuse_editor(holder.refusal or USER_TOKEN.reason)
+        if holder.refusal or (holder.editor and service != WORKBENCH):
+            return login_needed(holder.refusal or EDITOR_TOKEN.reason, service)
         caller = Caller.of(holder, token.text)
-        if caller.is_editor != (service == WORKBENCH):
-            denial = EDITOR_TOKEN if caller.is_editor else NOT_FOR_EDITORS
-            return login_needed(denial.reason, service)
         return admission.refuse_service(caller, service) or caller
 
     def _holds_token(self, caller: Caller, service: str) -> bool:

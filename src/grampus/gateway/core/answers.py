@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.domain.base_urls import openai_error
-from grampus.domain.service import OPENED_PORT
+from grampus.domain.service import OPENED_PORT, WORKBENCH
 from grampus.gateway.core.request_queue import MAX_WAIT_S, MAX_WAITING, RequestQueue
 
 #: A page that shows a 503 reloads itself after this time in s.
@@ -182,6 +182,12 @@ def login_needed(reason: str, service: str) -> Answer:
         ),
         (("WWW-Authenticate", "Bearer"),),
     )
+
+
+def refuse_editor(reason: str) -> Answer:
+    """Jupyter's clients show only the `message` of an answer in JSON."""
+    message = f"{reason}. To get an address for your editor, run: grampus workbench --editor"
+    return replace(login_needed(reason, WORKBENCH), data=msgspec.json.encode({"message": message}))
 
 
 def wrong_port(*, is_workbench: bool) -> Answer:
