@@ -102,7 +102,7 @@ def test_a_notebook_shows_what_it_serves_and_follows_its_folder(node, browser):
 
 
 def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):
-    anna, ben = (User(node.ground, node.url, browser, x, f"author {x}_*") for x in ("anna", "ben"))
+    anna, ben = (User(node.ground, node.url, browser, x, "author *") for x in ("anna", "ben"))
     address = httpx.URL(anna.cli("workbench", "--editor", "--expires", "1h"))
     revoke = anna.notes.partition("to revoke it: grampus ")[2].split()
     token, sessions = address.params["token"], address.copy_with(path="/workbench/api/sessions")
@@ -141,4 +141,4 @@ def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):
         anna.cli(*revoke)
         with pytest.raises((WebSocketConnectionClosedException, ConnectionError)):
             editor.receive_until("nothing")
-    assert "revoked" in ask("GET", sessions).json()["message"]
+    assert re.search("revoked.*--editor", ask("GET", sessions).json()["message"])

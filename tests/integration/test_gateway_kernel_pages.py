@@ -1,5 +1,6 @@
 """The gateway lets people into the pages of their kernels, and editors into their Workbench."""
 
+import asyncio
 import os
 from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock, Mock
@@ -17,8 +18,10 @@ from grampus.domain.service import WORKBENCH
 from grampus.errors import NotFound, Refused
 from grampus.gateway.core.token_holders import Holder
 from grampus.gateway.core.visitors.site import Site
+from grampus.gateway.messages import PageRefused
 from grampus.http_client.address import Address
 from grampus.protocol import PortOpened
+from grampus.server.gateway import page_answers
 from tests.integration.gateway_ground import KEY, Service, bearer, gateway, raw, read_message
 from tests.integration.test_gateway_visitors import (
     GRANTS,
@@ -36,6 +39,7 @@ from tests.integration.test_gateway_visitors import (
     without_login_of,
 )
 from tests.looped import looped_within
+from tests.waiting_async import until
 
 NAME, OTHER = page_name(KEY, "abcd", 6006), page_name(KEY, "abcd", 6007)
 LINK, HOME = f"GET /workbench/ports/{KERNEL}/6006/", f"GET /services/{NAME}/"
@@ -190,6 +194,21 @@ async def test_a_server_looks_for_a_page_among_the_kernels_of_its_owner_on_that_
     await ports.open_named_page(NAME, endpoints)
     assert [call.args[0].n for call in ports.visit.await_args_list] == [5, 4, 5, 4]
     assert (ports.confirmed[NAME].n, ports.confirmed[NAME].port) == (4, 6006)
+
+
+@looped_within(20)
+async def test_a_worker_is_asked_once_for_all_requests_that_wait(monkeypatch):
+    monkeypatch.setattr(page_answers, "MAX_ASKED", 2)
+    monkeypatch.setattr(page_answers, "INTERVAL_S", 0)
+    sent = []
+    answers = page_answers.PageAnswers(AsyncMock(side_effect=Refused("closed")), sent.append)
+    running = asyncio.create_task(answers.run())
+    for names in "aabc", "a":
+        for name in names:
+            answers.add(name)
+        await until(lambda: not answers._asked)
+    running.cancel()
+    assert sent == [PageRefused(name, "closed") for name in "aba"]
 
 
 @pytest.mark.parametrize("owner", ["author", "root"])

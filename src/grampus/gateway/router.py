@@ -34,7 +34,7 @@ from grampus.gateway.core.answers import (
 )
 from grampus.gateway.core.credentials import (
     EDITOR_TOKEN,
-    USER_TOKEN,
+    NOT_FOR_EDITORS,
     Caller,
     CredentialChecker,
     Denial,
@@ -347,7 +347,7 @@ class GatewayRouter:
         if holder is None:
             return token
         if service == WORKBENCH and not holder.editor:
-            return refuse_editor(holder.refusal or USER_TOKEN.reason)
+            return refuse_editor(holder.refusal or NOT_FOR_EDITORS.reason)
         if holder.refusal or (holder.editor and service != WORKBENCH):
             return login_needed(holder.refusal or EDITOR_TOKEN.reason, service)
         caller = Caller.of(holder, token.text)

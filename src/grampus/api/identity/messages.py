@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.api.schemas.base import time_text
-from grampus.domain.access.people import DAY_MS, PROVIDER_GRACE_MS, ApiToken, TokenKind
+from grampus.domain.access.people import DAY_MS, FOR_EDITORS, PROVIDER_GRACE_MS, ApiToken, TokenKind
 from grampus.domain.access.table import AccessTable
 
 LOGIN_ENDED = (
@@ -31,10 +31,8 @@ def explain_invalid(table: AccessTable, token: ApiToken, state: str) -> str:
         return f"{name} has not logged in for {days} days: the token works again after a login"
     what, fix = f"the login of {name}", "log in again"
     if token.kind is TokenKind.TOKEN:
-        what, fix = (
-            f"the token {token.label} of {name}",
-            "get a new one with `grampus token create`",
-        )
+        command = "workbench --editor" if FOR_EDITORS in token.operations else "token create"
+        what, fix = f"the token {token.label} of {name}", f"get a new one with `grampus {command}`"
     elif token.kind is TokenKind.CLI:
         fix = "run `grampus login`"
     if token.ended is None:

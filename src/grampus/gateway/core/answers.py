@@ -186,8 +186,7 @@ def login_needed(reason: str, service: str) -> Answer:
 
 def refuse_editor(reason: str) -> Answer:
     """Jupyter's clients show only the `message` of an answer in JSON."""
-    message = f"{reason}. To get an address for your editor, run: grampus workbench --editor"
-    return replace(login_needed(reason, WORKBENCH), data=msgspec.json.encode({"message": message}))
+    return replace(login_needed(reason, WORKBENCH), data=msgspec.json.encode({"message": reason}))
 
 
 def wrong_port(*, is_workbench: bool) -> Answer:

@@ -148,6 +148,7 @@ def _is_private(service: str) -> bool:
 NO_LOGIN = Denial("")
 BAD_TOKEN = Denial("the token is not this service's current token")
 USER_TOKEN = Denial("the token of a user or a task opens neither notebooks nor the ports of tasks")
+NOT_FOR_EDITORS = Denial(f"{USER_TOKEN.reason}. For an editor, run `grampus workbench --editor`")
 EDITOR_TOKEN = Denial("an editor's token opens only the Workbench")
 OTHER_SERVICE = Denial(
     "a link opens only its own service, and this browser has no login for this page"

@@ -11,7 +11,7 @@ import shlex
 from base64 import b64decode, b64encode
 from typing import Annotated
 
-from fastapi import Path
+from fastapi import Depends, Path
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.named_rights import check_named
@@ -40,7 +40,7 @@ from grampus.ledger.access.scopes import read_scope
 from grampus.ledger.apply_versions import VISIT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView
-from grampus.ledger.services.queries.interpreters import InterpreterView, read_interpreter
+from grampus.ledger.services.queries.interpreters import read_interpreter
 from grampus.protocol import CommandState, StartCommand, UseCommand
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
@@ -70,15 +70,13 @@ async def _admit(backend: Backend, rights: Rights, run: str) -> str:
     return scope.pattern
 
 
-async def _find_kernel(backend: Backend, rights: Rights, id: str) -> InterpreterView | None:
-    """Returns the kernel or terminal with this run, if the caller may open its pages."""
-    if rights.caller.is_admin:
-        return await backend.reads.query(read_interpreter, await find_run(backend, rights, id))
+async def _find_run_or_kernel(backend: TheBackend, rights: TheRights, id: RunId) -> str:
+    """Only admins have a role on the workflows of kernels. An author also finds their own."""
     kernel = await backend.reads.query(read_interpreter, id)
     if kernel is None or kernel.setup.person != rights.caller.user:
-        return None
+        return await find_run(backend, rights, id)
     rights.require(None)
-    return kernel
+    return id
 
 
 async def _find_attempt(backend: Backend, run: str, name: str) -> AttemptView:
@@ -183,12 +181,12 @@ async def use_command(
 async def open_port(
     backend: TheBackend,
     rights: TheRights,
-    id: RunId,
+    run: Annotated[str, Depends(_find_run_or_kernel)],
     task: TaskName,
     body: Annotated[PortRequest, json_body()],
 ) -> PortAnswer:
-    visitor, kernel = rights.caller.user or NODE_USER, await _find_kernel(backend, rights, id)
-    run = kernel.run if kernel else await find_run(backend, rights, id)
+    visitor = rights.caller.user or NODE_USER
+    kernel = await backend.reads.query(read_interpreter, run)
     scope = "" if kernel else await _admit(backend, rights, run)
     attempt = await _find_attempt(backend, run, task)
     await record(backend, f"{run}/{task}: port {body.port}")
