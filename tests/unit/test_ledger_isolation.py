@@ -5,12 +5,13 @@ from itertools import count
 import pytest
 
 from grampus.domain.access.roles import ADMIN, Grant, Role
+from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.scopes import scope_of_run
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.queries import read_isolation, team_of_run
-from grampus.ledger.runs.commands import ApplyWorkflow, SubmitRun, pack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow, RetryRun, SubmitRun, pack_definition
 from tests.unit.test_ledger_access import Book, Team, refused
 
 NUMBERS = count()
@@ -73,3 +74,29 @@ def test_only_the_first_user_or_group_turns_it_on(first):
     assert read_isolation(book.queries).mode == "on"
     book.do(SetIsolation(2, "off"), AddPerson(3, "hugo", ()))
     assert read_isolation(book.queries).mode == "off"
+
+
+@pytest.mark.parametrize("rounds", [1, 2])
+def test_a_retry_of_an_earlier_run_is_isolated(rounds):
+    team = Team()
+    team.do(SetIsolation(2, "off"))
+    apply(team, "etl_a")
+    run = start(team, "etl_a")
+
+    def fail_and_retry(attempt):
+        team.start(run, attempt=attempt)
+        team.end(attempt, AttemptState.FAILED, exit=1)
+        assert team.do(RetryRun(30, run, "", "anna")) == (attempt + 1, ["a"])
+
+    def state():
+        return team_of_run(team.ledger.database, run), read_isolation(team.queries).earlier
+
+    for attempt in range(1, rounds):
+        fail_and_retry(attempt)
+    team.do(SetIsolation(30, "on"))
+    assert state() == ("", ["etl_a"])
+    fail_and_retry(rounds)
+    team.do(SetIsolation(30, "required"))
+    assert state() == ("etl_*", [])
+    team.do(SetIsolation(30, "off"))
+    assert state() == ("", ["etl_a"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from grampus.domain.access.caller import NODE_USER
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.rows import has_users
+from grampus.ledger.access.scopes import isolated_after
 from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.commands import SetIsolation
@@ -14,7 +15,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Handler, Subject, around
 
 _TURN_ON = """
-INSERT OR IGNORE INTO meta (key, value) SELECT 'isolated_after', coalesce(max(seq), 0) FROM run
+INSERT INTO meta (key, value) SELECT 'isolated_after', coalesce(max(seq), 0) FROM run
 """
 _JOIN_TEAM = """
 INSERT INTO version_scope (workflow, version, pattern, user)
@@ -29,7 +30,7 @@ def set_isolation(tx: RunTransaction, command: SetIsolation) -> str | Refusal:
     elif not has_users(tx.db):
         return Refusal("conflict", "there are no teams until you add a user: grampus user add")
     else:
-        tx.db.execute(_TURN_ON)
+        _turn_on(tx)
         joining = [(name, team, NODE_USER) for name, team in find_trusted(tx.db).items() if team]
         tx.db.executemany(_JOIN_TEAM, joining)
     tx.db.execute(
@@ -47,8 +48,15 @@ def isolate_by_default(
     had_users = has_users(tx.db)
     answer = handler(tx, command)
     if has_users(tx.db) and not had_users:
-        tx.db.execute(_TURN_ON)
+        _turn_on(tx)
     return answer
+
+
+def _turn_on(tx: RunTransaction) -> None:
+    """Runs keep their folders until they end. Their retries are isolated."""
+    if isolated_after(tx.db) is None:
+        tx.db.execute(_TURN_ON)
+        tx.db.execute("UPDATE run SET open_rounds = round WHERE round > open_rounds")
 
 
 ISOLATION = Subject(

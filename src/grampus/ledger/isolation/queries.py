@@ -19,7 +19,7 @@ SELECT r.workflow, s.pattern, s.user, s.is_trusted,
     THEN (SELECT trial FROM workflow_version WHERE name = r.workflow AND version = r.version) END
 FROM run r
 LEFT JOIN version_scope s ON s.workflow = r.workflow AND s.version = r.version
-WHERE r.id = ? AND r.seq > ?
+WHERE r.id = ? AND (r.seq > ? OR r.round > r.open_rounds)
 """
 _TRUSTED = """
 SELECT DISTINCT w.name FROM workflow w JOIN workflow_version v ON v.name = w.name
@@ -33,7 +33,8 @@ WHERE v.name = ? AND NOT v.trial ORDER BY v.version DESC LIMIT 2
 """
 _EARLIER = """
 SELECT DISTINCT workflow FROM run
-WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING') AND seq <= coalesce(?, seq) ORDER BY 1
+WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')
+    AND (?1 IS NULL OR (seq <= ?1 AND round <= open_rounds)) ORDER BY 1
 """
 
 
