@@ -9,6 +9,7 @@ import pytest
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import PidNamespace
 from grampus.worker.process.event_loop import EventLoop
+from grampus.worker.process.isolation.walls import Walls
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.warden_messages import Launch, WarmLibraries, WarmModule
 from grampus.worker.warm_pool import pool as module
@@ -228,3 +229,16 @@ def test_waiting_airflow_tasks_keep_no_other_attempt_from_a_fork_server(clock):
         assert (server.waiters, server.size) == (1, 0)
         pool.on_mounts_changed()
     assert [each[0] for each in end(pool)] == ["+"] * (MAX_FORK_SERVERS + 1)
+
+
+def test_each_team_has_one_limit_however_often_its_walls_change(clock):
+    pool = Quiet()
+    for team in ("etl", "hr"):
+        for inode in range(MAX_FORK_SERVERS + 1):
+            walls = Walls(team, (), (), (), inodes=(inode,))
+            launch = Launch(
+                1, ["x"], {}, "/", None, 0, "r/t.1", WarmModule(team, "/b"), walls=walls
+            )
+            pool.acquire(launch, HOME)
+            pool.acquire(launch, HOME)
+    assert end(pool) == ["+etl"] * MAX_FORK_SERVERS + ["+hr"] * MAX_FORK_SERVERS

@@ -280,7 +280,7 @@ class WarmPool:
             each
             for each in self._servers.values()
             if _has_libraries(each.key) == _has_libraries(key) and not each.waiters
-            if _walls_of(each.key) == _walls_of(key)
+            if _team_of(each.key) == _team_of(key)
         ]
         if len(alike) + len(self._dying) >= MAX_FORK_SERVERS:
             idle = [server for server in alike if not server.busy]
@@ -453,6 +453,10 @@ def _keys_of(launch: Launch) -> tuple[ModuleKey | None, ModuleKey | None]:
 
 def _walls_of(key: ModuleKey) -> Walls | None:
     return key[4]
+
+
+def _team_of(key: ModuleKey) -> str:
+    return walls.slots if (walls := _walls_of(key)) else ""
 
 
 def _has_libraries(key: ModuleKey) -> bool:
