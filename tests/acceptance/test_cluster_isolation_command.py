@@ -22,7 +22,9 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
             file = ground.write("etl_a.yaml", f"workflow: etl_a\ntasks: {{t: {{shell: {script}}}}}")
             said = ground.cli("workflow", "apply", str(file)).stderr
             assert ("now belongs to the team etl_*" in said) == is_news
+        assert "cluster isolation on" not in str(client.users.list().warnings)
         client.set_isolation("off")
+        assert "cluster isolation on" in str(client.users.list().warnings)
         assert "etl_a (etl_*) and hr_pay (hr_*)" in isolation("required")
         assert client.isolation().mode == "off"
         assert "no author has their names: other" in isolation("required", "--yes")

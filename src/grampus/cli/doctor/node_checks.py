@@ -85,7 +85,7 @@ def check_roles(config: Config) -> Finding:
             listing = client.users.list()
         except GrampusError:  # The check `node` reports a node that doesn't answer.
             return Finding("roles", "ok", "not checked: the node doesn't list its users")
-    if listing.warnings and _has_own_worker():
+    if any("become an admin" in each for each in listing.warnings) and _has_own_worker():
         found = "a worker runs as the system user of the server, so any author can become an admin"
         advice = (
             "isolate all their work at the level full (see grampus cluster isolation), or start a"

@@ -20,6 +20,11 @@ from grampus.ledger.services.queries.services import list_services
 from grampus.ledger.vault.queries import list_items
 from grampus.storage.machine_id import machine_id
 
+_NOT_ISOLATED = (
+    "Teams on one worker can read and change each other's files. To keep them apart, run:"
+    " grampus cluster isolation on"
+)
+
 
 async def check_workers(backend: Backend) -> None:
     """Raises VersionMismatch if a worker could run a notebook server that knows no users."""
@@ -102,13 +107,15 @@ async def list_warnings(backend: Backend, *, is_first_user: bool = False) -> lis
         loads = await backend.connected_workers() or {}
         full = {session for session, load in loads.items() if load.isolation == FULL}
         workers = {session: name for session, name in workers.items() if session not in full}
+    warnings = [_NOT_ISOLATED] if not is_on and len(view.teams) > 1 else []
     if not (names := list(workers.values())):
-        return []
+        return warnings
     return [
+        *warnings,
         f"Tasks run on this server's machine (worker {listed(names)}). If they run as the"
         " server's system user, as with `grampus up`, any author can become an admin. To prevent"
         " that, isolate all their work at the level full (see `grampus cluster isolation`), or"
-        " start a worker as another system user, then: grampus worker drain " + names[0]
+        " start a worker as another system user, then: grampus worker drain " + names[0],
     ]
 
 
