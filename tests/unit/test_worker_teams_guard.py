@@ -20,8 +20,9 @@ from grampus.worker.output import results
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.process.file_tree import remove
 from grampus.worker.process.isolation.mounting import MountPoint
-from grampus.worker.process.isolation.walls import MOUNTS, Walls
+from grampus.worker.process.isolation.walls import LANDLOCK, MOUNTS, Walls
 from grampus.worker.process.output.team_output import note_launch, take_interrupted
+from grampus.worker.process.shared_memory import free_shared_memory
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.booked import checkpoints
@@ -78,7 +79,8 @@ def around(tmp_path, team, node):
         surroundings.Variables({}, {}, {}), team, MOUNTS, authority, []
     )
     made.refresh(node)
-    return made
+    yield made
+    free_shared_memory(f"{tmp_path}/data/worker")
 
 
 def make_marker(folder):
@@ -235,6 +237,49 @@ def test_a_second_mount_of_a_closed_folder_is_closed(tmp_path, monkeypatch):
     monkeypatch.setattr(closed_paths, "list_mounts", lambda: [MountPoint(*x, "") for x in mounts])
     found = closed_paths.other_mounts([f"{tmp_path}/data/worker"])
     assert list(found) == [f"{tmp_path}/disk/data/worker"]
+
+
+def test_a_disk_that_is_mounted_into_the_data_folder_is_closed(tmp_path, monkeypatch, around, node):
+    (tmp_path / "ssd").symlink_to(tmp_path / "data")  # It stands in for the mount.
+    mounts = [("8:1", "/", f"{tmp_path}/ssd"), ("8:1", "/worker", f"{tmp_path}/data/worker")]
+    monkeypatch.setattr(closed_paths, "list_mounts", lambda: [MountPoint(*x, "") for x in mounts])
+    around.refresh(node)
+    assert f"{tmp_path}/ssd/worker" in around.view.walls.closed
+
+
+def test_new_shims_follow_when_shared_memory_is_deleted(tmp_path, around, node):
+    before = around.view.walls
+    free_shared_memory(f"{tmp_path}/data/worker")
+    around.refresh(node)
+    assert around.view.walls != before
+
+
+@pytest.mark.parametrize(
+    ("method", "changed", "is_renewed"),
+    [(LANDLOCK, ".", True), (LANDLOCK, "data", False), (MOUNTS, ".", False)],
+)
+def test_landlock_follows_what_appears_beside_a_closed_folder(
+    tmp_path, monkeypatch, team, node, method, changed, is_renewed
+):
+    others = tuple(map(str, (*tmp_path.parents, "/run", *Path(__file__).parents)))
+    monkeypatch.setattr(surroundings, "_ALWAYS_CHANGING", others)
+    around = surroundings.Surroundings(surroundings.Variables({}, {}, {}), team, method, None, [])
+    os.utime(tmp_path / changed, (1, 1))
+    around.refresh(node)
+    before = around.view.walls
+    (tmp_path / changed / "new.csv").touch()
+    around.refresh(node)
+    assert (around.view.walls != before) == is_renewed
+
+
+@pytest.mark.parametrize(("folder", "is_gap"), [("shared", True), ("hr", True), ("data", False)])
+def test_a_team_that_reaches_docker_is_a_gap(tmp_path, monkeypatch, node, folder, is_gap):
+    monkeypatch.setattr(gaps, "_DOCKER_SOCKETS", ())
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/{folder}/mock")
+    assert gaps.find_docker(node, tmp_path / "data/worker") == ""
+    (tmp_path / folder).mkdir(exist_ok=True)
+    (tmp_path / folder / "mock").touch()
+    assert ("podman" in gaps.find_docker(node, tmp_path / "data/worker")) == is_gap
 
 
 def test_a_kubernetes_secret_is_closed_with_its_folder(tmp_path):

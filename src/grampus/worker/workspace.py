@@ -50,7 +50,7 @@ from grampus.worker.staging.waiting_results import WaitingResults
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 from grampus.worker.teams.folders import TeamFolders, list_teams
-from grampus.worker.teams.gaps import find_gap, find_uncovered
+from grampus.worker.teams.gaps import find_docker, find_gap, find_uncovered
 from grampus.worker.teams.guard import guard_team_folders
 from grampus.worker.teams.surroundings import Surroundings, Variables
 
@@ -247,7 +247,8 @@ class Workspace:
             if path := find_uncovered(walls[attempt.team], attempt.shim):
                 run = split_stem(attempt.stem)[0]
                 return f"run {run} began before {path} was closed. Restart it, or wait for its end"
-        return find_gap(self.areas.paths, self._folder)
+        paths = self.areas.paths
+        return find_gap(paths, self._folder) or find_docker(paths, self._folder)
 
     async def keep_walls(self, on_new_level: Callable[[], None]) -> None:
         """Follows changes on the machine while it has teams, until it is cancelled."""

@@ -28,6 +28,11 @@ def secret_place(file: Path) -> Path:
     return file.parent if os.path.islink(file.with_name("..data")) else file
 
 
+def mounts_within(folders: Iterable[str]) -> list[str]:
+    real = set(map(os.path.realpath, folders))
+    return [each.point for each in list_mounts() if any(is_within(each.point, x) for x in real)]
+
+
 def other_mounts(paths: Iterable[str]) -> Iterator[str]:
     """Yields the other paths of these, where a disk is mounted twice."""
     mounts = list_mounts()

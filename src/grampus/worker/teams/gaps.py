@@ -21,6 +21,7 @@ from grampus.worker.teams.paths import NodePaths, split_team_paths, walls_for_ta
 
 #: No pattern but `*` fits it.
 _STRANGER = "/"
+_DOCKER_SOCKETS = ("/run/docker.sock", "/var/run/docker.sock")
 
 
 def find_gap(node: NodePaths, worker: Path) -> str:
@@ -30,8 +31,7 @@ def find_gap(node: NodePaths, worker: Path) -> str:
             f"tasks can change {weak}, which has closed paths or the worker's programs below it."
             " Give that folder to root, and let nobody else write to it"
         )
-    patterns = sorted({entry.partition("=")[0] for entry in node.team_paths})
-    for team in (_STRANGER, *patterns):
+    for team in _kinds_of_teams(node):
         walls = walls_for_tasks(node, TeamFolders(worker, team), (), ())
         expected = {*split_team_paths(node.team_paths, team)[1], node.bucket}
         for path in _in_open_folders(walls):
@@ -43,6 +43,24 @@ def find_gap(node: NodePaths, worker: Path) -> str:
             if path in expected and not os.path.exists(path):
                 return f"running tasks could read {path} once it exists. Create that folder"
     return ""
+
+
+def find_docker(node: NodePaths, worker: Path) -> str:
+    """Like `find_gap`. A worker may pull images with Docker, which mounts any folder on request."""
+    named = os.environ.get("DOCKER_HOST", "").removeprefix("unix://")
+    for path in (named, *_DOCKER_SOCKETS):
+        for team in _kinds_of_teams(node) if os.access(path, os.W_OK) else ():
+            walls = walls_for_tasks(node, TeamFolders(worker, team), (), ())
+            if _is_open(Path(os.path.realpath(path)).parent, _rules_of(walls)):
+                return (
+                    f"tasks can reach all files through {path}. Remove the worker's account from"
+                    " that socket's group, and restart it. For images, install podman"
+                )
+    return ""
+
+
+def _kinds_of_teams(node: NodePaths) -> list[str]:
+    return [_STRANGER, *sorted({entry.partition("=")[0] for entry in node.team_paths})]
 
 
 def find_uncovered(walls: Walls, shim: int) -> str:
@@ -63,11 +81,15 @@ def find_uncovered(walls: Walls, shim: int) -> str:
     return ""
 
 
-def _in_open_folders(walls: Walls) -> Iterator[str]:
-    """Yields the closed paths that only their own mount protects."""
+def _rules_of(walls: Walls) -> dict[str, bool]:
     hidden = (*walls.closed, *(path for _, path in walls.replacing))
     is_open = dict.fromkeys(map(os.path.realpath, (*walls.read_only, *walls.writable)), True)
-    is_open |= dict.fromkeys(map(os.path.realpath, hidden), False)
+    return is_open | dict.fromkeys(map(os.path.realpath, hidden), False)
+
+
+def _in_open_folders(walls: Walls) -> Iterator[str]:
+    """Yields the closed paths that only their own mount protects."""
+    is_open = _rules_of(walls)
     for path in walls.closed:
         if _is_open(Path(os.path.realpath(path)).parent, is_open):
             yield path

@@ -22,7 +22,7 @@ from grampus.worker.process.shared_memory import (
     SHARED_MEMORY,
     shared_memory_of,
 )
-from grampus.worker.teams.closed_paths import other_mounts, other_nodes, secret_place
+from grampus.worker.teams.closed_paths import mounts_within, other_mounts, other_nodes, secret_place
 from grampus.worker.teams.folders import TeamFolders
 
 _TEMPORARY = ("/tmp", "/var/tmp")
@@ -73,8 +73,9 @@ def walls_for_tasks(
     runtime = (os.environ.get("XDG_RUNTIME_DIR", ""), "/run/user")
     others = {*denied, *homes, *filter(os.path.isabs, runtime)}
     opened = set(map(os.path.realpath, granted))
-    closed = {each for each in others if os.path.realpath(each) not in opened} | node.list_closed()
-    closed |= set(other_mounts(closed))
+    of_node = node.list_closed()
+    closed = {each for each in others if os.path.realpath(each) not in opened} | of_node
+    closed |= set(other_mounts([*closed, *mounts_within(of_node)]))
     secret = [os.path.realpath(each) for each in closed.difference(homes)]
     read_only = [
         path

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from grampus.system.uv_program import find_uv
 from grampus.worker.process.confined_command import WALLS_VARIABLE
+from grampus.worker.process.isolation.landlock import list_split_folders
 from grampus.worker.process.isolation.walls import MOUNTS, Walls, is_within
-from grampus.worker.process.shared_memory import short_tmp_of
+from grampus.worker.process.shared_memory import SHARED_MEMORY, shared_memory_of, short_tmp_of
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.guard import guard_team_folders
 from grampus.worker.teams.installer_paths import find_installer_paths
@@ -34,6 +36,8 @@ _OF_ACCOUNT = (
     *("XDG_CACHE_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"),
     *("TMP", "TEMP", "GRAMPUS_STATE"),
 )
+#: Following the entries of these would replace the shims all the time.
+_ALWAYS_CHANGING = ("/tmp", "/var/tmp", SHARED_MEMORY)
 
 
 class Variables(NamedTuple):
@@ -82,6 +86,7 @@ class Surroundings:
             node, folders, only_replaced(settings, has_mounts=has_mounts), self._checkpoints
         )
         building = walls_for_installers(walls, folders, [uv] if uv else [])
+        walls = replace(walls, inodes=(*walls.inodes, *self._read_versions(walls)))
         with self._lock:
             self.view.update(walls, node.team_paths)
             self._building.update(building, node.team_paths)
@@ -92,6 +97,19 @@ class Surroundings:
             self.link_tmp()
             self._link_into(folders.home, walls)
             self._link_into(folders.build, building)
+
+    def _read_versions(self, walls: Walls) -> Iterator[int]:
+        """Yields numbers that change when earlier shims miss something that they should see."""
+        if self._method == MOUNTS:
+            with suppress(OSError):  # logind deletes it when the account logs out.
+                memory = Path(shared_memory_of(str(self._folders.top)))
+                memory.mkdir(mode=0o700, exist_ok=True)
+                yield memory.stat().st_ino
+            return
+        for folder in list_split_folders(walls):
+            if folder not in _ALWAYS_CHANGING:
+                with suppress(OSError):
+                    yield os.stat(folder).st_mtime_ns
 
     def link_tmp(self) -> None:
         """Without mounts, the real path of `TMPDIR` would leave no room for a socket's name."""

@@ -40,8 +40,7 @@ def restrict(walls: Walls, abi: int) -> None:
     handled = sum(rights for version, rights in _RIGHTS.items() if version <= abi)
     if not handled:
         raise OSError(errno.ENOSYS, "Landlock is turned off, or older than Linux 5.19")
-    groups = ((walls.read_only, _READING), (walls.writable, handled), (walls.closed, 0))
-    wanted = {os.path.realpath(path): rights for paths, rights in groups for path in paths}
+    wanted = _wanted_rights(walls, handled)
     # Abstract sockets stay shared, as the network does: ranks of one job connect through them.
     options = struct.pack("3Q", handled, 0, _SIGNAL_SCOPE if abi >= _SIGNAL_VERSION else 0)
     ruleset = system_call(_CREATE_RULESET, options, ctypes.c_size_t(len(options)), 0)
@@ -54,6 +53,26 @@ def restrict(walls: Walls, abi: int) -> None:
         system_call(_RESTRICT_SELF, ruleset, 0)
     finally:
         os.close(ruleset)
+
+
+def list_split_folders(walls: Walls) -> list[str]:
+    """Returns the open folders above a restricted path. Only their present entries get a rule."""
+    everything = sum(_RIGHTS.values())
+    wanted = _wanted_rights(walls, everything)
+    found = set()
+    for path, rights in wanted.items():
+        inherited, names = everything, path.split("/")
+        for depth in range(1, len(names)):
+            folder = "/".join(names[:depth]) or "/"
+            inherited = wanted.get(folder, inherited)
+            if inherited & ~rights:
+                found.add(folder)
+    return sorted(found)
+
+
+def _wanted_rights(walls: Walls, handled: int) -> dict[str, int]:
+    groups = ((walls.read_only, _READING), (walls.writable, handled), (walls.closed, 0))
+    return {os.path.realpath(path): rights for paths, rights in groups for path in paths}
 
 
 def _find_rules(path: str, inherited: int, wanted: Mapping[str, int]) -> Iterator[tuple[str, int]]:

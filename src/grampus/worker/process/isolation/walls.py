@@ -22,7 +22,7 @@ class Walls(Struct, frozen=True, array_like=True):
     writable: tuple[str, ...]
     #: Only with mounts: each of the team's folders, and the machine's folder that it replaces.
     replacing: tuple[tuple[str, str], ...] = ()
-    #: The inodes at these paths. A shim's walls miss what is created or replaced after its start.
+    #: Inodes and times of change. A shim's walls miss what is created or replaced after its start.
     inodes: tuple[int, ...] = ()
 
 
