@@ -23,7 +23,11 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
             said = ground.cli("workflow", "apply", str(file)).stderr
             assert ("now belongs to the team etl_*" in said) == is_news
         assert "cluster isolation on" not in str(client.users.list().warnings)
+        worker, listed = client.workers()[0], ground.cli("worker", "list")
+        assert f" {worker.isolation} " in listed.stdout
+        assert worker.isolation_gap in listed.stderr
         client.set_isolation("off")
+        assert " off " in ground.cli("worker", "list").stdout
         assert "cluster isolation on" in str(client.users.list().warnings)
         assert "etl_a (etl_*) and hr_pay (hr_*)" in isolation("required")
         assert client.isolation().mode == "off"

@@ -3796,6 +3796,7 @@ export interface components {
             group: string;
             isolation: string | null;
             isolation_gap: string;
+            isolation_on: boolean | null;
             memory: number | null;
             name: string;
             resources: components["schemas"]["ResourcesAnswer"] | null;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest"
 import type { Worker } from "../api/types"
-import { conditionOf, describeSlots, order, sentence } from "./present"
+import { conditionOf, describeIsolation, describeSlots, order, sentence } from "./present"
 
 const worker = (name: string, fields: Partial<Worker> = {}): Worker => ({
   session: 1,
@@ -19,6 +19,7 @@ const worker = (name: string, fields: Partial<Worker> = {}): Worker => ({
   containment: "cgroup",
   isolation: "files",
   isolation_gap: "",
+  isolation_on: true,
   trouble: "",
   stuck: 0,
   resources: null,
@@ -59,4 +60,9 @@ test("only slots of workers that answer are counted", () =>
 
 test("a problem that only the leader knows isn't called healthy", () => {
   expect(sentence([worker("w1")], ["w1: tasks keep failing"])).toBe("w1: tasks keep failing")
+})
+
+test("a level is only shown while isolation is on", () => {
+  expect(describeIsolation({ isolation: "full", isolation_on: true })).toContain("full")
+  expect(describeIsolation({ isolation: "full", isolation_on: false })).toBe("Isolation is off")
 })

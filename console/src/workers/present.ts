@@ -65,3 +65,7 @@ export function describeSlots(live: Worker[]): string {
   const sum = (key: "slots" | "busy") => answering.reduce((all, worker) => all + worker[key], 0)
   return `${number(sum("busy"))} of ${count(sum("slots"), "slot")} busy`
 }
+
+export function describeIsolation(worker: Pick<Worker, "isolation" | "isolation_on">): string {
+  return worker.isolation_on ? `Isolation level: ${worker.isolation}` : "Isolation is off"
+}

@@ -8,7 +8,7 @@ import { href, runPath } from "../routes/hash"
 import { replicaLook } from "../services/present"
 import { Mark } from "../states/mark"
 import { Resources } from "./gpus"
-import { conditionOf, MARKS } from "./present"
+import { conditionOf, describeIsolation, MARKS } from "./present"
 import "./worker_row.css"
 
 /** Attempts that are listed at first. */
@@ -116,18 +116,20 @@ export function Slots({ slots, busy }: { slots: number; busy: number }) {
   )
 }
 
-/** What is wrong with the worker, and what follows from it. */
-function Isolation({ worker: { isolation, isolation_gap: gap } }: { worker: Worker }) {
+function Isolation({ worker }: { worker: Worker }) {
+  const { isolation, isolation_gap: gap, isolation_on: isOn } = worker
   if (!isolation) return null
+  const title = describeIsolation(worker)
+  if (!isOn || !gap) return <p className="quiet">{title}</p>
   return (
     <details className="quiet">
-      <summary>Isolation level: {isolation}</summary>
-      {gap && `It isn't full, because ${gap}. `}
-      This applies after <code>grampus cluster isolation on</code>.
+      <summary>{title}</summary>
+      It isn't full, because {gap}.
     </details>
   )
 }
 
+/** What is wrong with the worker, and what follows from it. */
 function Troubles({ worker }: { worker: Worker }) {
   const { trouble, stuck, connected, busy } = worker
   return (

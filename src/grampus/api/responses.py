@@ -191,6 +191,7 @@ def worker_answer(
     view: WorkerView,
     present: Mapping[int, WorkerLoad] | None,
     resources: ResourcesAnswer | None = None,
+    isolation_on: bool | None = None,
 ) -> WorkerAnswer:
     """Returns a worker as the API shows it. `present`: the connected workers by session, or None if
     the leader did not answer. Then the state in the ledger decides whether the worker counts as
@@ -207,6 +208,7 @@ def worker_answer(
         containment=load.containment if load else None,
         isolation=load.isolation if load else None,
         isolation_gap=load.isolation_gap if load else "",
+        isolation_on=isolation_on,
         trouble=load.trouble if load else "",
         stuck=load.stuck if load else 0,
         resources=resources,

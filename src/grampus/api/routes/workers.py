@@ -44,6 +44,7 @@ from grampus.domain.resources.room import Room
 from grampus.errors import NotFound
 from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.expiry.queries import read_snapshot_rule
+from grampus.ledger.isolation.queries import is_isolation_on
 from grampus.ledger.runs.commands import DrainWorker
 from grampus.ledger.runs.queries.measures import read_measures
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -67,7 +68,8 @@ async def list_workers(backend: TheBackend, rights: TheRights) -> WorkerList:
         room = RoomAnswers(Room(), {})
     else:
         room = await RoomAnswers.read(backend, rights.visible)
-    items = [worker_answer(view, present, room.resources(view.session)) for view in views]
+    is_on = await backend.reads.query(is_isolation_on)
+    items = [worker_answer(view, present, room.resources(view.session), is_on) for view in views]
     return WorkerList(items=items, queue=room.queue(), waiting=room.waiting)
 
 

@@ -38,9 +38,12 @@ class WorkerAnswer(Answer):
         " `cgroup` or `subreaper`; null if it is not connected."
     )
     isolation: str | None = Field(
-        description="How well it can isolate teams: `files` or `none`; null if unknown."
+        description="How well it can isolate teams: `full`, `files` or `none`; null if unknown."
     )
     isolation_gap: str = Field(description="What that level lacks, and the remedy.")
+    isolation_on: bool | None = Field(
+        description="Whether the cluster uses that level. Only in the list of workers."
+    )
     trouble: str = Field(description="Why the worker cannot start attempts now; empty if it can.")
     stuck: int = Field(
         description="Number of attempts that cannot be killed and therefore keep their slots."

@@ -334,7 +334,7 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
         cpu = "" if each.cpu is None else f"{each.cpu}%"
         memory = "" if each.memory is None else f"{each.memory / 2**30:.1f} GiB"
         slots, endpoints = f"{each.busy}/{each.slots}", str(each.endpoints)
-        confined = each.containment or "", each.isolation or ""
+        confined = each.containment or "", (each.isolation or "") if each.isolation_on else "off"
         since = ago(each.silent_since or each.since, now)
         rows.append((each.name, state, each.group, slots, endpoints, cpu, memory, *confined, since))
     head = "NAME", "STATE", "GROUP", "BUSY", "ENDPOINTS", "CPU", "FREE MEMORY", "CONTAINMENT"
@@ -350,6 +350,8 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
             )
         if each.trouble and each.trouble != STOPPING:
             note(f"{each.name} cannot start tasks, and retries: {each.trouble}")
+        if each.isolation_on and each.isolation_gap:
+            note(f"{each.name} isn't fully isolated: {each.isolation_gap}")
         if each.stuck:
             note(
                 f"{each.name} cannot kill the processes in {each.stuck} of its slots; see: grampus"

@@ -72,6 +72,10 @@ def read_new_team(queries: RunQueries, workflow: str) -> str:
     return teams[0] if len(set(teams)) > 1 else ""
 
 
+def is_isolation_on(queries: RunQueries) -> bool:
+    return isolated_after(queries.database) is not None
+
+
 def read_mode(db: Database) -> Mode:
     if isolated_after(db) is None:
         return "off"

@@ -26,6 +26,7 @@ class Worker(Struct, frozen=True, kw_only=True):
     `containment`: how it holds the processes of an attempt together: by a PID namespace, a cgroup
         or a subreaper. None while it is not connected.
     `isolation`: how well it can isolate teams. `isolation_gap`: what is missing, and the remedy.
+    `isolation_on`: whether the cluster uses that level.
     `trouble`: why it cannot start attempts at present, or "".
     `stuck`: number of its attempts that cannot be killed and therefore keep their slots.
     `resources`: its GPUs, labels and bookings; None if they are not known.
@@ -50,6 +51,7 @@ class Worker(Struct, frozen=True, kw_only=True):
     resources: WorkerResources | None = None
     isolation: str | None = None
     isolation_gap: str = ""
+    isolation_on: bool | None = None
 
 
 class IsolationInfo(Struct, frozen=True, kw_only=True):
