@@ -78,7 +78,10 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     ]
     findings += check_declared_labels(evidence.live_labels, evidence.new_labels)
     findings += [each for each in holdout.findings if each.weight is Weight.NOTE]
-    findings += [finding for each in sources.values() for finding in each.findings]
+    for source in sources.values():
+        findings += source.findings
+        if texts_of(source.findings, Weight.FAULT):
+            break  # The others would say the same in other words.
     findings += holdout.findings
     if evidence.too_long:
         text = f"{evidence.too_long} of its answers weren't compared, because they exceed 1 MiB"
