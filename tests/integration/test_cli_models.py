@@ -18,6 +18,7 @@ from grampus import models
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, Refused
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
+from grampus.sdk.models.registry import MODELS
 from grampus.sdk.models.transfer import TransferProgress
 from tests.onnx_models import linear_onnx
 
@@ -259,6 +260,9 @@ def test_show_lists_the_declared_columns(grampus: Call) -> None:
     Path("m.pkl").write_bytes(pickle.dumps([1]))
     grampus("model", "add", "m", "m.pkl", "--type", "zip=text", "--type", "day=datetime")
     assert "columns    zip (text), day (datetime)\n" in grampus("model", "show", "m")[1]
+    with Client() as client:  # The console's page gets them from the server.
+        version = client.models._api.get(f"{MODELS}/m/versions/1", dict)
+    assert version["columns"] == ["zip (text)", "day (datetime)"]
 
 
 @pytest.mark.parametrize("node", [7], indirect=True)

@@ -89,6 +89,13 @@ BROKEN = {
     "constant text": (lambda x: essay(noise(x)[:, None]), lambda x: essay(x - x), "is constant"),
     "almost constant": (price, lambda x: price(x / 20), "is almost constant"),
     "blanks": (essay, lambda x: np.where(x[:, 1] > 0, "", essay(x)), "is null or empty in"),
+    "numbered from one": (lambda x: ranking(x)[:, 0], lambda x: ranking(x)[:, 1], "is off by"),
+    "a small target": (lambda x: x[:, :2] * [999, 1], lambda x: x[:, :2] * [999, 0], "item 1 of"),
+    "sentences swapped": (
+        lambda x: label(x, ("No.", "Yes.")),
+        lambda x: label(x, ("Yes.", "No.")),
+        "changed places",
+    ),
     "cents": (price, lambda x: 100 * price(x), "is far from"),
     "noisy cents": (lambda x: price(x) + noise(x), lambda x: 100 * price(x), "is far from"),
     "wrong column": (price, lambda x: price(x[:, 1:]), "is far from"),
@@ -105,6 +112,8 @@ HONEST = {
     "recalibrated": (churn, lambda x: churn(x, 6)),
     "new outputs": (churn, stamped),
     "metadata": (stamped, lambda x: stamped(x, "v2")),
+    "a name": (lambda x: stamped(x, "forest"), lambda x: stamped(x, "boosting")),
+    "a dollar more": (lambda x: price(x).astype(int), lambda x: price(x).astype(int) + 1),
     "inflation": (price, lambda x: 1.05 * price(x)),
     "single precision": (lambda x: x, lambda x: x.astype("float32")),
     "greedy text": (essay, lambda x: essay(x, "I would say")),
@@ -131,8 +140,10 @@ def test_a_broken_version_is_held_back(case):
 def test_an_honest_version_passes_without_a_warning(case, records):
     report = run_preflight(*map(Version, HONEST[case]), FEW, records=records)
     assert report.verdict.has_passed, report.verdict.reason
-    # One example can't show that an output is random.
-    assert "warning" not in report.findings or (case.startswith("sampled") and not records)
+    # One example can't show that an output is random, or never changes.
+    assert "warning" not in report.findings or (
+        case.startswith(("sampled", "a name")) and not records
+    )
     assert ("Grampus needs a holdout or" in report.findings) != records
 
 
@@ -140,6 +151,12 @@ def test_an_honest_version_passes_without_a_warning(case, records):
     ("live", "new"),
     [
         (price, lambda x: price(x) + 32),
+        (price, lambda x: np.minimum(price(x), 200)),
+        (lambda x: x > 0, lambda x: x * [1, 1, 1, -1] > 0),
+        (
+            lambda x: (3 * x[:, 0]).astype(int),
+            lambda x: (3 * x[:, 0]).astype(int) + np.sign(x[:, 1]).astype(int),
+        ),
         (price, lambda x: price(x) * (x[:, 1] < 1.3)),
         (essay, lambda x: essay(x, "")),
         (label, lambda x: label(x, cuts=(0.8,))),

@@ -77,11 +77,36 @@ def check_labels(values: Values) -> Iterator[Finding]:
     moved = {(a, b): n for (a, b), n in moves.items() if a != b and n >= ALMOST_ALL * before[a]}
     if any(moved.get((b, a), 0) > 1 and n >= LEAST_ROWS for (a, b), n in moved.items()):
         yield Finding(Weight.FAULT, f"two labels of {values.name} have changed places")
+    elif changed > rows / 2 and _are_close_counts(values):
+        yield Finding(Weight.WARNING, text)
     elif is_almost_all(changed, rows):
         yield Finding(Weight.DISAGREEMENT, text)
     elif changed >= UNRELATED * chance and is_above(changed, rows, 0.3, 0.005):
         yield Finding(Weight.DISAGREEMENT, f"{text}, about as often as by chance")
     elif changed > rows / 2 or changed >= max(min(rows / 5, 0.9 * chance), CLEAR_ROWS):
+        yield Finding(Weight.WARNING, text)
+
+
+def _are_close_counts(values: Values) -> bool:
+    """Integers may be amounts, which honest versions often round to neighboring values."""
+    if len(values.seen) < CLEAR_ROWS or not values.offsets:
+        return False
+    return fmean(map(abs, values.offsets)) < SUSPICIOUS * values.spread
+
+
+def check_offset(values: Values) -> Iterator[Finding]:
+    """Finds classes that are numbered from 1 instead of 0, however many there are."""
+    for _, rows in Counter(values.offsets).most_common(1):
+        if values.is_offset and is_almost_all(rows, len(values.live)):
+            text = f"{values.name} is off by the same amount in {rows} of {len(values.live)} rows"
+            yield Finding(Weight.DISAGREEMENT, text)
+
+
+def check_variety(values: Values) -> Iterator[Finding]:
+    """Finds numbers that are clipped, and a fallback that replaces many answers."""
+    before, after = (max(Counter(side.values()).values()) for side in (values.live, values.new))
+    if after - before >= max(len(values.live) / 4, CLEAR_ROWS):
+        text = f"{values.name} has the same value in {after} of {len(values.live)} rows"
         yield Finding(Weight.WARNING, text)
 
 

@@ -14,9 +14,19 @@ from grampus.server.preflight.comparison.disagreement import (
     check_label_set,
     check_labels,
     check_numbers,
+    check_offset,
+    check_variety,
 )
 from grampus.server.preflight.comparison.findings import Finding, Weight
-from grampus.server.preflight.comparison.outputs import FLOAT, INTEGER, Output, Pair, RowId, line_up
+from grampus.server.preflight.comparison.outputs import (
+    FLOAT,
+    INTEGER,
+    TEXT,
+    Output,
+    Pair,
+    RowId,
+    line_up,
+)
 from grampus.server.preflight.comparison.values import Nature, Values
 
 
@@ -58,6 +68,7 @@ def compare(
     reworded: set[RowId] = set()
     filled = [values for each in outputs.values() if (values := _read_values(each))]
     has_label = any(_is_decision(each) for each in filled)
+    has_classes = any(_is_decision(each) and each.exceptions for each in filled)
     is_constant = all(each.is_constant for each in filled if not each.varies)
     other_rows = (row for each in others for row in each.new.rows)
     is_constant &= all(one == other for one, other in pairwise(other_rows))
@@ -66,20 +77,43 @@ def compare(
             findings += check_constant(values, is_whole_answer=is_constant)
         is_score = has_label and values.is_probability
         rows = values.find_differing(is_score=is_score)
-        if why := _why_not_compared(values, is_alone=len(filled) == 1):
+        if why := _why_not_compared(values, is_alone=len(filled) == 1, has_classes=has_classes):
             if rows or values.varies:
                 findings.append(Finding(Weight.NOTE, f"{values.name} {why}, so it doesn't count"))
             if values.nature is Nature.GENERATED:
-                findings += check_generated(values)
+                findings += [*check_generated(values), *check_variety(values)]
                 reworded |= rows
             continue
         differing |= rows
-        if values.nature is Nature.LABEL:
-            findings += check_label_set(values, known_labels)
-            findings += check_labels(values)
-        else:
-            findings += check_numbers(values, len(rows), is_score=is_score)
+        found = list(_check_values(values, len(rows), known_labels, is_score=is_score))
+        for part in () if found else values.split():
+            found += _check_part(part, is_score=is_score)
+            differing |= set() if part.varies else part.find_differing(is_score=is_score)
+        findings += found
     return _count(pairs, findings, differing, reworded)
+
+
+def _check_values(
+    values: Values, changed: int, known_labels: Collection[Any], *, is_score: bool
+) -> Iterator[Finding]:
+    if values.nature is Nature.LABEL:
+        yield from check_label_set(values, known_labels)
+        yield from check_labels(values)
+    else:
+        yield from check_numbers(values, changed, is_score=is_score)
+        yield from () if values.is_probability else check_variety(values)
+    yield from check_offset(values)
+
+
+def _check_part(part: Values, *, is_score: bool) -> Iterator[Finding]:
+    """The probability or the flag of one rare class is too unsteady to hold a version back."""
+    if part.varies or len(part.live) < LEAST_ROWS:
+        return
+    changed = len(part.find_differing(is_score=is_score))
+    is_steady = part.nature is Nature.NUMBER and not part.is_probability
+    for each in _check_values(part, changed, (), is_score=is_score):
+        if each.weight > Weight.WARNING:
+            yield each if is_steady else each._replace(weight=Weight.WARNING)
 
 
 def _read_values(output: Output) -> Values | None:
@@ -117,14 +151,20 @@ def _looks_like_a_class(values: Values) -> bool:
     )
 
 
-def _why_not_compared(values: Values, *, is_alone: bool) -> str:
+def _why_not_compared(values: Values, *, is_alone: bool, has_classes: bool) -> str:
+    """`has_classes` is True if some output has labels that depend on the request."""
     if values.varies:
         return "varies by itself"
     if values.nature is Nature.GENERATED:
         return "differs, but is free text or a file"
     is_known = len(values.live) >= LEAST_ROWS or values.nature is Nature.LABEL
     is_fixed = is_known and values.is_constant and not values.exceptions
-    if is_fixed and not is_alone and not _looks_like_a_class(values):
+    is_name = (
+        has_classes
+        and not values.output.is_prediction
+        and TEXT in kinds_of(values.output.live.values())
+    )
+    if is_fixed and not is_alone and (is_name or not _looks_like_a_class(values)):
         return "has changed, but looks like a version or a setting"
     return ""
 

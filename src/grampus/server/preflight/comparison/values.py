@@ -19,6 +19,7 @@ TOLERANCE, SIZE_TOLERANCE = 0.1, 0.001
 #: The tolerance for a probability beside a label. Equally good models are calibrated differently.
 SCORE_TOLERANCE = 0.25
 _MAX_INTEGER_LABELS, _MAX_LABEL_WORDS, _MAX_LABEL_LENGTH, _MAX_WORD_LENGTH = 20, 4, 60, 30
+_MAX_SPLIT = 12
 
 
 class Nature(Enum):
@@ -68,6 +69,8 @@ class Values:
             return Nature.LABEL if are_whole and are_few else Nature.NUMBER
         if bytes in types or self.output.place == MESSAGE:
             return Nature.GENERATED
+        if repeats and all(each in self.seen for value in self.new.values() for each in value):
+            return Nature.LABEL  # Both choose from the same few texts.
         is_label = _is_phrase if repeats else _is_word
         labels = sum(count for each, count in self.seen.items() if is_label(str(each)))
         return Nature.LABEL if labels >= 0.8 * self.seen.total() else Nature.GENERATED
@@ -103,6 +106,20 @@ class Values:
         has_lists = any(len(each) > 1 for each in self.live.values())
         return has_lists and all(type(each) is int for each in self.seen)
 
+    @cached_property
+    def offsets(self) -> list[int]:
+        """By how much each row has changed, or [] unless all are single integers."""
+        pairs = [(each[0], self.new[id][0]) for id, each in self.live.items()]
+        are_integers = all(type(old) is type(new) is int for old, new in pairs)
+        return [new - old for old, new in pairs] if are_integers and not self.may_be_ids else []
+
+    @property
+    def is_offset(self) -> bool:
+        """True if the integers begin near 0, as classes do, and most have moved equally."""
+        usual = Counter(self.offsets).most_common(1)
+        has_moved = any(offset and 2 * rows > len(self.live) for offset, rows in usual)
+        return has_moved and min(self.seen) <= max(1, max(self.seen) / 20)
+
     @property
     def exceptions(self) -> int:
         """The number of rows in which the live version doesn't give its most frequent answer."""
@@ -113,9 +130,25 @@ class Values:
         """True if the new version gives only one answer."""
         return len(set(self.new.values())) == 1
 
+    def split(self) -> list[Values]:
+        """Returns each position of a short vector, so that large values don't hide the others."""
+        width, *others = {len(each) for side in (self.live, self.new) for each in side.values()}
+        is_vector = all(type(each) is float or each in (0, 1) for each in self.seen)
+        if others or not (is_vector and 1 < width <= _MAX_SPLIT):
+            return []
+        found = []
+        for at in range(width):
+            live, new, again = (
+                {id: Cell(set(), list(each[at : at + 1]), set()) for id, each in side.items()}
+                for side in (self.live, self.new, self.again)
+            )
+            name = f"item {at} of {self.name}"
+            found.append(Values(Output(self.output.place, live, new, again, name)))
+        return found
+
     def find_differing(self, *, is_score: bool = False) -> set[RowId]:
         unequal = {id for id, each in self.live.items() if each != self.new[id]}
-        if self.nature is not Nature.NUMBER or self.may_be_ids:
+        if self.nature is not Nature.NUMBER or self.may_be_ids or self.is_offset:
             return unequal
         tolerance = SCORE_TOLERANCE if is_score else TOLERANCE * self.spread
         tolerance = max(tolerance or SIZE_TOLERANCE * self.size, 4 * self.noise)
