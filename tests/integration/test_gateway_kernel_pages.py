@@ -160,6 +160,20 @@ async def test_a_websocket_ends_with_the_right(after):
 
 
 @looped_within(20)
+async def test_a_gateway_asks_for_a_page_that_it_lacks_until_the_kernel_has_ended():
+    async with workbench() as ground:
+        request, router = f"{HOME}\n{await enter(ground)}", ground.router
+        views = [each.view for each in router.endpoints]
+        router.replace(each for each in views if each.workflow != NAME)
+        router.pages.on_refusal(NAME, "nothing listens")
+        assert b"Nothing listens." in (await ground.ask(request)).body
+        ground.proxy.patience, router.pages._ask = 20, lambda name: router.replace(views)
+        assert (await ground.ask(request)).status == 200
+        router.replace(each for each in views if each.name != KERNEL)
+        assert b"kernel has ended" in (await ground.ask(request)).body
+
+
+@looped_within(20)
 async def test_the_relay_of_the_cli_gives_pages_a_local_origin(monkeypatch):
     monkeypatch.setattr("grampus.cli.console.relay.PAGES_PORT", 0)
     async with workbench() as ground:
