@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
+from grampus import should_stop
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, REPLACES_FIELD
 from grampus.tasks.secret_values import SecretValues
@@ -328,12 +329,59 @@ def test_a_run_that_ends_after_the_notice_counts_as_interrupted(resumed, has_not
 
 
 @pytest.mark.parametrize(
-    ("why", "step", "count"), [("stopped", 4, 1), ("stopped", 5, 0), ("", 4, 0)]
+    ("why", "step", "count"), [("stopped", 2, 1), ("stopped", 3, 0), ("", 2, 0)]
 )
-def test_going_back_in_a_run_that_had_finished_is_not_silent(why, step, count):
+def test_starting_over_in_a_run_that_had_finished_is_not_silent(why, step, count):
     warnings = []
     EarlierValues(old_run(interrupted=why), warnings.append).mark({"metrics": [point(step)]})
     assert len(warnings) == count
+
+
+@pytest.mark.parametrize(
+    ("events", "why"),
+    [
+        ("ask notice end ask", ""),
+        ("notice ask end ask", "stopped"),
+        ("ask notice end", "stopped"),
+        ("notice signal end ask", "stopped"),
+        ("notice raise ask", "raised"),
+    ],
+)
+def test_a_run_that_ends_before_the_code_sees_the_notice_is_complete(
+    resumed, monkeypatch, events, why
+):
+    relay = resumed.relay
+    monkeypatch.setenv(*relay.stop.watch(str(resumed.folder)).popitem())
+    actions = {
+        "ask": should_stop,
+        "notice": (resumed.folder / "stop").touch,
+        "signal": relay.stop.note_signal,
+        "end": lambda: relay.note_finished("run0", is_raising=False),
+        "raise": lambda: relay.note_finished("run0", is_raising=True),
+    }
+    resumed.call("runs/create")
+    for event in events.split():
+        actions[event]()
+    relay.close()
+    assert read_pairs(resumed.sent[-1][1]["tags"])["grampus.interrupted"] == why
+
+
+@pytest.mark.parametrize(
+    ("why", "value", "logged", "count"),
+    [
+        ("stopped", "2", point(9, key="other"), 1),
+        ("stopped", "2", point(5), 1),
+        ("stopped", "2", point(6), 0),
+        ("stopped", "1", point(5), 0),
+        ("raised", "2", point(5), 0),
+    ],
+)
+def test_other_params_without_a_further_step_get_a_warning(resumed, why, value, logged, count):
+    resumed.found = [old_run("FINISHED", interrupted=why)]
+    resumed.call("runs/create")
+    resumed.call("runs/log-batch", run_id="old", metrics=[logged], params=as_pairs({"p": value}))
+    resumed.relay.close()
+    assert sum("run_name" in each for each in resumed.stream().warnings) == count
 
 
 def test_only_what_was_logged_before_is_replaced_whatever_the_workers_clock_says():

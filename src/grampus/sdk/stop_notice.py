@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 
 
 def should_stop() -> bool:
@@ -17,4 +18,9 @@ def should_stop() -> bool:
     later. The call only checks whether the file `$GRAMPUS_STOP` exists, so it is cheap enough for
     every training step. Outside a task, it returns False.
     """
-    return os.path.exists(os.environ.get("GRAMPUS_STOP", ""))
+    if not os.path.exists(os.environ.get("GRAMPUS_STOP", "")):
+        return False
+    # This tells MLflow's relay that the runs that have ended so far weren't cut short.
+    with suppress(KeyError, OSError):
+        os.mkdir(os.environ["GRAMPUS_MLFLOW_STOP_SEEN"])
+    return True

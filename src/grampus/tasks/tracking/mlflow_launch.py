@@ -93,10 +93,10 @@ def _run_with_relay(relay: TaskRelay, artifacts: str, command: list[str]) -> NoR
     os.makedirs(artifacts, exist_ok=True)
     server = RelayServer(relay, os.path.dirname(artifacts))
     plugin = tempfile.mkdtemp(prefix="grampus-mlflow-")
-    variables = server.variables() | exit_plugin.install(plugin)
+    variables = server.variables() | exit_plugin.install(plugin) | relay.stop.watch(plugin)
     if not (child := os.fork()):
         _become(command, variables)
-    signal.signal(signal.SIGTERM, relay.note_signal)
+    signal.signal(signal.SIGTERM, relay.stop.note_signal)
     for number in (signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)
     for work in (server.serve_forever, relay.outbox.keep_sending):

@@ -39,6 +39,7 @@ from grampus.tasks.tracking.relay.resuming import (
     RAISED,
     STOPPED,
     EarlierValues,
+    StopRequest,
     choose_run,
     find_runs,
     resume_key,
@@ -127,7 +128,9 @@ class TaskRelay(Relay):
         self._earlier: dict[str, EarlierValues] = {}
         #: The names of the experiments that the client has looked up.
         self._looked_up: set[str] = set()
-        self._got_signal = False
+        self.stop = StopRequest()
+        #: The runs that have ended after the notice, but before `should_stop` reported it.
+        self._ended_unaware: list[str] = []
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
         path = urlsplit(target).path
@@ -169,16 +172,11 @@ class TaskRelay(Relay):
 
     def note_finished(self, run: str, *, is_raising: bool) -> None:
         may_go_on = self._checkpoints and self._mirror.knows(run) and not self._is_local
-        if may_go_on and (is_raising or self._is_stopping()):
+        if may_go_on and (is_raising or self.stop.has_come):
             why = RAISED if is_raising else STOPPED
             self.outbox.add(run, {"tags": as_pairs({INTERRUPTED_TAG: why})})
-
-    def note_signal(self, *_: object) -> None:
-        """Handles the signal that asks the task to stop."""
-        self._got_signal = True
-
-    def _is_stopping(self) -> bool:
-        return self._got_signal or os.path.exists(os.environ.get("GRAMPUS_STOP", ""))
+            if not (is_raising or self.stop.is_signaled or self.stop.is_seen):
+                self._ended_unaware.append(run)
 
     def _log(self, run: str, batch: Fields) -> None:
         earlier, points = self._earlier.get(run), batch.get("metrics", ())
@@ -346,6 +344,11 @@ class TaskRelay(Relay):
             self._writer.warn(f"the experiment lacks the artifact {path.name}: {error}")
 
     def close(self) -> None:
+        if self.stop.is_seen:  # Otherwise, the code may watch for the notice in some other way.
+            for run in self._ended_unaware:
+                self.outbox.add(run, {"tags": as_pairs({INTERRUPTED_TAG: ""})})
+        for earlier in self._earlier.values():
+            earlier.check_progress()
         self._writer.flush()
         try:
             self.outbox.flush()

@@ -22,6 +22,35 @@ from grampus.tasks.tracking.relay.servers import Servers
 
 #: Values of INTERRUPTED_TAG: the task had been asked to stop, or an exception was on its way.
 STOPPED, RAISED = "stopped", "raised"
+_NAME_RUNS = (
+    "this attempt continues an MLflow run that had finished, and replaces some of its values."
+    " If you meant to start another run, give each one a run_name"
+)
+
+
+class StopRequest:
+    """Knows whether the task has been asked to stop, and whether its code has found out."""
+
+    def __init__(self) -> None:
+        self.is_signaled = False
+        self._seen = ""
+
+    def watch(self, folder: str) -> dict[str, str]:
+        """Returns the variable that makes `should_stop` leave a mark in a folder."""
+        self._seen = os.path.join(folder, "stop-seen")
+        return {"GRAMPUS_MLFLOW_STOP_SEEN": self._seen}
+
+    def note_signal(self, *_: object) -> None:
+        self.is_signaled = True
+
+    @property
+    def has_come(self) -> bool:
+        return self.is_signaled or os.path.exists(os.environ.get("GRAMPUS_STOP", ""))
+
+    @property
+    def is_seen(self) -> bool:
+        """True once `should_stop` has returned True."""
+        return os.path.exists(self._seen)
 
 
 def resume_key(fields: Fields, checkpoints: str) -> str:
@@ -83,7 +112,13 @@ class EarlierValues:
         self._was_stopped = read_pairs(data.get("tags", ())).get(INTERRUPTED_TAG) == STOPPED
         #: The curves that this attempt has yet to continue.
         self._curves = set(self._last_points)
-        self._params = set(read_pairs(data.get("params", ())))
+        self._params = read_pairs(data.get("params", ()))
+        self._has_changed_params = self._has_advanced = False
+
+    def check_progress(self) -> None:
+        """Call it last. With other params and no further step, it was probably another training."""
+        if self._was_stopped and self._has_changed_params and not self._has_advanced:
+            self._warn(_NAME_RUNS)
 
     def is_repeat(self, point: Fields) -> bool:
         """Returns True for an old point that `log_model` sends again, to link it to a model."""
@@ -94,6 +129,8 @@ class EarlierValues:
 
     def mark(self, batch: Fields) -> Fields:
         """Returns the batch with REPLACES_FIELD wherever it takes over a name."""
+        for name, value in read_pairs(batch.get("params", ())).items():
+            self._has_changed_params |= self._params.get(name, value) != value
         return batch | {
             "metrics": [self._mark_point(point) for point in batch.get("metrics", ())],
             "params": [
@@ -104,15 +141,14 @@ class EarlierValues:
 
     def _mark_point(self, point: Fields) -> Fields:
         name, step = point["key"], _step(point)
+        self._has_advanced |= step > _step(self._last_points.get(name, point))
         if name not in self._curves or self.is_repeat(point):
             return point
         if step:  # A value without a step doesn't say where the curve goes on.
             self._curves.discard(name)
-            if self._was_stopped and step < _step(self._last_points[name]):
-                self._warn(
-                    "this attempt continues an MLflow run that had finished, and replaces some of"
-                    " its points. If you meant to start another run, give each one a run_name"
-                )
+            # Going back a little, to the last checkpoint, is normal.
+            if self._was_stopped and 2 * step <= _step(self._last_points[name]):
+                self._warn(_NAME_RUNS)
         return point | {REPLACES_FIELD: True}
 
 
