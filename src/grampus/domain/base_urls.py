@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 
-#: What people put after the port: parts of the right base URL, or of another one.
-_BASE = r"(?P<base>(?:/+(?:api|v1|v2|mlflow|services/[\w-]+)){0,6}?/?)"
+#: What people put after the port: parts of the right base URL or of another one, or a whole route.
+_PARTS = r"api|v1|v2|mlflow|openai|services/[\w-]+|chat/completions|embeddings|rerank"
+_BASE = rf"(?P<base>(?:/+(?:{_PARTS})){{0,6}}?/?)"
 
 
 class ImitatedApi(NamedTuple):
