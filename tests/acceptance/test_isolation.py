@@ -280,10 +280,11 @@ def test_the_cache_compares_the_teams_own_files(teams):
     ("script", "fix"),
     [
         ("cat TOP/hr/m", "team_paths"),
+        ("echo Nothing matches TOP/home/a.csv >&2; false", "team_paths"),
         ("touch TOP/home/.shared/new", "read-only for the team etl_*"),
         (f"touch {sys.prefix}/new", "`requires`"),
     ],
-    ids=["closed", "read-only", "packages"],
+    ids=["closed", "any words", "read-only", "packages"],
 )
 def test_a_refusal_names_its_fix(teams, script, fix):
     text = f"workflow: etl_refused\ntasks: {{t: {{shell: '{script}'}}}}"

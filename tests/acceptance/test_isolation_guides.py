@@ -31,7 +31,8 @@ def become_author(reader):
     ids=["serving", "scheduling"],
 )
 def test_the_guides(tmp_path, containment, chapter):
-    with reading(tmp_path, GRAMPUS_CONTAINMENT=containment) as reader:
+    settings = {"GRAMPUS_CONTAINMENT": containment, "GRAMPUS_TEAM_PATHS": f"*={tmp_path}/work"}
+    with reading(tmp_path, **settings) as reader:
         become_author(reader)
         follow(reader, chapter)
         assert [x.read_text() for x in reader.ground.data.glob("worker/teams/*/name")] == ["*"]

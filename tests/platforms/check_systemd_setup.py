@@ -105,6 +105,9 @@ def test_a_private_installation_then_an_odd_folder_then_a_cluster(guest):
 
 def test_a_new_node_isolates_teams_fully(guest):
     guest.sh("mkdir /etc/needrestart")
+    # This kernel can't choose PIDs, so the worker would prefer a cgroup.
+    setting = "[Service]\nEnvironment=GRAMPUS_CONTAINMENT=pid-namespace"
+    guest.write("/etc/systemd/system/service.d/containment.conf", setting)
     printed = systemd.set_up(guest, f"{_SETUP} node")
     assert "didn't finish" not in printed
     assert "grampus.service" in guest.sh("cat /etc/needrestart/conf.d/grampus.conf")

@@ -7,6 +7,7 @@ import pytest
 _LOGS = """
     set +e
     journalctl --no-pager -n 120 -u 'grampus*' -u kubelet
+    tail -n 30 /var/lib/grampus*/worker/warden.log
     tail -n 30 /var/log/grampus.log /var/log/pods/*/*/*.log /var/lib/docker/containers/*/*.log
 """
 

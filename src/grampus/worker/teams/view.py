@@ -13,7 +13,7 @@ from grampus.worker.process.isolation.walls import Walls, is_within
 from grampus.worker.teams.folders import TeamFolders
 
 _PATH = re.compile(r"(?<![\w/.:~-])/[^\s'\"`:,;()]+")
-_REFUSAL = re.compile(r"permission denied|read-only file system|no such file|nonexistent", re.I)
+_REFUSAL = re.compile(r"permission denied|read-only file system", re.I)
 _MAX_PATHS = 20
 
 
@@ -66,19 +66,20 @@ class TeamView:
     def explain(self, error: str) -> str:
         """Returns the fix if a failure names a path that isolation restricts, or else ""."""
         team, given = self._folders.team, str(self._folders.given)
-        for path in _PATH.findall(error)[:_MAX_PATHS] if _REFUSAL.search(error) else ():
+        for path in _PATH.findall(error)[:_MAX_PATHS]:
             place = self.on_disk(path)
             if place is None:
                 return f"{path} is closed to the team {team}: see the worker's setting team_paths"
             if place != path:
+                if os.path.exists(place):
+                    continue
                 folder = _nearest(path, self._places)
                 return (
                     f"The team {team} has its own {folder}. For files in the machine's, see the"
                     " worker's setting team_paths"
                 )
-            if (
-                _nearest(path, self._places) not in self.walls.read_only
-                or "no such file" in error.lower()
+            if _nearest(path, self._places) not in self.walls.read_only or not _REFUSAL.search(
+                error
             ):
                 continue
             if is_within(path, sys.prefix) or is_within(path, f"{given}/environments"):
