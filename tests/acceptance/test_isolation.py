@@ -292,6 +292,11 @@ def test_a_refusal_names_its_fix(teams, script, fix):
     assert fix in teams.client.tasks(run)[0].attempts[0].error
 
 
+def test_a_working_directory_that_is_closed_names_its_fix(teams):
+    run = teams.run_task("FAILED", shell="true", cwd="TOP/hr/m")
+    assert "team_paths" in teams.client.tasks(run)[0].attempts[0].error
+
+
 def test_files_metrics_and_checkpoints_are_kept(teams):
     script = """
     echo '{"step": 1, "loss": 2}' >> $GRAMPUS_METRICS; echo out; sleep 0.1; echo err >&2

@@ -62,6 +62,8 @@ class NoticeReader:
                     staged.is_clean = notice.is_all_clean
                     if staged.masks is not None and notice.error:
                         notice = replace(notice, error=staged.masks.mask_text(notice.error))
+                    if notice.cause == "spawn":
+                        notice = replace(notice, error=self._staged.explain(staged, notice.error))
                     self._logs.on_ended(staged.stem, notice)
                     if metrics := self._staged.collect_metrics(staged):
                         self._logs.remember_length(staged.stem, "metrics", metrics)

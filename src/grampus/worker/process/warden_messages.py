@@ -251,6 +251,9 @@ class KnownAttempt(Struct, frozen=True, array_like=True):
     shim: int = 0
 
 
+OLD_WARDEN = "its warden is of an earlier release"
+
+
 class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     """The first message of the warden on a connection: its instance and its attempts.
 
@@ -284,7 +287,7 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     takes_layers: bool = False
     #: How it isolates teams (`isolation.walls`), or else why it can't.
     isolation: str = ""
-    why_no_isolation: str = "its warden is of an earlier release"
+    why_no_isolation: str = OLD_WARDEN
 
 
 class KeptSecrets(Struct, frozen=True, array_like=True, tag="secrets"):

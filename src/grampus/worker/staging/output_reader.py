@@ -29,6 +29,7 @@ from grampus.worker.staging.datasets.committing import DatasetCommitter
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.teams.refusals import with_fix
 from grampus.worker.teams.view import TeamView
 
 log = logging.getLogger("grampus.worker")
@@ -92,6 +93,10 @@ class OutputReader:
         except OSError:
             return None
 
+    def explain(self, error: str) -> str:
+        """Adds the fix to a failure that isolation may have caused."""
+        return with_fix(error, self._view) if self._view else error
+
     def _read(self, staged: StagedAttempt, ended: Ended, *, may_repeat: bool) -> ResultRead:
         stem, shell = staged.stem, staged.shell
         if staged.has_secrets:
@@ -100,8 +105,8 @@ class OutputReader:
             read = self._results.read(stem, ended, shell, may_repeat=may_repeat)
         else:
             read = ResultRead(ended.n)
-        if read.error and self._view and (fix := self._view.explain(read.error)):
-            read = replace(read, error=f"{read.error}. {fix}")
+        if read.error:
+            read = replace(read, error=self.explain(read.error))
         if has_died(ended) and not shell and not staged.port:
             stems = (stem, raw_stem(stem)) if ended.output else ()  # Masking may have moved it.
             has_returned = any(self._results.has_returned(each, ended) for each in stems)

@@ -345,6 +345,10 @@ class StagedAttempts:
         """See `OutputReader.collect_metrics`."""
         return self._area(staged).output.collect_metrics(staged)
 
+    def explain(self, staged: StagedAttempt, error: str) -> str:
+        """See `OutputReader.explain`."""
+        return self._area(staged).output.explain(error)
+
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt has more to report than its result. Call it after
         `collect_metrics`."""

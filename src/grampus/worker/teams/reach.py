@@ -90,6 +90,13 @@ def real_path(path: str) -> str:
     return path
 
 
+def follow_links(view: TeamView, path: str) -> str:
+    """Returns where a path leads for the team, or the path itself if it leads nowhere."""
+    with suppress(OSError, ValueError):
+        return _follow(as_seen(view, path), view, last=True)
+    return path
+
+
 def _view_for(path: str) -> TeamView | None:
     if (view := acting_for.get()) is not None:
         return view

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
-import sys
 from collections.abc import Container, Iterable
 
 from grampus.system.team_files import is_team_path
@@ -12,17 +10,13 @@ from grampus.tasks.failure import TaskFailure
 from grampus.worker.process.isolation.walls import Walls, is_within
 from grampus.worker.teams.folders import TeamFolders
 
-_PATH = re.compile(r"(?<![\w/.:~-])/[^\s'\"`:,;()]+")
-_REFUSAL = re.compile(r"permission denied|read-only file system", re.I)
-_MAX_PATHS = 20
-
 
 class TeamView:
     walls: Walls
 
     def __init__(self, folders: TeamFolders, *, has_mounts: bool) -> None:
         """Call `update` next."""
-        self._folders, self.has_mounts = folders, has_mounts
+        self.team, self.has_mounts = folders.team, has_mounts
         #: The team's folder, as the worker spells it and without links.
         self.prefix, self.top = str(folders.top), os.path.realpath(folders.top)
         #: For each path that the team sees, the same one on the disk, or None if it is closed.
@@ -39,7 +33,7 @@ class TeamView:
         self._places = places | {path: path for path in opened}
         self._own = {opened[path] for path in walls.writable if is_team_path(path)}
         #: What decides the view. It is the same on workers with the same settings.
-        self.settings = (self._folders.team, self.has_mounts, sorted(team_paths))
+        self.settings = (self.team, self.has_mounts, sorted(team_paths))
         self.walls = walls
 
     def without_links(self, path: str) -> str | None:
@@ -63,37 +57,15 @@ class TeamView:
         """Returns True for the parents of what the team sees, which may be only mount points."""
         return any(place and is_within(path, folder) for path, place in self._places.items())
 
-    def explain(self, error: str) -> str:
-        """Returns the fix if a failure names a path that isolation restricts, or else ""."""
-        team, given = self._folders.team, str(self._folders.given)
-        for path in _PATH.findall(error)[:_MAX_PATHS]:
-            place = self.on_disk(path)
-            if place is None:
-                return f"{path} is closed to the team {team}: see the worker's setting team_paths"
-            if place != path:
-                if os.path.exists(place):
-                    continue
-                folder = _nearest(path, self._places)
-                return (
-                    f"The team {team} has its own {folder}. For files in the machine's, see the"
-                    " worker's setting team_paths"
-                )
-            if _nearest(path, self._places) not in self.walls.read_only or not _REFUSAL.search(
-                error
-            ):
-                continue
-            if is_within(path, sys.prefix) or is_within(path, f"{given}/environments"):
-                return "Tasks can't change installed packages: list the ones you need in `requires`"
-            if is_within(path, given):
-                return "That folder is read-only: write to the task's working directory instead"
-            return f"{path} is read-only for the team {team}: see the worker's setting team_paths"
-        return ""
+    def rule_for(self, path: str) -> str:
+        """Returns the path in the walls that decides about this one, or ""."""
+        return _nearest(path, self._places)
 
     def require_open(self, path: str, option: str) -> None:
         """Raises TaskFailure if a task's option names a path of the machine that it can't see."""
         place = self.on_disk(real := os.path.realpath(path))
         if place != real and not (place and os.path.exists(place)):
-            text = f"{option}: {path} is closed to the team {self._folders.team}"
+            text = f"{option}: {path} is closed to the team {self.team}"
             raise TaskFailure(f"{text}: see the worker's setting team_paths")
 
 
