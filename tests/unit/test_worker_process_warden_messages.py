@@ -68,6 +68,7 @@ LAUNCH = Launch(
                 False,
                 None,
                 None,
+                None,
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
