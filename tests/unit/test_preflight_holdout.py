@@ -8,6 +8,7 @@ import pytest
 np = pytest.importorskip("numpy")
 
 from grampus.server.preflight.holdout import rows  # noqa: E402
+from grampus.server.preflight.holdout.ranking import score_rankings  # noqa: E402
 from grampus.server.preflight.holdout.scores import score  # noqa: E402
 from grampus.tasks.models.judging import score_answers  # noqa: E402
 from tests.preflight_bench import Version, run_preflight  # noqa: E402
@@ -93,6 +94,74 @@ def test_only_the_score_on_its_own_holdout_becomes_a_metric():
     assert "clearly worse" in borrowed.verdict.reason
     assert "the holdout of m@1" in borrowed.findings
     assert not borrowed.metrics
+
+
+def rare(x, cut=1.7):
+    return label(x, cuts=(cut,))
+
+
+def clicks(x, tilt=0.0):
+    p = 0.2 / (1 + np.exp(-x[:, 0] - tilt * x[:, 1]))
+    return {"predict": rare(0 * x), "predict_proba": np.stack([1 - p, p], axis=1)}
+
+
+@pytest.mark.parametrize(
+    ("live", "new", "truth", "warning"),
+    [
+        (lambda x: rare(x, 2), lambda x: rare(x, 1), rare, "more rows of the holdout wrong"),
+        (lambda x: rare(x, 2), rare, rare, ""),
+        (label, lambda x: label(x, tilt=0.1), label, "it is worse on the holdout"),
+        (label, lambda x: label(x, tilt=0.02), label, ""),
+        (lambda x: price(x / 2), price, price, ""),
+        (clicks, lambda x: clicks(x, 0.1), rare, ""),
+    ],
+)
+def test_more_mistakes_get_a_warning_and_fewer_do_not(live, new, truth, warning):
+    report = report_on(live, new, (ROWS, truth(ROWS)))
+    assert report.verdict.has_passed, report.verdict.reason
+    assert warning in report.findings
+    assert report.findings.count("warning") == bool(warning), report.findings
+
+
+def test_probabilities_count_even_if_they_never_change_the_label():
+    report = report_on(clicks, lambda x: clicks(x, 3), (ROWS, rare(ROWS)))
+    assert "clearly worse on the holdout, where its roc_auc is" in report.verdict.reason
+
+
+def test_roc_auc_equals_that_of_scikit_learn():
+    auc = pytest.importorskip("sklearn.metrics").roc_auc_score
+    tied, y = churn(X, tilt=1)["predict_proba"][:, 1].round(1), X[:, 0] > 1
+    answers = [{"p": each} for each in tied.tolist()]
+    assert score_rankings(answers, answers, y.tolist()).new.value == pytest.approx(auc(y, tied))
+
+
+@pytest.mark.parametrize(
+    ("new", "text"),
+    [
+        (lambda x: clicks(x[:, ::-1]) | {"predict": rare(x)}, "`predict_proba` is unrelated"),
+        (lambda x: clicks(x) | {"predict": rare(x, 0.9)}, "twice as frequent"),
+    ],
+)
+def test_records_alone_cast_doubt_on_a_model_of_rare_events(new, text):
+    live = Version(lambda x: clicks(x) | {"predict": rare(x)})
+    assert text in run_preflight(live, Version(new), X[:100]).findings
+
+
+@pytest.mark.parametrize(("scale", "has_passed"), [(3, False), (1.4, True)])
+def test_a_holdout_with_the_same_bug_as_the_training_is_no_excuse(scale, has_passed):
+    report = report_on(price, lambda x: price(scale * x), (X / scale, PRICED[1]), PRICED)
+    assert report.verdict.has_passed == has_passed
+    assert ("warning: it is clearly worse on the holdout of m@1" in report.findings) == has_passed
+
+
+def test_versions_with_other_columns_are_compared_on_the_holdout_that_both_take():
+    def wide(x):
+        return price(x @ np.eye(4))
+
+    narrow = X[:, :2], PRICED[1]
+    report = report_on(wide, lambda x: price(x) + 20, narrow, PRICED)
+    assert "clearly worse on the holdout of m@1" in report.verdict.reason
+    assert report_on(price, wide, PRICED, narrow).verdict.has_passed
 
 
 def test_a_small_holdout_only_warns():

@@ -18,9 +18,10 @@ from grampus.server.preflight.comparison.findings import (
     Weight,
     excuse_disagreement,
     texts_of,
+    warn_of_difference,
 )
 from grampus.server.preflight.comparison.summary import compare
-from grampus.server.preflight.holdout.trial import Trial
+from grampus.server.preflight.holdout.outcome import Trial
 from grampus.server.preflight.recorded import Answered
 from grampus.server.preflight.rules import Verdict
 
@@ -93,6 +94,8 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
         findings.append(Finding(Weight.NOTE, _explain_lack(preflight)))
     if limit is not None:
         findings += (recorded if recorded.rows >= ENOUGH_ROWS else largest).check_limit(limit)
+    if not holdout.is_better:
+        findings += warn_of_difference(findings)
     if limit is not None or holdout.is_better:
         findings = excuse_disagreement(findings)
     if faults := texts_of(findings, Weight.FAULT) or texts_of(findings, Weight.DISAGREEMENT)[:1]:

@@ -84,7 +84,9 @@ def check_labels(values: Values) -> Iterator[Finding]:
     elif changed >= UNRELATED * chance and is_above(changed, rows, 0.3, 0.005):
         yield Finding(Weight.DISAGREEMENT, f"{text}, about as often as by chance")
     elif changed > rows / 2 or changed >= max(min(rows / 5, 0.9 * chance), CLEAR_ROWS):
-        yield Finding(Weight.WARNING, text)
+        yield Finding(Weight.DIFFERENCE, text)
+    elif any(n - before[x] >= max(before[x], rows / 8, CLEAR_ROWS) for x, n in after.items()):
+        yield Finding(Weight.DIFFERENCE, f"a label of {values.name} is at least twice as frequent")
 
 
 def _are_close_counts(values: Values) -> bool:
@@ -144,14 +146,17 @@ def check_numbers(values: Values, changed: int, *, is_score: bool) -> Iterator[F
     if is_aligned and gap >= UNRELATED * chance and is_almost_all(changed, rows):
         yield Finding(Weight.DISAGREEMENT, text)
     elif is_score and changed <= rows / 3:
-        return
+        if _are_unrelated_scores(values):
+            yield Finding(Weight.DIFFERENCE, f"{values.name} is unrelated to the live version's")
     elif changed >= CLEAR_ROWS and find_spread(values.new) < values.spread / 10:
         yield Finding(Weight.DISAGREEMENT, f"{values.name} is almost constant")
-    elif is_shifted or (changed and gap >= SUSPICIOUS * chance):
+    elif is_shifted:
         yield Finding(Weight.WARNING, text)
     elif outliers >= max(rows / 20, 3):
         text = f"{values.name} is very far from the live version's in {outliers} of {rows} rows"
         yield Finding(Weight.WARNING, text)
+    elif changed and gap >= SUSPICIOUS * chance:
+        yield Finding(Weight.DIFFERENCE, text)
 
 
 def check_generated(values: Values) -> Iterator[Finding]:
@@ -166,10 +171,19 @@ def check_generated(values: Values) -> Iterator[Finding]:
 
 
 def _is_reversed(values: Values) -> bool:
-    if values.exceptions < 2 * CLEAR_ROWS:
-        return False
+    return values.exceptions >= 2 * CLEAR_ROWS and _correlate(values) < -0.7
+
+
+def _are_unrelated_scores(values: Values) -> bool:
+    """The probabilities of a rare event are all small, so even random ones are close."""
+    is_binary = all(len(each) <= 2 for each in values.live.values())
+    is_telling = values.exceptions >= 5 * CLEAR_ROWS and values.spread > 0.01
+    return is_binary and is_telling and _correlate(values) < 0.25
+
+
+def _correlate(values: Values) -> float:
     live, new = ([each[0] for each in side.values()] for side in (values.live, values.new))
     try:
-        return correlation(live, new) < -0.7
+        return correlation(live, new)
     except StatisticsError:  # One of them is constant.
-        return False
+        return 0

@@ -12,10 +12,12 @@ MAX_SHOWN = 5
 
 class Weight(IntEnum):
     NOTE = 0
-    WARNING = 1
+    #: It gets a warning, unless a holdout shows that the version is better.
+    DIFFERENCE = 1
+    WARNING = 2
     #: It holds the version back, unless a holdout or the user's own threshold justifies it.
-    DISAGREEMENT = 2
-    FAULT = 3
+    DISAGREEMENT = 3
+    FAULT = 4
 
 
 class Finding(NamedTuple):
@@ -25,6 +27,11 @@ class Finding(NamedTuple):
 
 def texts_of(findings: Iterable[Finding], weight: Weight) -> list[str]:
     return list(dict.fromkeys(each.text for each in findings if each.weight is weight))[:MAX_SHOWN]
+
+
+def warn_of_difference(findings: Iterable[Finding]) -> list[Finding]:
+    """One is enough, because records and a holdout show the same in other numbers."""
+    return [Finding(Weight.WARNING, text) for text in texts_of(findings, Weight.DIFFERENCE)[:1]]
 
 
 def excuse_disagreement(findings: Iterable[Finding]) -> list[Finding]:

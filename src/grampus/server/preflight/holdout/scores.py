@@ -27,6 +27,8 @@ class Score(NamedTuple):
     losses: list[float]
     #: The score of the best constant.
     baseline: float
+    #: How many rows share each loss, which makes the score that much less certain.
+    sharing: int = 1
 
     @property
     def value(self) -> float:
@@ -35,7 +37,17 @@ class Score(NamedTuple):
     @property
     def variance(self) -> float:
         mean = fmean(self.losses)
-        return sum((each - mean) * (each - mean) for each in self.losses)
+        return self.sharing**2 * sum((each - mean) * (each - mean) for each in self.losses)
+
+
+class Scores(NamedTuple):
+    """Both versions on the same rows."""
+
+    new: Score
+    live: Score
+
+    def describe(self) -> str:
+        return f"its {self.new.metric} is {self.new.value:.3f} instead of {self.live.value:.3f}"
 
 
 def is_clearly_worse(one: Score, other: Score, *, on_same_rows: bool = True) -> bool:
@@ -46,8 +58,25 @@ def is_clearly_worse(one: Score, other: Score, *, on_same_rows: bool = True) -> 
     if has_doubled and drop > 1:
         return True  # A few huge errors make the standard error as large as the drop.
     if on_same_rows:
-        return drop > STANDARD_ERRORS * math.dist(one.losses, other.losses)
+        return _is_beyond_chance(one, other)
     return drop > STANDARD_ERRORS * math.sqrt(one.variance + other.variance)
+
+
+def is_noticeably_worse(one: Score, other: Score) -> bool:
+    """Takes scores on the same rows. A nearly perfect one can double its errors within MARGIN."""
+    has_doubled = 1 - one.value > 2 * (1 - other.value)
+    is_lower = other.value - one.value > (MARGIN / 5 if has_doubled else MARGIN)
+    return one.metric == other.metric and is_lower and _is_beyond_chance(one, other)
+
+
+def _is_beyond_chance(one: Score, other: Score) -> bool:
+    error = one.sharing * math.dist(one.losses, other.losses)
+    return other.value - one.value > STANDARD_ERRORS * error
+
+
+def without_balance(found: Score) -> Score:
+    """Returns the plain accuracy. The balanced one rewards false alarms if a class is rare."""
+    return Score("accuracy", [bool(each) / len(found.losses) for each in found.losses], 0)
 
 
 def choose_output(rows: Sequence[dict[str, Any]], y: Sequence[Any]) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import dataclass, field
 from typing import Any
 
 from grampus.domain.model import ModelFile
@@ -12,6 +11,7 @@ from grampus.ledger.services.queries.preflights import Revision
 from grampus.server.preflight.calls import Calls
 from grampus.server.preflight.comparison.findings import Finding, Weight
 from grampus.server.preflight.comparison.outputs import Pair, as_answer
+from grampus.server.preflight.holdout.outcome import Trial
 from grampus.server.preflight.holdout.predictions import (
     BATCH_ROWS,
     Predictions,
@@ -20,43 +20,14 @@ from grampus.server.preflight.holdout.predictions import (
     load_holdout,
     predict,
 )
+from grampus.server.preflight.holdout.ranking import score_rankings
 from grampus.server.preflight.holdout.rows import Unscorable
-from grampus.server.preflight.holdout.scores import (
-    MARGIN,
-    Score,
-    choose_output,
-    is_clearly_worse,
-    score,
-)
+from grampus.server.preflight.holdout.scores import Score, choose_output, score
 from grampus.server.preflight.rules import MAX_MISSED
 
 
-@dataclass
-class Trial:
-    findings: list[Finding] = field(default_factory=list)
-    pairs: list[Pair] = field(default_factory=list)
-    new: Score | None = None
-    live: Score | None = None
-    #: True if the holdout is the next version's own.
-    is_own: bool = False
-    #: The labels in the live version's holdout, if that was used.
-    live_labels: frozenset[Any] = frozenset()
-
-    @property
-    def is_worse(self) -> bool:
-        return bool(self.new and self.live and is_clearly_worse(self.new, self.live))
-
-    @property
-    def is_better(self) -> bool:
-        """If the live version fails completely, the labels may be as wrong as the next version."""
-        if self.new is None or self.live is None:
-            return False
-        is_plausible = bool(self.live_labels) or self.live.value > self.live.baseline
-        return is_plausible and is_clearly_worse(self.live, self.new)
-
-
 async def try_holdout(calls: Calls, new: Revision, live: Revision | None) -> Trial:
-    """Uses the next version's holdout, or else the live one's. `live` is None if none answers."""
+    """Uses the holdouts of both versions. `live` is None if none answers."""
     live = None if live is None or live.has_own_program else live
     own = await find_holdout(calls, new)
     other = None if live is None else await find_holdout(calls, live)
@@ -68,24 +39,12 @@ async def try_holdout(calls: Calls, new: Revision, live: Revision | None) -> Tri
         trial = await _run(calls, file, new, live, is_own=file == own, is_lives=file == other)
     except Unscorable as error:
         return Trial([Finding(Weight.WARNING, f"it wasn't scored on the holdout: {error}")])
-    if live is None or trial.new is None or trial.live is None:
-        return trial
-    scores = f"{trial.new.metric} is {trial.new.value:.3f} instead of {trial.live.value:.3f}"
-    if trial.is_worse and other is not None and other != file:
+    second = Trial()
+    if trial.new is not None and other is not None and other != file:
         with suppress(Unscorable):
             second = await _run(calls, other, new, live, is_own=False, is_lives=True)
-            trial.findings += second.findings
-            if second.live and not second.is_worse:
-                if not is_clearly_worse(trial.new, second.live, on_same_rows=False):
-                    text = f"its {scores}, but {live.model} may have been trained on those rows"
-                    trial.findings.append(Finding(Weight.WARNING, text))
-                    return trial
-    if trial.is_worse:
-        text = f"it is clearly worse on the holdout, where its {scores}"
-        trial.findings.append(Finding(Weight.FAULT, text))
-    elif trial.new.metric == trial.live.metric and trial.new.value < trial.live.value - 2 * MARGIN:
-        text = f"its {scores}, but the holdout is too small to rule out chance"
-        trial.findings.append(Finding(Weight.WARNING, text))
+    if live is not None:
+        trial.conclude(second, live.model)
     return trial
 
 
@@ -113,6 +72,8 @@ async def _run(
         text = f"on {len(trial.new.losses)} rows of {whose}, it has {_show(trial.new)}"
         if live is not None:
             text += f", and {live.model} has {_show(trial.live) if trial.live else 'no score'}"
+        if ranking := trial.ranking:
+            text += f" ({_show(ranking.new)} and {ranking.live.value:.3f})"
         trial.findings.append(Finding(Weight.NOTE, text))
     return trial
 
@@ -137,8 +98,9 @@ def _judge(y: list[Any], its: Predictions, usual: Predictions, again: Prediction
         trial.pairs.append(Pair(as_answer([live[at]]), as_answer([new[at]]), repeated.get(at)))
     rows, output = list(new.values()), None
     if live:
+        before = [live[at] for at in new]
+        trial.ranking = score_rankings(rows, before, labels)
         with suppress(Unscorable):
-            before = [live[at] for at in new]
             output = choose_output(before, labels)
             trial.live = score(before, output, labels)
     try:
