@@ -3,18 +3,21 @@
 import asyncio
 from contextlib import asynccontextmanager
 from itertools import count
+from unittest.mock import AsyncMock
 
 import pytest
 
 from grampus.api.service_calls import ServiceReply
+from grampus.datasets.records.segments import Record
 from grampus.domain.answer_quality import Quality
 from grampus.domain.model import Manifest, ModelFile, ModelFormat
-from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.domain.workflow import Recording, Shell, Task, Workflow
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.services.commands import StopService
 from grampus.ledger.services.queries.findings import read_findings
 from grampus.ledger.services.queries.preflights import list_needless_gates, list_preflights
 from grampus.server.preflight import calls, driver
+from grampus.server.preflight.recorded import choose_requests
 from tests.looped import looped
 from tests.unit.test_ledger_service_preflight import Book
 from tests.waiting_async import until
@@ -208,3 +211,22 @@ async def test_answers_that_are_too_long_to_compare_get_a_warning():
         await until(lambda: not list_preflights(leader.book.queries))
     assert not leader.book.service().rejected
     assert "exceed 1 MiB" in str(read_findings(leader.book.queries, "web"))
+
+
+@pytest.mark.parametrize(
+    ("record", "stored", "replayed"),
+    [(Recording(), 0, 20), (Recording(), 100, 100), (None, 10, 10)],
+)
+@looped
+async def test_it_waits_for_the_first_records_to_be_stored(record, stored, replayed, monkeypatch):
+    records = [Record(0, 1, b"r", "m@1", 1, 200, b"/p", b"%d" % n, b"") for n in range(100)]
+    read = AsyncMock(side_effect=[choose_requests("web", records[:n]) for n in (stored, 20)])
+    monkeypatch.setattr(driver.PreflightDriver, "_read_recorded", read)
+    monkeypatch.setattr(driver, "RECORDING_MS", 1)
+    leader = Leader(
+        following=ServiceReply(200, b"[1]"), live=[ServiceReply(200, b"1")], record=record
+    )
+    leader.ticks = lambda: 0
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    assert f"of {replayed} recorded requests" in str(read_findings(leader.book.queries, "web"))

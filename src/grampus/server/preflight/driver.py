@@ -51,12 +51,16 @@ MAX_TROUBLE_MS, LEAST_TRIES = 120_000, 3
 RETRY_S = 5.0
 #: Requests are replayed from so many of the newest segments of records.
 RECENT_SEGMENTS = 8
+#: The time in which a request gets from a gateway into the stored records.
+RECORDING_MS = 10_000
 
 
 @dataclass
 class _Progress:
     """What outlasts one try of a preflight."""
 
+    #: In ticks.
+    began: int
     recorded: list[Recorded] = field(default_factory=list)
     #: True once only its gate is left.
     has_passed: bool = False
@@ -145,7 +149,7 @@ class PreflightDriver:
 
     async def _find_verdict(self, key: str) -> Verdict:
         verdict: Verdict | None = None
-        progress = _Progress()
+        progress = _Progress(self._clock.ticks())
         failed: list[int] = []  # When each of the last tries began.
         while verdict is None:
             await asyncio.sleep(INTERVAL_S * min(1 + len(failed), 20))
@@ -171,7 +175,7 @@ class PreflightDriver:
         if (needs_replay or not state) and not is_due(preflight, self._clock.now()):
             return None
         if needs_replay:
-            progress.recorded = progress.recorded or await self._read_recorded(preflight.service)
+            progress.recorded = progress.recorded or await self._await_recorded(preflight, progress)
             calls = self._call(preflight.service, preflight.token_number)
             report = await Replay(preflight, calls).run(progress.recorded)
             progress.unrecorded = await self._record(preflight, report)
@@ -208,6 +212,15 @@ class PreflightDriver:
             RecordFindings(now, service, version, since, report.findings, report.metrics)
         )
         return ""
+
+    async def _await_recorded(self, preflight: Preflight, progress: _Progress) -> list[Recorded]:
+        """If there are few records, it waits for those from just before the rollout."""
+        left_ms = progress.began + RECORDING_MS - self._clock.ticks()
+        found = await self._read_recorded(preflight.service)
+        if not preflight.is_recorded or len(found) >= MAX_REQUESTS or left_ms <= 0:
+            return found
+        await asyncio.sleep(left_ms / 1000)
+        return await self._read_recorded(preflight.service)
 
     async def _read_recorded(self, service: str) -> list[Recorded]:
         stored = await StoredRecords.open(self._reads, self._blobs(), service, self._clock.now())

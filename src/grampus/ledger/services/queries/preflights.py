@@ -49,6 +49,8 @@ class Preflight(Struct, frozen=True):
     #: As in `Service`.
     compares: bool = True
     max_disagreement: float | None = None
+    #: True if the live version records its requests.
+    is_recorded: bool = False
 
     @property
     def key(self) -> str:
@@ -103,6 +105,7 @@ def list_preflights(queries: RunQueries) -> list[Preflight]:
                     name, read_revision(ledger, name, live), read_revision(ledger, name, version),
                     step, since, token_number, is_replayed(before, after), after.service.gate or "",
                     after.service.compares, after.service.max_disagreement,
+                    is_recorded=bool(before.service and before.service.record),
                 )
             )  # fmt: skip
     return found
