@@ -2,7 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager
-from itertools import count
+from itertools import count, cycle
 from unittest.mock import AsyncMock
 
 import pytest
@@ -230,3 +230,16 @@ async def test_it_waits_for_the_first_records_to_be_stored(record, stored, repla
     async with leader.leading():
         await until(lambda: not list_preflights(leader.book.queries))
     assert f"of {replayed} recorded requests" in str(read_findings(leader.book.queries, "web"))
+
+
+@pytest.mark.parametrize(("crashes", "is_rejected"), [(3, False), (4, True)])
+@looped
+async def test_a_replica_that_restarts_after_each_try_is_not_tried_forever(
+    crashes, is_rejected, monkeypatch
+):
+    answering = cycle([True, False])
+    monkeypatch.setattr(driver, "is_due", lambda *_: next(answering))
+    leader = Leader(live=[ServiceReply(502, b"")] * crashes + [GOOD])
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    assert ("it couldn't be tried" in (leader.book.service().rejected or "")) == is_rejected

@@ -47,6 +47,8 @@ log = logging.getLogger("grampus.master")
 INTERVAL_S = 0.25
 #: A version is rejected if it couldn't be tried for this long, although it answers health checks.
 MAX_TROUBLE_MS, LEAST_TRIES = 120_000, 3
+#: That time starts over at most so often, because the requests may be what brings a replica down.
+MAX_FRESH_STARTS = 3
 #: The pause after a manifest couldn't be read, or a gate couldn't start.
 RETRY_S = 5.0
 #: Requests are replayed from so many of the newest segments of records.
@@ -151,11 +153,13 @@ class PreflightDriver:
         verdict: Verdict | None = None
         progress = _Progress(self._clock.ticks())
         failed: list[int] = []  # When each of the last tries began.
+        fresh_starts = 0
         while verdict is None:
             await asyncio.sleep(INTERVAL_S * min(1 + len(failed), 20))
             preflight, began = self._preflights[key], self._clock.ticks()
             try:
                 verdict = await self._look(preflight, progress)
+                fresh_starts += bool(failed)
                 failed.clear()
             except Exception as error:  # Even a bug of ours must neither admit nor stall it.
                 why = str(error)
@@ -163,7 +167,8 @@ class PreflightDriver:
                     log.exception("the preflight of %s has failed", preflight.service)
                     why = f"{type(error).__name__} in the leader's log"
                 failed.append(began)
-                if len(failed) >= LEAST_TRIES and self._clock.ticks() - failed[0] >= MAX_TROUBLE_MS:
+                is_overdue = self._clock.ticks() - failed[0] >= MAX_TROUBLE_MS
+                if (is_overdue and len(failed) >= LEAST_TRIES) or fresh_starts >= MAX_FRESH_STARTS:
                     verdict = refuse(preflight.service, f"it couldn't be tried: {why}")
         return verdict.with_findings(progress.unrecorded)
 
