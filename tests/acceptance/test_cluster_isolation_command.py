@@ -18,7 +18,7 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
         assert "etl_a, hr_pay and other" in str(client.users.add("hugo", "author", "hr_*").notices)
         added = ground.cli("user", "add", "anna", "--role=author", "--for=etl_*")
         assert (added.returncode, "isolation on`: etl_a\n" in added.stderr) == (0, True)
-        for script, is_news in ("ls", True), ("pwd", False):
+        for script, is_news in ("'true'", True), ("pwd", False):
             file = ground.write("etl_a.yaml", f"workflow: etl_a\ntasks: {{t: {{shell: {script}}}}}")
             said = ground.cli("workflow", "apply", str(file)).stderr
             assert ("now belongs to the team etl_*" in said) == is_news

@@ -13,9 +13,9 @@ import time
 from pathlib import Path
 
 import pytest
-from warden_ground import OWN_MOUNTS, insist_on_cgroups
 
 from grampus.worker.process import cgroup
+from tests.integration.warden_ground import OWN_MOUNTS, insist_on_cgroups
 
 NOBODY = 65534
 ROOT = Path(__file__).parents[2]

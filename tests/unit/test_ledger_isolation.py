@@ -10,7 +10,7 @@ from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.scopes import scope_of_run
 from grampus.ledger.isolation.commands import SetIsolation
-from grampus.ledger.isolation.queries import read_isolation, team_of_run
+from grampus.ledger.isolation.queries import read_isolation, read_new_team, team_of_run
 from grampus.ledger.runs.commands import ApplyWorkflow, RetryRun, SubmitRun, pack_definition
 from tests.unit.test_ledger_access import Book, Team, refused
 
@@ -100,3 +100,17 @@ def test_a_retry_of_an_earlier_run_is_isolated(rounds):
     assert state() == ("etl_*", [])
     team.do(SetIsolation(30, "off"))
     assert state() == ("", ["etl_a"])
+
+
+def test_applying_a_trusted_version_again_gives_it_a_team_once():
+    team = Team()
+    team.do(GrantRole(2, "anna", ADMIN))
+    for _ in range(2):
+        apply(team, "hr_pay")
+    earlier = start(team, "hr_pay")
+    team.do(GrantRole(3, "group:/hr", Grant(Role.AUTHOR, "hr_*")))
+    for _ in range(2):
+        apply(team, "hr_pay")
+    assert team.queries.workflow("hr_pay").version == 2
+    assert read_new_team(team.queries, "hr_pay") == "hr_*"
+    assert team_of_run(team.ledger.database, earlier) == ""

@@ -7,7 +7,6 @@ from grampus.domain.access.roles import EVERYTHING, Grant, Role, patterns_for
 from grampus.domain.resources.quota import TeamRules
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.access.scopes import author_patterns
 from grampus.ledger.apply_versions import QUOTA_VERSION
 from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.isolation.queries import read_mode, team_of_run
@@ -17,6 +16,7 @@ from grampus.ledger.quotas.queries import read_quotas
 from grampus.ledger.reservations.events import ReservationChanged
 from grampus.ledger.reservations.queries import read_reservations
 from grampus.ledger.runs.events import RunFinished, TaskReady
+from grampus.ledger.team_rows import author_patterns
 from grampus.scheduler.core.inputs import (
     OwnerLoaded,
     RunLoaded,

@@ -19,6 +19,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.subject import Handler
+from grampus.ledger.team_rows import author_patterns, isolated_after
 from grampus.storage.sqlite import Database
 
 #: The scope of a run that was deleted during a request of its task. It matches no name.
@@ -79,17 +80,6 @@ def _place_admins_version(db: Database, name: str, version: int) -> None:
         " is_trusted = ?1 IS NULL AND pattern = '*' WHERE workflow = ?2 AND version = ?3",
         (team, name, version),
     )
-
-
-def isolated_after(db: Database) -> int | None:
-    """Returns the `seq` of the last run before isolation, or None while that is off."""
-    after: int | None = db.value("SELECT value FROM meta WHERE key = 'isolated_after'")
-    return after
-
-
-def author_patterns(db: Database) -> list[str]:
-    rows = db.query("SELECT DISTINCT pattern FROM access WHERE role = 'author' ORDER BY pattern")
-    return [pattern for (pattern,) in rows]
 
 
 def inherit_scope(tx: RunTransaction, service: str, version: int) -> None:

@@ -8,9 +8,9 @@ from grampus.domain.access.isolation import Mode
 from grampus.domain.access.roles import BUILT_IN
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.domain.service import WORKBENCH
-from grampus.ledger.access.scopes import author_patterns, isolated_after
 from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.team_rows import author_patterns, isolated_after
 from grampus.storage.sqlite import Database
 
 _ORIGIN = """

@@ -20,6 +20,7 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, WorkflowPaused
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.graph_cache import read_definition
+from grampus.ledger.team_rows import awaits_team
 
 
 def apply_workflow(tx: RunTransaction, command: ApplyWorkflow) -> tuple[int, bool] | Refusal:
@@ -74,7 +75,8 @@ def _apply(
             (command.name, version),
         )
         if newest == content and not deleted:
-            return version, False
+            if tx.actor is None or not awaits_team(db, command.name, version):
+                return version, False
     version = given + 1
     db.execute(
         "INSERT INTO workflow (name, version, paused, deleted, applied_at) VALUES (?, ?, 0, 0, ?)"

@@ -1,0 +1,27 @@
+"""Reads which teams there are, and whether they are isolated."""
+
+from __future__ import annotations
+
+from grampus.domain.access.roles import BUILT_IN
+from grampus.domain.definition.workflow_pattern import best_pattern
+from grampus.storage.sqlite import Database
+
+
+def awaits_team(db: Database, name: str, version: int) -> bool:
+    """Returns True if a version has no team, but would get one if it were applied now. Applying it
+    then makes a new version, so that its unfinished runs keep their folders."""
+    if name.startswith(BUILT_IN) or isolated_after(db) is None:
+        return False
+    sql = "SELECT 1 FROM version_scope WHERE workflow = ? AND version = ? AND NOT is_trusted"
+    return not db.one(sql, (name, version)) and bool(best_pattern(author_patterns(db), name))
+
+
+def isolated_after(db: Database) -> int | None:
+    """Returns the `seq` of the last run before isolation, or None while that is off."""
+    after: int | None = db.value("SELECT value FROM meta WHERE key = 'isolated_after'")
+    return after
+
+
+def author_patterns(db: Database) -> list[str]:
+    rows = db.query("SELECT DISTINCT pattern FROM access WHERE role = 'author' ORDER BY pattern")
+    return [pattern for (pattern,) in rows]
