@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.access.caller import NODE_USER
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.access.scopes import isolated_after
 from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.commands import SetIsolation
@@ -13,6 +12,7 @@ from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.isolation.queries import find_trusted
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Handler, Subject, around
+from grampus.ledger.team_rows import isolated_after
 
 _TURN_ON = """
 INSERT INTO meta (key, value) SELECT 'isolated_after', coalesce(max(seq), 0) FROM run
