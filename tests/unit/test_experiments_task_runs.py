@@ -68,7 +68,7 @@ def client_run(db, id, status="RUNNING", metrics=(), **tags):
     for key, value in ({"run": "r", "task": "fit", "attempt": "1"} | tags).items():
         db.sql.execute("INSERT INTO tags VALUES (?, ?, ?)", (id, f"grampus.{key}", value))
     for key in metrics:
-        db.sql.execute("INSERT INTO latest_metrics (run_uuid, key) VALUES (?, ?)", (id, key))
+        db.sql.execute("INSERT INTO latest_metrics VALUES (?, ?, 0, 0, 1.0, 0)", (id, key))
 
 
 @pytest.mark.parametrize(
