@@ -85,12 +85,13 @@ def test_a_notebook_shows_what_it_serves_and_follows_its_folder(node, browser):
         until(lambda: client.interpreters.list()[0].note == "newer/a.ipynb", PATIENCE)
         assert [each.id for each in client.interpreters.list()] == [kernel.id]
         assert "another one" not in page.locator(".jp-Notebook").inner_text()
-        client.notes.delete("newer/a.ipynb")
-        page.get_by_text("a.ipynb was deleted").wait_for()
 
         shell, printed = Shell(page), shown.output(0).split()[0]
         shell.run(f"clear; echo {printed}$((6 * 7))")
         expect(shell.click_link(f"{printed}42").locator("body")).to_have_text("at /link42 {None}")
+        page.bring_to_front()
+        client.notes.delete("newer/a.ipynb")
+        page.get_by_text("a.ipynb was deleted").wait_for()
 
         address = httpx.URL(ground.cli("workbench", "--editor", timeout=PATIENCE).stdout.strip())
         assert (
