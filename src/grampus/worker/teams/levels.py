@@ -26,7 +26,7 @@ def find_level(method: str, why_not: str, *, is_root: bool, abi: int, gap: str |
         return Level(NONE, f"{why_not}. {_NAMESPACES}")
     if method != MOUNTS:
         more = "".join(f", and can {act}" for since, act in _LANDLOCK_GAPS.items() if abi < since)
-        shared = f"teams share /tmp, terminals and cgroups{more}"
+        shared = f"teams share /tmp, terminals and cgroups, and can chmod all files{more}"
         return Level(FILES, f"it has no namespaces, so {shared}. {_NAMESPACES}")
     if is_root:
         return Level(FILES, "root's tasks can undo the mounts. Run it as an ordinary user")

@@ -86,7 +86,7 @@ async def team_notices(backend: Backend, grants: Sequence[Grant]) -> list[str]:
 
 def _without_team(names: list[str]) -> str:
     return (
-        "These aren't isolated until you apply them again, or run `grampus cluster isolation"
+        "The existing versions of these aren't isolated until you run `grampus cluster isolation"
         f" on`: {listed(names, 20)}"
     )
 
