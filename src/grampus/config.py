@@ -45,7 +45,7 @@ _LISTEN = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):(\d{1,5})\Z")
 _ORIGIN = r"https?://(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(\d{1,5}))?"
 #: Behind a proxy, a server can have a path. `/api` is always a mistake, because clients add it.
 _SERVER = re.compile(rf"{_ORIGIN}(?!.*/api/v1)(?!/api\Z)(?:/[A-Za-z0-9._~%-]+)*\Z")
-#: How far the default port of kernels' pages is from that of `listen`.
+#: How far the default port of kernels' pages is from the `listen` port.
 PAGES_DISTANCE = 8
 
 
@@ -90,7 +90,7 @@ class Config(Struct, frozen=True, kw_only=True):
     #: Port of the Workbench once there are users; 0 is any free port. None means the ninth port
     #: after that of `listen`.
     workbench: int | None
-    #: Port of the web pages that kernels serve. None means the eighth port after that of `listen`.
+    #: Port of the web pages that kernels serve. None means the `listen` port plus 8.
     pages: int | None
     #: Browsers reach each service at a host of its own in this domain; None means at the server's.
     service_domain: str | None

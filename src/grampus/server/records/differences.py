@@ -26,7 +26,7 @@ async def store_differences(
     service: str,
     differences: tuple[Difference, ...],
 ) -> None:
-    """They replace those of the previous preflight. Raises GrampusError and OSError."""
+    """They replace the previous preflight's examples. Raises GrampusError and OSError."""
     name = records_of(service)
     for _ in range(MAX_TRIES):
         base, root = await reads.query(read_root, name)

@@ -53,7 +53,7 @@ def check_second_output(pairs: Sequence[Pair]) -> Iterator[Finding]:
 
 
 def check_declared_labels(live: Sequence[Any], new: Sequence[Any]) -> Iterator[Finding]:
-    """Their order is that of the probabilities."""
+    """They are in the same order as the probabilities."""
     if live and new and list(live) != list(new):
         yield Finding(Weight.FAULT, f"its labels are {_list(new)} instead of {_list(live)}")
 

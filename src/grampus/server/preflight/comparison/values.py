@@ -12,7 +12,7 @@ from typing import Any
 
 from grampus.server.preflight.comparison.outputs import MESSAGE, Cell, Output, RowId
 
-#: What a row has in one output: one value, or those of a list.
+#: What a row has in one output: one value, or a list's items.
 Value = tuple[Any, ...]
 #: Numbers agree within this share of their spread. Without a spread, their size counts.
 TOLERANCE, SIZE_TOLERANCE = 0.1, 0.001

@@ -133,7 +133,7 @@ def _choose(labels: dict[int, Any], count: int) -> list[int]:
 def write_request(
     rows: Sequence[list[Any]], shape: tuple[int, ...], inputs: Sequence[dict[str, Any]]
 ) -> bytes:
-    """`inputs` are those of a replica's example: one for all columns, or one for each. Raises
+    """`inputs` come from a replica's example: one for all columns, or one for each. Raises
     Unscorable."""
     if len(inputs) == 1:
         columns = [[value for row in rows for value in row]]

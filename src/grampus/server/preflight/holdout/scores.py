@@ -1,6 +1,6 @@
 """Scores predictions row by row, so that a real difference can be told from chance.
 
-The metrics are those of incremental updates (`tasks/models/judging.py`).
+It uses the same metrics as incremental updates (`tasks/models/judging.py`).
 """
 
 from __future__ import annotations

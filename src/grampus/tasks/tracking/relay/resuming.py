@@ -58,7 +58,7 @@ def resume_key(fields: Fields, checkpoints: str) -> str:
     tags = read_pairs(fields.get("tags", ()))
     name = fields.get("run_name") or tags.get("mlflow.runName") or ""
     parent = tags.get("mlflow.parentRunId", "")
-    is_trial = parent and not name  # A resumed search goes on with another one.
+    is_trial = parent and not name  # A resumed search continues with another one.
     if is_trial or not checkpoints:
         return ""
     # Workers may mount the checkpoints at different paths.
@@ -144,7 +144,7 @@ class EarlierValues:
         self._has_advanced |= step > _step(self._last_points.get(name, point))
         if name not in self._curves or self.is_repeat(point):
             return point
-        if step:  # A value without a step doesn't say where the curve goes on.
+        if step:  # A value without a step doesn't say where the curve continues.
             self._curves.discard(name)
             # Going back a little, to the last checkpoint, is normal.
             if self._was_stopped and 2 * step <= _step(self._last_points[name]):
