@@ -186,3 +186,24 @@ def test_a_process_can_read_its_first_indexes_on_several_threads(tmp_path):
     folder = write(tmp_path, {"cursor": b"1"})
     done = subprocess.run([sys.executable, "-c", TOGETHER], cwd=folder, capture_output=True)
     assert (done.returncode, done.stderr) == (0, b"")
+
+
+def test_any_type_can_be_decoded_first_on_several_threads():
+    program = """
+import msgspec, sys, threading
+Inner = msgspec.defstruct("Inner", [("x", int)])
+Outer = msgspec.defstruct("Outer", [("inner", Inner)])
+
+def decode():
+    print(msgspec.json.decode('{"inner": {"x": 1}}', type=Outer).inner.x, end="")
+
+def interrupt(frame, event, arg):
+    if (event, frame.f_code.co_name) == ("call", "get_class_annotations"):
+        if frame.f_locals["obj"] is Inner:
+            (other := threading.Thread(target=decode)).start()
+            other.join(0.2)
+
+sys.setprofile(interrupt)
+decode()
+"""
+    assert subprocess.check_output([sys.executable, "-c", program]) == b"11"

@@ -82,7 +82,6 @@ class _Root(_Format, array_like=True):
     extension: Extension | None = None
 
 
-# Built on import, because msgspec crashes if a thread uses a type that another is still preparing.
 _FORMAT, _ROOT, _ROWS = Decoder(_Format), Decoder(_Root), Decoder(list[_Row])
 
 

@@ -17,13 +17,13 @@ def notebook_problem(path: str, data: bytes) -> str:
     """Returns why the bytes are not those of a notebook, or ""."""
     try:
         found = msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         reason = str(error)
         if not data.strip():
             reason = "it is empty"
         elif data.startswith(codecs.BOM_UTF8):
             reason = "it begins with a byte order mark; save it as UTF-8 without one"
-        elif isinstance(error, UnicodeDecodeError):
+        elif data.decode(errors="ignore").encode() != data:
             reason = "it is not UTF-8"
         elif b"\n<<<<<<< " in data:
             reason = f"it contains the conflict markers of git. {describe_conflict('It', data)}"

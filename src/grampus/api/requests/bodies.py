@@ -134,8 +134,6 @@ def decode_body(data: bytes) -> Any:
         return decode_json(data)
     except (msgspec.DecodeError, RecursionError) as error:
         raise HttpProblem("malformed", f"the body is not valid JSON: {error}") from error
-    except UnicodeDecodeError as error:
-        raise HttpProblem("malformed", "the body is not UTF-8, as JSON has to be") from error
 
 
 def _count_parts(data: bytes) -> int:
