@@ -364,7 +364,7 @@ def test_a_team_that_deletes_all_its_files_recovers(teams):
 
 def test_terminals_and_cgroups_of_others_are_closed(teams):
     if not teams.has_mounts:
-        pytest.skip("teams share these")
+        pytest.skip("teams share these at this isolation level")
     script = "ls /dev/pts; find /sys/fs/cgroup -type d -writable ! -path '*-etl-*' || true"
     leader, follower = os.openpty()
     with open(leader), open(follower):
@@ -374,7 +374,7 @@ def test_terminals_and_cgroups_of_others_are_closed(teams):
 def test_a_shim_uncovers_nothing_through_a_link(teams):
     """It unmounts the folder with the shared copies of datasets by its path."""
     if not teams.has_mounts or teams.is_root:
-        pytest.skip("its mounts aren't locked")
+        pytest.skip("mounts aren't locked at this isolation level")
     own = TeamFolders(teams.ground.data / "worker", "etl_*").own
     teams.run_task(shell="head -c 2M /dev/urandom > data/m", writes={"etl_large": "data"})
     swap = f"cd {own}; mv datasets aside; mkdir datasets; ln -s ~ datasets/copies"

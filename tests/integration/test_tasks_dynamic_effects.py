@@ -13,6 +13,7 @@ from grampus.tasks.effects.own_files import OwnFiles
 from grampus.tasks.effects.policy import REPLAY
 from grampus.tasks.effects.watcher import Watcher
 
+sys.modules["zstandard"] = None  # Where it is installed, pandas calls it before opening a file.
 found, names = {}, {"__name__": "flow", "__file__": os.path.abspath("flow.py")}
 report = lambda effect: found.setdefault(line, f"it {effect}")
 with Watcher(OwnFiles("flow", [os.getcwd()]), REPLAY, report) as watcher:

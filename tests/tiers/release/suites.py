@@ -11,7 +11,11 @@ MAKE = ("make", "--no-print-directory", "--silent")
 SOAK = {"SOAK": "1"}
 PLATFORM_FILES = ("-o", "python_files=test_*.py *_test.py platforms/check_*.py")
 #: Reasons for skipping a test that no installation can remove.
-INAPPLICABLE = ("Airflow 2.9 has no", "the emulation of Airflow 2 runs only on")
+INAPPLICABLE = (
+    "Airflow 2.9 has no",
+    "the emulation of Airflow 2 runs only on",
+    "at this isolation level",
+)
 
 
 class Suite(NamedTuple):
