@@ -194,3 +194,14 @@ def test_a_disk_without_exchange_or_leases_is_named(tmp_path, monkeypatch) -> No
     found = _working_copies(load_config({"data": str(tmp_path)}))
     assert found.state == "warn"
     assert found.found == f"{tmp_path} has no atomic exchange and no file leases"
+
+
+@pytest.mark.parametrize(("value", "advice"), [("0", "grampus setup"), ("1", "unconfined = 0")])
+def test_apparmor_may_ignore_the_profile_of_the_unit(tmp_path, monkeypatch, value, advice):
+    prefix = "/proc/sys/kernel/apparmor_restrict_unprivileged_"
+    settings = {f"{prefix}userns": "1", f"{prefix}unconfined": value}
+    monkeypatch.setattr(machine_checks, "_read", settings.get)
+    monkeypatch.setattr(machine_checks, "probe_namespace", lambda: "Permission denied")
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    config = load_config({}, {"HOME": str(tmp_path)})
+    assert machine_checks._user_namespaces(config).advice.endswith(advice)

@@ -194,6 +194,9 @@ def _user_namespaces(config: Config) -> Finding:
     )
     if off and os.geteuid() != 0 and probe_namespace():  # A profile may allow them.
         advice = "PID namespaces need them: enable them with sysctl, or on Ubuntu use grampus setup"
+        # This stacks the unit's profile on the restricted one, instead of replacing that.
+        if _read("/proc/sys/kernel/apparmor_restrict_unprivileged_unconfined") == "1":
+            advice += ", whose profile needs kernel.apparmor_restrict_unprivileged_unconfined = 0"
         return Finding("user namespaces", "warn", shown, advice)
     note = "; not needed by root" if os.geteuid() == 0 else ""
     return Finding("user namespaces", "ok", (shown or "no limits known") + note)
