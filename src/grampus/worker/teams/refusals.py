@@ -41,12 +41,24 @@ def with_fix(error: str, view: TeamView) -> str:
         fix = _explain_missing(target, view)
         if not fix and _REFUSAL.search(error):
             fix = _explain_refused(target, view)
+    fix = fix or _explain_relative(error, view)
     return f"{error.removesuffix('.')}. {fix}" if fix else error
 
 
 def _find_paths(error: str) -> Iterator[str]:
     yield from (path.removesuffix(".") for path in _PATH.findall(error))
     yield from filter(None, map(shutil.which, _PROGRAM.findall(error)[:1]))
+
+
+def _explain_relative(error: str, view: TeamView) -> str:
+    """The task may have changed its directory, so the worker can't tell where such a path leads."""
+    refusal = "Read-only file system" if view.has_mounts else "Permission denied"
+    in_python = rf"{refusal}: '[^/]"
+    # This leaves out a script that isn't executable, and ssh's "(publickey)".
+    in_shell = rf" (?!\W?/)\S+: {refusal}(?! \()"
+    if re.search(f"{in_python}|{in_shell}", error):
+        return f"If that path is outside the folders of the team {view.team}, {_SETTING}"
+    return ""
 
 
 def _explain_missing(path: str, view: TeamView) -> str:
