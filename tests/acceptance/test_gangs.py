@@ -63,10 +63,10 @@ tasks:
 
 
 @contextmanager
-def two_workers(folder):
+def two_workers(folder, **settings):
     """Yields a ground with a node and one more worker, which share a checkpoint directory."""
     ground, port = Ground(folder), free_port()
-    ground.env["GRAMPUS_CHECKPOINT_DIR"] = str(folder / "shared")
+    ground.env |= {"GRAMPUS_CHECKPOINT_DIR": str(folder / "shared"), **settings}
     started = []
     try:
         started.append(node_at(ground, port).ready())

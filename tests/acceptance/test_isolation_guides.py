@@ -1,11 +1,15 @@
-"""An author whose team is isolated gets the results of the guides and the demo."""
+"""An author whose team is isolated gets the results of the guides, the examples and the demo."""
 
 import shlex
+import shutil
 
+import httpx
 import pytest
 
+from tests.acceptance.test_gangs import two_workers
 from tests.acceptance.test_guides import DOCS, follow
 from tests.guide_reader import reading
+from tests.waiting import until
 
 pytestmark = [
     pytest.mark.peers,
@@ -57,3 +61,57 @@ def test_the_demo(tmp_path, containment):
         become_author(reader)
         assert run("after") == ("*", pictures)
         reader.type(f"grampus service apply {EXAMPLES}/flights/delay.yaml --wait")
+
+
+def run_example(client, file, **params):
+    started = client.start(DOCS.parent / "examples" / file, params)
+    run = client.run(client.wait(started, 600).id)
+    assert (run.state, run.warnings, run.team) == ("SUCCEEDED", (), "*"), run.reason
+    return run
+
+
+def test_the_small_examples(tmp_path, containment):
+    settings = {"GRAMPUS_CONTAINMENT": containment, "GRAMPUS_TEAM_PATHS": f"*={tmp_path}/work"}
+    with reading(tmp_path, **settings) as reader:
+        become_author(reader)
+        (work := reader.folder / "data").mkdir()
+        for name, text in {"version": "1.2\n", "a.txt": "y\nx\n", "b.txt": "x\n"}.items():
+            (work / name).write_text(text)
+        with reader.ground.client() as client:
+            assert "the" in str(client.result(run_example(client, "first.py"), "most_common"))
+            run_example(client, "flows/release.yaml", folder=str(work))
+            assert (work / "released").read_text() == "1.2\n"
+            run_example(client, "flows/samples.yaml", reads=str(work))
+            assert (work / "index").read_text() == "x\ny\n"
+            run_example(client, "flows/cluster_job.yaml", folder=str(work / "clusters"))
+            assert not list((work / "clusters").iterdir())
+            reader.type(f"grampus run start {EXAMPLES}/flows/tables.py:tables --wait")
+
+            run_example(client, "nightly.yaml", folder=str(work))
+            code = (DOCS.parent / "examples/dashboard.py").read_text()
+            (work / "dashboard.py").write_text(code.replace("/tmp/grampus-nightly", str(work)))
+            reader.type("grampus service apply data/dashboard.py --wait")
+            dashboard = client.service("dashboard")
+            sales = httpx.get(f"{dashboard.url}sales.json", headers=dashboard.headers()).json()
+            assert [row["shop"] for row in sales] == ["lyon", "paris"]
+
+
+def test_the_feedback_loop(tmp_path, containment):
+    with reading(tmp_path, GRAMPUS_CONTAINMENT=containment) as reader:
+        become_author(reader)
+        shutil.copytree(DOCS.parent / "examples/feedback", reader.folder, dirs_exist_ok=True)
+        commands = (reader.folder / "loop.py").read_text().split('"""')[1].splitlines()[2:]
+        printed = "".join(reader.type(line.partition("#")[0].strip()) for line in commands)
+        assert '[\n  "area"\n]' in printed
+        until(lambda: "(rent@2) answers" in reader.type("grampus service history rent"))
+
+
+def test_a_gang(tmp_path, containment):
+    with (
+        two_workers(tmp_path, GRAMPUS_CONTAINMENT=containment) as ground,
+        ground.client() as client,
+    ):
+        ground.wait_for_version()
+        client.users.add("anna", "author")
+        run = run_example(client, "gangs/dask_cluster.py")
+        assert client.result(run, "estimate_pi") == pytest.approx(3.14, abs=0.01)
