@@ -239,6 +239,7 @@ def test_a_package_build_and_its_environment(teams):
         '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]'
     )
     script = "python -m rates && ! touch $(dirname $(command -v python))/new"
+    script += " && python -c 'import os, rates; os.stat(rates.__cached__)'"
     task = {"shell": script, "requires": ["./package"]}
     run = teams.run("built.yaml", f"workflow: etl_built\ntasks: {json.dumps({'t': task})}")
     assert str(OWN) in teams.log(run, "t")

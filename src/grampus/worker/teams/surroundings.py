@@ -127,6 +127,8 @@ class Surroundings:
         installers = self._with_home(common.installers, folders.build)
         installers[WALLS_VARIABLE] = str(self._walls_file)
         installers["UV_PYTHON_INSTALL_DIR"] = str(folders.given / "environments" / "pythons")
+        # Tasks can't store bytecode in their environment, so each would compile its imports again.
+        installers.setdefault("UV_COMPILE_BYTECODE", "1")
         tasks = self._with_home(common.tasks, folders.home)
         return Variables(tasks, self._with_home(common.kernels, folders.home), installers)
 
