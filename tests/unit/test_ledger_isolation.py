@@ -11,7 +11,13 @@ from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.scopes import scope_of_run
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.queries import read_isolation, read_new_team, team_of_run
-from grampus.ledger.runs.commands import ApplyWorkflow, RetryRun, SubmitRun, pack_definition
+from grampus.ledger.runs.commands import (
+    ApplyWorkflow,
+    RetryRun,
+    SubmitRun,
+    SubmitTrial,
+    pack_definition,
+)
 from tests.unit.test_ledger_access import Book, Team, refused
 
 NUMBERS = count()
@@ -114,3 +120,32 @@ def test_applying_a_trusted_version_again_gives_it_a_team_once():
     assert team.queries.workflow("hr_pay").version == 2
     assert read_new_team(team.queries, "hr_pay") == "hr_*"
     assert team_of_run(team.ledger.database, earlier) == ""
+
+
+def test_a_run_stays_listed_and_keeps_its_folders_when_its_version_joins_a_team():
+    team = Team()
+    run = start(team, "w")
+    team.start(run)
+    team.do(GrantRole(11, "anna", Grant(Role.AUTHOR, "w*")))
+    apply(team, "w")
+    team.do(SubmitRun(11, "isolated", "w", 2, b"{}", "x", 0, 1))
+    team.do(SetIsolation(12, "on"))
+    assert [team_of_run(team.ledger.database, x) for x in (run, "isolated")] == ["", "w*"]
+    assert read_isolation(team.queries).earlier == ["w"]
+    team.end(1, AttemptState.FAILED, exit=1)
+    team.do(RetryRun(30, run, "", "anna"))
+    assert team_of_run(team.ledger.database, run) == "w*"
+    assert read_isolation(team.queries).earlier == []
+
+
+def test_a_trial_that_authors_can_retry_joins_their_team():
+    book = Book()
+    for name in ("etl_tried", "other"):
+        packed = pack_definition(Workflow(name, (Task("a", Shell("true")),)).content())
+        book.do(SubmitTrial(1, name, name, 2, packed, b"{}", name, 0, 1))
+    book.start("etl_tried")
+    book.end(1, AttemptState.FAILED, exit=1)
+    book.do(AddPerson(21, "anna", (Grant(Role.AUTHOR, "etl_*"),)))
+    assert read_isolation(book.queries).trusted == {"etl_tried": "etl_*", "w": ""}
+    book.do(SetIsolation(22, "on"), RetryRun(30, "etl_tried", "", "anna"))
+    assert team_of_run(book.ledger.database, "etl_tried") == "etl_*"

@@ -9,13 +9,17 @@ from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.events import IsolationChanged
-from grampus.ledger.isolation.queries import find_trusted
+from grampus.ledger.isolation.queries import find_trusted, team_of_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Handler, Subject, around
 from grampus.ledger.team_rows import isolated_after
 
 _TURN_ON = """
 INSERT INTO meta (key, value) SELECT 'isolated_after', coalesce(max(seq), 0) FROM run
+"""
+_UNFINISHED = """
+SELECT id FROM run WHERE workflow = ? AND state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')
+ORDER BY id
 """
 _JOIN_TEAM = """
 INSERT INTO version_scope (workflow, version, pattern, user)
@@ -31,8 +35,9 @@ def set_isolation(tx: RunTransaction, command: SetIsolation) -> str | Refusal:
         return Refusal("conflict", "there are no teams until you add a user: grampus user add")
     else:
         _turn_on(tx)
-        joining = [(name, team, NODE_USER) for name, team in find_trusted(tx.db).items() if team]
-        tx.db.executemany(_JOIN_TEAM, joining)
+        for name, team in find_trusted(tx.db).items():
+            if team:
+                _join_team(tx, name, team)
     tx.db.execute(
         "INSERT OR REPLACE INTO meta (key, value) VALUES ('requires_isolation', ?)",
         (command.mode == "required",),
@@ -56,7 +61,15 @@ def _turn_on(tx: RunTransaction) -> None:
     """Runs keep their folders until they end. Their retries are isolated."""
     if isolated_after(tx.db) is None:
         tx.db.execute(_TURN_ON)
-        tx.db.execute("UPDATE run SET open_rounds = round WHERE round > open_rounds")
+        tx.db.execute("UPDATE run SET open_rounds = round WHERE round > 1")
+
+
+def _join_team(tx: RunTransaction, workflow: str, team: str) -> None:
+    """Here too, unfinished runs keep their folders, and count as not isolated until they end."""
+    for (run,) in tx.db.query(_UNFINISHED, (workflow,)):
+        if not team_of_run(tx.db, run):
+            tx.db.execute("UPDATE run SET open_rounds = round WHERE id = ?", (run,))
+    tx.db.execute(_JOIN_TEAM, (workflow, team, NODE_USER))
 
 
 ISOLATION = Subject(

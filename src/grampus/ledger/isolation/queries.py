@@ -19,12 +19,13 @@ SELECT r.workflow, s.pattern, s.user, s.is_trusted,
     THEN (SELECT trial FROM workflow_version WHERE name = r.workflow AND version = r.version) END
 FROM run r
 LEFT JOIN version_scope s ON s.workflow = r.workflow AND s.version = r.version
-WHERE r.id = ? AND (r.seq > ? OR r.round > r.open_rounds)
+WHERE r.id = ? AND r.round > max(r.open_rounds, r.seq <= ?)
 """
 _TRUSTED = """
-SELECT DISTINCT w.name FROM workflow w JOIN workflow_version v ON v.name = w.name
+SELECT DISTINCT w.name, w.deleted FROM workflow w JOIN workflow_version v ON v.name = w.name
 LEFT JOIN version_scope s ON s.workflow = w.name AND s.version = v.version
-WHERE NOT w.deleted AND w.name NOT GLOB 'grampus.*' AND coalesce(s.is_trusted, 1) ORDER BY w.name
+WHERE (NOT w.deleted OR v.trial) AND w.name NOT GLOB 'grampus.*' AND coalesce(s.is_trusted, 1)
+ORDER BY w.name
 """
 _LAST_TEAMS = """
 SELECT CASE WHEN NOT s.is_trusted THEN s.pattern ELSE '' END FROM workflow_version v
@@ -34,7 +35,7 @@ WHERE v.name = ? AND NOT v.trial ORDER BY v.version DESC LIMIT 2
 _EARLIER = """
 SELECT DISTINCT workflow FROM run
 WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')
-    AND (?1 IS NULL OR (seq <= ?1 AND round <= open_rounds)) ORDER BY 1
+    AND (?1 IS NULL OR round <= max(open_rounds, seq <= ?1)) ORDER BY 1
 """
 
 
@@ -85,8 +86,13 @@ def read_mode(db: Database) -> Mode:
 
 
 def find_trusted(db: Database) -> dict[str, str]:
-    patterns = author_patterns(db)
-    return {name: best_pattern(patterns, name) or "" for (name,) in db.query(_TRUSTED)}
+    """A name that only has trials counts if it has an author, who could retry them."""
+    patterns, trusted = author_patterns(db), {}
+    for name, is_unpublished in db.query(_TRUSTED):
+        team = best_pattern(patterns, name) or ""
+        if team or not is_unpublished:
+            trusted[name] = team
+    return trusted
 
 
 def read_isolation(queries: RunQueries) -> IsolationView:

@@ -2,5 +2,6 @@
 ALTER TABLE version_scope ADD COLUMN is_trusted INTEGER NOT NULL DEFAULT 0;
 UPDATE version_scope SET is_trusted = 1
 WHERE pattern = '*' AND (user = 'user' OR user IN (SELECT who FROM access WHERE role = 'admin'));
--- open_rounds: of a run from before isolation, how many rounds had begun by then.
-ALTER TABLE run ADD COLUMN open_rounds INTEGER NOT NULL DEFAULT 1;
+-- open_rounds: how many of a run's rounds began before it had a team. It may be 0 instead of 1 for
+-- the runs up to `isolated_after`.
+ALTER TABLE run ADD COLUMN open_rounds INTEGER NOT NULL DEFAULT 0;
