@@ -1,5 +1,6 @@
 """`grampus cluster isolation` says what it changes, asks first, and names what is left."""
 
+from grampus.cli.doctor.isolation_checks import judge_isolation
 from tests.acceptance.node import Ground
 
 
@@ -33,3 +34,8 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
         assert client.isolation().mode == "off"
         assert "no author has their names: other" in isolation("required", "--yes")
         assert (client.isolation().mode, client.isolation().trusted) == ("required", {"other": ""})
+        # No advice leads back to `on`, and going there needs a confirmation.
+        assert "isolation required`" in str(client.users.add("olga", "author", "o*").notices)
+        assert "isolation required`" in isolation()
+        assert "isolation required" in str(judge_isolation(client.isolation(), []))
+        assert "no longer wait" in isolation("on")

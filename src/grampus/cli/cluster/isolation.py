@@ -77,6 +77,8 @@ def _list_changes(info: IsolationInfo, mode: Choice) -> Iterator[str]:
         )
     if mode is Choice.required and info.mode != mode:
         yield "Outside reserved groups, teams wait for a worker whose level is full"
+    if mode is Choice.on and info.mode == Choice.required:
+        yield "Teams no longer wait for the level full, and also run where they aren't isolated"
     if joining := [f"{name} ({team})" for name, team in info.trusted.items() if team]:
         yield f"These join a team for good, and can then use only its names: {listed(joining, 20)}"
 
@@ -86,8 +88,8 @@ def _list_gaps(info: IsolationInfo, workers: Sequence[Worker]) -> Iterator[str]:
 
     if joining := [name for name, team in info.trusted.items() if team]:
         yield (
-            "these have versions that aren't isolated until you run `grampus cluster isolation on`:"
-            f" {listed(joining, 20)}"
+            "these have versions that aren't isolated until you run `grampus cluster isolation"
+            f" {info.mode}`: {listed(joining, 20)}"
         )
     if trusted := [name for name, team in info.trusted.items() if not team]:
         yield f"not isolated, because no author has their names: {listed(trusted, 20)}"

@@ -13,7 +13,7 @@ from grampus.errors import GrampusError
 from grampus.ledger.runs.story import listed
 from grampus.sdk.answers.cluster import IsolationInfo, Worker
 
-_TURN_ON = "run grampus cluster isolation on, which first lists what changes"
+_TURN_ON = "run grampus cluster isolation {mode}, which first lists what changes"
 
 
 def check_isolation(config: Config) -> list[Finding]:
@@ -31,11 +31,12 @@ def check_isolation(config: Config) -> list[Finding]:
 def judge_isolation(info: IsolationInfo, workers: Sequence[Worker]) -> list[Finding]:
     if info.mode == "off":
         found = "it is off, so teams on one worker can read and change each other's files"
-        return [Finding("isolation", "warn", found, _TURN_ON)] if len(info.teams) > 1 else []
+        advice = _TURN_ON.format(mode="on")
+        return [Finding("isolation", "warn", found, advice)] if len(info.teams) > 1 else []
     findings, by_gap = [], dict[tuple[str | None, str], list[str]]()
     if joining := [name for name, team in info.trusted.items() if team]:
         found = f"these workflows have versions without a team: {listed(joining)}"
-        findings.append(Finding("isolation", "warn", found, _TURN_ON))
+        findings.append(Finding("isolation", "warn", found, _TURN_ON.format(mode=info.mode)))
     for each in workers:
         if each.isolation_gap:
             by_gap.setdefault((each.isolation, each.isolation_gap), []).append(each.name)

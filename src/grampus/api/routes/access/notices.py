@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from grampus.api.backend import Backend
 from grampus.api.notes.kernels import read_kernels
-from grampus.domain.access.isolation import FULL
+from grampus.domain.access.isolation import FULL, Mode
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.errors import VersionMismatch
@@ -60,7 +60,7 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
             " team_paths. To opt out: grampus cluster isolation off"
         )
         if earlier := list((await backend.reads.query(read_isolation)).trusted):
-            notices.append(_without_team(earlier))
+            notices.append(_without_team(earlier, "on"))
     items = await backend.reads.query(list_items)
     if shared := [item.name for item in items if item.scope == "*"]:
         notices.append(
@@ -81,13 +81,13 @@ async def team_notices(backend: Backend, grants: Sequence[Grant]) -> list[str]:
     view = await backend.reads.query(read_isolation)
     patterns = [each.pattern for each in grants if each.role is Role.AUTHOR]
     names = [name for name in view.trusted if best_pattern(patterns, name)]
-    return [_without_team(names)] if names and view.mode != "off" else []
+    return [_without_team(names, view.mode)] if names and view.mode != "off" else []
 
 
-def _without_team(names: list[str]) -> str:
+def _without_team(names: list[str], mode: Mode) -> str:
     return (
         "The existing versions of these aren't isolated until you run `grampus cluster isolation"
-        f" on`: {listed(names, 20)}"
+        f" {mode}`: {listed(names, 20)}"
     )
 
 
