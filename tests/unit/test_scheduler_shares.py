@@ -1,6 +1,8 @@
 """With isolation, teams share time, priorities stay within a team, and workers can be required."""
 
+import asyncio
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -11,6 +13,7 @@ from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.quotas.owners import read_owner
 from grampus.ledger.runs.commands import SubmitRun
+from grampus.scheduler.driver import SchedulerDriver, SendAssign
 from grampus.scheduler.workers.unisolated import UnisolatedWorkers
 from tests.unit.test_ledger_access import Team
 from tests.unit.test_ledger_isolation import apply, start
@@ -111,6 +114,9 @@ def test_a_worker_without_isolation_is_named():
     for team, subjects in [("a*", []), ("a*", []), ("b*", ["w"])]:
         watch.add(1, team)
         assert [each.subject for each in watch.conditions()] == subjects
+    connected[1] = SimpleNamespace(name="w", isolation="full", isolation_gap="")
+    assert not list(watch.conditions())
+    watch.add(1, "a*")
     connected.clear()
     assert not list(watch.conditions())
 
@@ -120,3 +126,13 @@ def test_a_worker_without_isolation_is_named():
     assert judge("off", "a*") == "[]"
     assert "isolation on" in judge("off", "a*", "b*")
     assert "upgrade it" in judge("on", "a*")
+
+
+@pytest.mark.parametrize(("level", "sent"), [("full", ["a*"]), ("none", [""]), (None, [])])
+def test_a_worker_that_reconnects_gets_no_task_without_its_team(level, sent):
+    """It may be back by the time that the blobs of its assignment are stored."""
+    workers = Mock(registrations={1: SimpleNamespace(isolation=level)} if level else {})
+    builder = Mock(team_of=lambda run: "a*", build=lambda _, team: team, store_blobs=AsyncMock())
+    driver = SchedulerDriver(Mock(), Mock(), builder, workers, Mock())
+    asyncio.run(driver._send_messages((Mock(SendAssign, session=1),)))
+    assert [call.args[1] for call in workers.send.call_args_list] == sent

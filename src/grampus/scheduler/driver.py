@@ -14,6 +14,7 @@ import asyncio
 import logging
 from collections.abc import Iterable, Sequence
 
+from grampus.domain.access.isolation import NONE
 from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState
 from grampus.errors import GrampusError, NoQuorum
 from grampus.ledger.access.events import AccessChanged
@@ -277,18 +278,17 @@ class SchedulerDriver:
 
     def _build(self, message: SchedulerMessage) -> Message | None:
         """Returns the message for the worker, or None if there is nothing to send."""
+        if not isinstance(message, SendAssign | RequestEnvironment):
+            return message
+        if team := self._assignments.team_of(message.run):
+            if (worker := self._workers.registrations.get(message.session)) is None:
+                return None  # Its level is unknown. It gets a Sync when it is back.
+            if worker.isolation == NONE:
+                self._workers.unisolated.add(message.session, team)
+                team = ""
         if isinstance(message, SendAssign):
-            return self._assignments.build(message, self._team_for(message))
-        if isinstance(message, RequestEnvironment):
-            return self._assignments.build_environment(message, self._team_for(message))
-        return message
-
-    def _team_for(self, order: SendAssign | RequestEnvironment) -> str:
-        team = self._assignments.team_of(order.run)
-        if team and not self._workers.isolates(order.session):
-            self._workers.unisolated.add(order.session, team)
-            return ""
-        return team
+            return self._assignments.build(message, team)
+        return self._assignments.build_environment(message, team)
 
     def _on_events(self, events: list[SchedulerInput]) -> None:
         """Frees cached data of finished runs, and tells workers to delete the files of deleted

@@ -25,7 +25,6 @@ from typing import Protocol
 from grampus.clock import Clock
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.monitor import CPU_CHANGE_PERCENT, MEMORY_CHANGE_PART
-from grampus.domain.access import isolation
 from grampus.domain.cluster.pace import SMALL_CLUSTER
 from grampus.domain.health.clocks import worker_clock_condition
 from grampus.domain.health.condition import Condition
@@ -570,10 +569,6 @@ class WorkerConnections:
             # This cannot happen: the limits of tasks, params and inputs keep messages below the
             # size of a frame.
             log.exception("a message to worker %s cannot be sent", self._names.get(session))
-
-    def isolates(self, session: int) -> bool:
-        registration = self._registrations.get(session)
-        return registration is not None and registration.isolation != isolation.NONE
 
     def send_all(self, message: Message) -> None:
         for connection in self._control.values():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from grampus.domain.access.isolation import NONE
 from grampus.domain.health.condition import Condition
 from grampus.protocol import Register
 
@@ -22,7 +23,8 @@ class UnisolatedWorkers:
 
     def conditions(self) -> Iterator[Condition]:
         for session, teams in list(self._teams.items()):
-            if (worker := self._registrations.get(session)) is None:
+            worker = self._registrations.get(session)
+            if worker is None or worker.isolation != NONE:
                 del self._teams[session]
             elif len(teams) > 1:
                 cause = f"worker {worker.name} runs several teams' tasks, but can't isolate them"
