@@ -29,6 +29,7 @@ from grampus.worker.staging.environments.images import (
 from grampus.worker.staging.environments.images.gpu_driver import GpuDriver, find_driver
 from grampus.worker.staging.environments.images.image_files import adapt
 from grampus.worker.staging.environments.images.sandbox import base_variables, enter
+from grampus.worker.teams.folders import TeamFolders
 from tests.tiny_images import make_podman
 
 pytestmark = pytest.mark.images
@@ -63,6 +64,19 @@ def run_in(image, script, mounts=(), driver=None, **options):
     env = base_variables(image, {}, mounts, driver)
     done = subprocess.run(argv, env=env, capture_output=True, text=True, timeout=60, **options)
     return done.stdout + done.stderr
+
+
+def test_podman_opens_no_path_for_a_team(podman):
+    async def pull(folder, image):
+        await open_images(podman, folder).make("a", image)
+
+    (team := TeamFolders(podman.parent, "etl_*")).create()
+    for image in (f"docker-archive:{podman}/hr.tar", "oci:hr", "tarball:hr/m.tar", "dir:hr"):
+        with pytest.raises(EnvironmentFailed, match="push it to a registry"):
+            asyncio.run(pull(team.given / "images", image))
+    asyncio.run(pull(team.given / "images", "oci.example:5000/dir:7"))
+    asyncio.run(pull(None, "oci:hr"))
+    assert calls(podman, "pull") == 2
 
 
 def test_versions_pull_once_each_and_share_one_export(podman):

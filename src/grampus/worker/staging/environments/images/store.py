@@ -42,6 +42,8 @@ MAX_PULLED = 1000
 #: For so many ms, the copy on this machine stands in for an image whose registry is unreachable.
 FALLBACK_MS = 300_000
 _VARIABLES = "variables.json"
+#: With these prefixes, podman reads a path of the machine, outside any team's walls.
+_FROM_PATH = ("dir:", "oci:", "oci-archive:", "docker-archive:", "tarball:", "sif:", "ostree:")
 
 
 class _Pulled(msgspec.Struct, frozen=True):
@@ -148,6 +150,11 @@ class Images:
 
     async def _fetch(self, image: str) -> _Pulled:
         """Pulls and exports an image."""
+        if image.startswith(_FROM_PATH) and is_team_path(str(self._folder)):
+            raise EnvironmentFailed(
+                f"image {image} is a path, which the worker doesn't open for an isolated team:"
+                " push it to a registry, or ask an admin to import it with `podman load`"
+            )
         program = find_engine(self._environ.get("PATH"))
         if program is None:
             raise EnvironmentFailed(
