@@ -74,6 +74,42 @@ def reused(_):
 def etl_python():
     reused(plain(large()))
 """
+NESTED = """
+from pathlib import Path
+from grampus import task, workflow
+from probe import reached
+
+@task
+def make(size):
+    Path("made").write_text("file")
+    return {"file": Path("made"), "data": bytes(size)}
+
+@task(cache=True)
+def check(made):
+    assert [(x["file"].read_text(), len(x["data"])) for x in made] == [("file", 200_000)]
+    return made[0]
+
+@task
+def look(_):
+    return reached()
+
+@workflow
+def in_place():
+    return look(check(make.map([200_000])))
+
+@workflow(dynamic=True, include=["markers.json"])
+def etl_inner(made):
+    assert check(made)["file"].read_text() == "file"
+    return [reached(), look(made)]
+
+@task
+def locally(found):
+    return [*found, in_place.local().outputs["look"]]
+
+@workflow(include=["markers.json"])
+def etl_outer():
+    locally(etl_inner(make.map([200_000])))
+"""
 SHELLS = """
 workflow: etl_shell
 tasks:
@@ -230,6 +266,17 @@ def test_cold_warm_and_reused_python_tasks(teams):
     assert not is_warm()
     until(is_warm)
     until(lambda: not list(teams.ground.data.glob("worker/teams/*/given/inputs/*")))
+
+
+@pytest.mark.peers
+def test_sub_workflows_dynamic_calls_local_runs_and_reruns(teams):
+    (file := teams.project("nested") / "nested.py").write_text(NESTED)
+    client = teams.client
+    client.apply(file)
+    run = client.wait(client.start("etl_outer"), PATIENCE)
+    assert run.state == "SUCCEEDED", teams.shown(run.id)
+    rerun = client.wait(client.rerun(run, "etl_inner"), PATIENCE)
+    assert client.result(run, "locally") == client.result(rerun, "locally") == [OWN] * 3
 
 
 def test_a_package_build_and_its_environment(teams):

@@ -4,6 +4,7 @@ import os
 import shutil
 import socket
 import subprocess
+import tempfile
 from contextlib import suppress
 from itertools import product
 from pathlib import Path
@@ -13,6 +14,8 @@ import pytest
 from grampus.config import load_config
 from grampus.domain.run import INLINE_LIMIT
 from grampus.domain.values.references import REFERRING
+from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.sdk.local_run.secrets import local_secrets
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.syscalls import pidfd_open
 from grampus.worker.cache.team_paths import same_everywhere
@@ -328,3 +331,14 @@ def test_a_fork_server_can_name_only_its_own_processes(tmp_path, is_own):
         assert (server.receive_slot() is slot) == is_own
         assert (slot.pidfd is not None) == is_own
         slot.close_pidfd()
+
+
+def test_a_local_run_keeps_its_secrets_in_the_teams_folder(monkeypatch, team, node):
+    around = surroundings.Surroundings(surroundings.Variables({}, {}, {}), team, LANDLOCK, None, [])
+    around.refresh(node)
+    monkeypatch.setattr(tempfile, "tempdir", None)
+    monkeypatch.setenv("TMPDIR", around.variables().tasks["TMPDIR"])
+    task = Task("t", Shell("true"), env={"KEY": "{{ secrets.key | file }}"})
+    with local_secrets(Workflow("w", (task,)), {"key": "marker"}, {}) as secrets:
+        assert secrets.of_task(task).files
+        assert [each.read_text() for each in team.tmp.glob("*/*")] == ["marker"]

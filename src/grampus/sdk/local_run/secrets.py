@@ -62,7 +62,9 @@ def local_secrets(
     UsageError if one is missing."""
     _check_texts("secrets", secrets)
     known = {name: _read_connection(name, given) for name, given in connections.items()}
-    place = _MEMORY if os.access(_MEMORY, os.W_OK) else None
+    # Where teams share that folder, the TMPDIR of each is a private place in it.
+    has_own_place = os.environ.get("TMPDIR", "").startswith(f"{_MEMORY}/")
+    place = _MEMORY if os.access(_MEMORY, os.W_OK) and not has_own_place else None
     with tempfile.TemporaryDirectory(prefix="grampus-secrets-", dir=place) as folder:
         values = LocalSecrets(secrets, known, folder)
         missing = list({
