@@ -7,9 +7,9 @@ import pytest
 
 np = pytest.importorskip("numpy")
 
-from grampus.server.preflight.holdout import rows  # noqa: E402
 from grampus.server.preflight.holdout.ranking import score_rankings  # noqa: E402
 from grampus.server.preflight.holdout.scores import score  # noqa: E402
+from grampus.tasks.models import holdout_rows as rows  # noqa: E402
 from grampus.tasks.models.judging import score_answers  # noqa: E402
 from tests.preflight_bench import Version, run_preflight  # noqa: E402
 from tests.unit.test_preflight_comparison import ROWS, churn, label, price  # noqa: E402

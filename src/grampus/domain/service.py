@@ -31,6 +31,11 @@ CHECKED, FINDINGS_SEPARATOR = "checked", "; "
 HOLDOUT_METRIC = "holdout_"
 
 
+def holdout_workflow(model: str) -> str:
+    """Returns the name of the runs that score a model. No user's workflow has a dot in its name."""
+    return f"{model}.holdout"
+
+
 def finish_command(name: str) -> str:
     """Returns the command that overrides a rejection, if that rejection's reason names it."""
     return f"`grampus service rollout {name} finish`"
@@ -44,6 +49,21 @@ def confirmation_advice(name: str) -> str:
 def is_replayed(live: Workflow, following: Workflow) -> bool:
     """Returns True if the next version of a service is tried on requests before it gets traffic."""
     return not why_unchecked(live, following)
+
+
+def is_compared(workflow: Workflow) -> bool:
+    return bool((service := workflow.service) and service.checks_answers and service.compares)
+
+
+def needs_holdout_run(live: Workflow, following: Workflow) -> bool:
+    """Returns True if a rollout can wait for a score, but can't get it from the replicas."""
+    both = live, following
+    before, after = (each.tasks[0].served for each in both)
+    if not (before and after) or (before.model, before.version) == (after.model, after.version):
+        return False
+    if not is_compared(following) or any(each.service and each.service.exclusive for each in both):
+        return False
+    return any(each.tasks[0].model for each in both) or not is_replayed(live, following)
 
 
 def why_unchecked(live: Workflow, following: Workflow) -> str:

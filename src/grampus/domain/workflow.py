@@ -36,6 +36,8 @@ DEFAULT_GROUP = "default"
 REPORT_FILE = "report.html"
 #: The function of the tasks that turn an argument or an expression into a result.
 RESULT_CALL = "grampus.tasks.expressions:result"
+#: The function of the tasks that predict a holdout.
+HOLDOUT_CALL = "grampus.serving.holdout_task:predict"
 #: Maximum size of a definition, in bytes.
 CONTENT_LIMIT = 8 * 1024 * 1024
 
@@ -545,6 +547,13 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     def served(self) -> Serve | None:
         """The model of a service, whether Grampus or the user's program serves it."""
         return self.action if isinstance(self.action, Serve) else self.model
+
+    @property
+    def only_predicts(self) -> bool:
+        """True if it runs Grampus's code and a model, and no other code of the user."""
+        if isinstance(self.action, Python):
+            return self.action.call == HOLDOUT_CALL
+        return isinstance(self.action, Serve | Score)
 
     def with_model_version(self, version: int | None) -> Task:
         if isinstance(self.action, Serve):

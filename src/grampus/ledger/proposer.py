@@ -28,6 +28,7 @@ from grampus.ledger.expiry.commands import ExpiryCommand
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
+from grampus.ledger.holdouts.commands import RecordScore
 from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.lineage.commands import LineageCommand
@@ -74,6 +75,7 @@ AnyCommand = (
     | ExpiryCommand
     | ElasticCommand
     | FireFollower
+    | RecordScore
     | LineageCommand
     | LinkCommand
     | AcceptTicks

@@ -48,6 +48,7 @@ from grampus.ledger.expiry.handlers import EXPIRIES
 from grampus.ledger.following import handlers as following
 from grampus.ledger.health.handlers import CONDITIONS
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
+from grampus.ledger.holdouts.handlers import HOLDOUTS
 from grampus.ledger.homes.handlers import HOMES
 from grampus.ledger.isolation.handlers import ISOLATION
 from grampus.ledger.keys import handlers as cluster_handlers
@@ -128,7 +129,7 @@ SUBJECTS: tuple[Subject, ...] = (
     elastic.LEAVING,
     RENAMES,
     publishing.PUBLISHING,
-    publishing.TRIAL_CALLEES,
+    publishing.TRIAL_CALLEES, HOLDOUTS,
     deployments.DEPLOYMENTS,
     access.LEAVERS,
     access.ACTORS,
@@ -226,6 +227,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.dates", "schema_12.sql"),
         ("grampus.ledger.datasets", "schema_12.sql"),
         ("grampus.ledger.datasets", "schema_12_earlier.sql"),
+        ("grampus.ledger.holdouts", "schema_12.sql"),
     ),
 }
 

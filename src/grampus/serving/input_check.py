@@ -10,6 +10,8 @@ from collections.abc import Callable, Collection, Hashable
 
 from grampus.domain.model import Signature, Tensor
 from grampus.serving.refusal import Refusal
+from grampus.tasks.models.model import Model
+from grampus.tasks.models.table_model import TableModel
 from grampus.tasks.models.tensors import DTYPES, Array, check_rows, check_tensors
 from grampus.tasks.wrong_input import WrongInput
 
@@ -37,6 +39,16 @@ class InputCheck:
         self._exact: list[tuple[str, object, tuple[int, ...]]] | None = None
         if self.tensors and all(map(_is_exact, self.tensors)):
             self._exact = [(t.name, DTYPES[t.datatype], t.shape[1:]) for t in self.tensors]
+
+    @classmethod
+    def of(cls, model: Model) -> InputCheck:
+        return cls(
+            model.signature,
+            any_rows=model.checks_shapes,
+            optional=model.optional_inputs,
+            select=model.select if isinstance(model, TableModel) and model.takes_columns else None,
+            has_rows=isinstance(model, TableModel) and model.knows_its_types,
+        )
 
     def check(self, inputs: dict[str, Array]) -> tuple[int, Hashable]:
         """Returns the number of rows, and a value that is equal for requests that can be computed

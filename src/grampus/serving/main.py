@@ -27,7 +27,6 @@ from grampus.system.event_loop import find_runner
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.opening import read_folder
-from grampus.tasks.models.table_model import TableModel
 from grampus.tasks.models.tensors import Array
 from grampus.tasks.output import report_failure
 from grampus.tasks.user_traceback import user_traceback
@@ -140,13 +139,7 @@ class Replica:
         self._loop = asyncio.get_running_loop()
         self._connections: set[HttpConnection] = set()
         self._last_request = 0.0
-        check = InputCheck(
-            model.signature,
-            any_rows=model.checks_shapes,
-            optional=model.optional_inputs,
-            select=model.select if isinstance(model, TableModel) and model.takes_columns else None,
-            has_rows=isinstance(model, TableModel) and model.knows_its_types,
-        )
+        check = InputCheck.of(model)
         if manifest.example:
             example = read_example(settings.folder, manifest, check)
         else:

@@ -107,9 +107,7 @@ def add(
     ] = None,
     holdout: Annotated[
         Path | None,
-        typer.Option(
-            metavar="FILE", help="An npz file with x and y, on which rollouts and updates score it."
-        ),
+        typer.Option(metavar="FILE", help="An npz file with x and y, on which a worker scores it."),
     ] = None,
     columns: Annotated[
         str | None,
@@ -160,7 +158,8 @@ def add(
     """Add a model version and print its name, such as delay@3.
 
     If the files are identical to an existing version, you get that version. Your own modules that a
-    pickle or callable imports are included. Grampus neither unpickles the model nor runs its code.
+    pickle or callable imports are included. The command neither unpickles the model nor runs its
+    code, but with --holdout a worker does.
 
     \b
     Examples:
@@ -408,6 +407,7 @@ def _print_version(version: ModelVersion, info: ModelInfo, columns: str) -> None
         "format": f"{version.format}, {files}, {short_size(version.size)}",
         "aliases": _aliases_text(version, info),
         "metrics": _metrics_text(version),
+        "holdout": version.holdout,
         "takes": _tensors(signature.get("inputs")),
         "columns": columns,
         "returns": _tensors(signature.get("outputs")),

@@ -11,10 +11,12 @@ from typing import NamedTuple
 
 import msgspec
 
+from grampus.domain.service import HOLDOUT_METRIC
 from grampus.ledger.apply_versions import ROLLBACK_VERSION
 from grampus.ledger.models.commands import (
     HASH_BYTES,
     AddModelVersion,
+    AddVersionWithHoldout,
     DeleteModel,
     DeleteModelAlias,
     DeleteModelVersion,
@@ -77,22 +79,38 @@ def add_version(tx: RunTransaction, command: AddModelVersion) -> tuple[int, bool
         )
         _emit(tx, command, "measured", version)
     record_version(tx, model, version, is_new=known is None)
+    if isinstance(command, AddVersionWithHoldout) and _await_score(tx, command, version) and known:
+        _emit(tx, command, "measured", version)
     if alias is not None:
         _store_alias(tx, command, command.alias, alias)
     return version, known is None
 
 
-def add_metrics(
-    tx: RunTransaction, at: int, model: str, version: int, metrics: dict[str, float]
+def _await_score(tx: RunTransaction, command: AddModelVersion, version: int) -> bool:
+    """Returns False if the version has its score, or is waiting for it already."""
+    row = tx.db.one(
+        "UPDATE model_version SET holdout_at = ?, holdout_note = '' WHERE model = ? AND version = ?"
+        " AND (holdout_at IS NULL OR holdout_note != '' AND NOT instr(metrics, ?)) RETURNING 1",
+        (command.at, command.model, version, f'"{HOLDOUT_METRIC}'.encode()),
+    )
+    return row is not None
+
+
+def add_score(
+    tx: RunTransaction, at: int, model: str, version: int, metrics: dict[str, float], note: str
 ) -> None:
-    """Adds those that the version doesn't have yet, if it has room for them."""
-    where = "WHERE model = ? AND version = ?"
-    stored = tx.db.value(f"SELECT metrics FROM model_version {where}", (model, version))
-    if stored is None:
+    """Adds the metrics that the version doesn't have yet, if it has room for them. The note
+    replaces an earlier one only if there is such a metric."""
+    where, key = "WHERE model = ? AND version = ?", (model, version)
+    row = tx.db.one(f"SELECT metrics, holdout_note FROM model_version {where}", key)
+    if row is None:
         return
+    stored, earlier_note = row
     merged = metrics | _METRICS.decode(stored)
-    if len(merged) <= MAX_METRICS and (encoded := _encode_metrics(merged)) != stored:
-        tx.db.execute(f"UPDATE model_version SET metrics = ? {where}", (encoded, model, version))
+    encoded = _encode_metrics(merged) if len(merged) <= MAX_METRICS else stored
+    if encoded != stored or not earlier_note:
+        sql = f"UPDATE model_version SET metrics = ?, holdout_note = ? {where}"
+        tx.db.execute(sql, (encoded, note, *key))
         tx.emit(
             ModelChanged, at=at, model=model, change="measured", version=version, alias="",
             by="Grampus",

@@ -46,6 +46,10 @@ class AddModelVersion(
     by: str
 
 
+class AddVersionWithHoldout(AddModelVersion, frozen=True, tag="add-version-with-holdout"):
+    """Also makes the version wait for its score, unless it has one. Since apply version 12."""
+
+
 class SetModelAlias(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-model-alias"
 ):

@@ -6,7 +6,7 @@ import msgspec
 
 from grampus.domain.service import CHECKED, PENDING, why_unchecked
 from grampus.ledger.apply_versions import FINDINGS_VERSION
-from grampus.ledger.models.apply import add_metrics
+from grampus.ledger.models.apply import add_score
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import ServiceChanged
@@ -43,7 +43,8 @@ def record_findings(tx: RunTransaction, command: RecordFindings) -> str:
     )
     action = Definitions.of(tx).serve(name, version)
     if action is not None and action.version and command.metrics:
-        add_metrics(tx, command.at, action.model, action.version, dict(command.metrics))
+        note = "a service has scored it, and has the details in its history"
+        add_score(tx, command.at, action.model, action.version, dict(command.metrics), note)
     if row != (version, command.since):
         return "stale"
     if command.text not in list_findings(tx.db, name, version, command.since or 0):

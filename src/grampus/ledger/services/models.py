@@ -11,6 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.model import ModelReference
+from grampus.domain.service import needs_holdout_run
 from grampus.domain.workflow import CONTENT_LIMIT, Serve, Workflow
 from grampus.ledger.apply_versions import PROBATION_VERSION
 from grampus.ledger.models.followed import (
@@ -19,6 +20,7 @@ from grampus.ledger.models.followed import (
 from grampus.ledger.models.run_models import find_version
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
+from grampus.storage.sqlite import Database
 
 #: Size of the largest version number in bytes. It is reserved, so that later versions with longer
 #: numbers fit into the definition, too.
@@ -60,6 +62,15 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
         if action is not None and action.model == model:
             found.append(ModelUser(name, workflow, action))
     return found
+
+
+def is_scored_in_run(db: Database, live: Workflow, following: Workflow) -> bool:
+    """Returns True if a run has to score both models on a holdout. Needs apply version 12."""
+    sql = "SELECT 1 FROM model_version WHERE model = ? AND version = ? AND holdout_at IS NOT NULL"
+    actions = (each.tasks[0].served for each in (live, following))
+    return needs_holdout_run(live, following) and any(
+        each and db.one(sql, (each.model, each.version)) for each in actions
+    )
 
 
 def fill_in_version(tx: RunTransaction, workflow: Workflow) -> Workflow | Refusal:

@@ -14,6 +14,7 @@ from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
 from grampus.ledger.services.findings import note_unchecked
 from grampus.ledger.services.history import record_change
+from grampus.ledger.services.models import is_scored_in_run
 from grampus.ledger.services.steps import begin_steps, reject, set_preflight
 from grampus.ledger.subject import Handler
 
@@ -41,7 +42,8 @@ def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool
     if switches_at_once(tx, name, live, version):
         _ask_for_confirmation(tx, at, name)
         return
-    if after.service.gate or (not was_stopped and is_replayed(before, after)):
+    is_scored = tx.version >= FINDINGS_VERSION and is_scored_in_run(tx.db, before, after)
+    if after.service.gate or (not was_stopped and (is_scored or is_replayed(before, after))):
         set_preflight(tx, name, PENDING)
     if not (is_in_preflight(tx, name) and is_replayed(before, after)):
         note_unchecked(tx, at, name, live, version)

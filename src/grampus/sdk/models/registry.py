@@ -104,7 +104,7 @@ class Models:
 
         `source`: a folder, `hf://OWNER/REPO`, an .onnx, .gguf, .pkl, .joblib or .skops file, or a
             function or class, which you can also give as `package.module:name`. Nothing is
-            unpickled, and no code runs.
+            unpickled, and no code runs here.
         `metrics`: numbers by name, such as `{"auc": 0.91}`.
         `alias`: an alias to point at this version. Services that follow it start an update.
         `if_version`: raises ConditionFailed unless the alias points to this version. Pass 0 to
@@ -115,7 +115,7 @@ class Models:
         `example`: training rows that show the names and types of the columns, as a data frame or a
             Parquet or CSV file. You can also pass a dict of arrays, an image or audio file, or a
             file with a request.
-        `holdout`: an `npz` file with `x` and `y`, on which rollouts and updates score it.
+        `holdout`: an `npz` file with `x` and `y`, on which a worker then runs and scores it.
         `replaceable`: the weights of an ONNX model that incremental updates may replace.
         `columns`: names for the columns of the model's input matrix, so that tables are matched by
             name. With an example table, the columns that the model takes.

@@ -18,6 +18,7 @@ from grampus.auth.endpoints import service_token
 from grampus.clock import Clock
 from grampus.domain.model import read_manifest
 from grampus.errors import GrampusError, Refused
+from grampus.ledger.models.events import ModelChanged
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import CancelRun, Refusal, SubmitRun
 from grampus.ledger.runs.events import ServiceChanged
@@ -35,11 +36,14 @@ from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.calls import Ask, Calls
 from grampus.server.preflight.gate import follow_gate
+from grampus.server.preflight.holdout.runs import HoldoutRuns
+from grampus.server.preflight.holdout.trial import try_holdout
 from grampus.server.preflight.live_scores import LiveScores
 from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_requests
 from grampus.server.preflight.replay import Replay
-from grampus.server.preflight.report import Report
+from grampus.server.preflight.report import Report, weigh_score
 from grampus.server.preflight.rules import Verdict, computes_embeddings, is_due, refuse
+from grampus.server.preflight.version_scores import VersionScores
 from grampus.server.records.differences import store_differences
 
 log = logging.getLogger("grampus.master")
@@ -90,11 +94,15 @@ class PreflightDriver:
         self._ask = ask
         self._changed, self._models_changed = WakeSignal(), WakeSignal()
         self._scores = LiveScores(proposer, reads, clock, self._call)
+        self._versions = VersionScores(proposer, reads, clock, self._runs)
         #: The newest state of each preflight, by its key.
         self._preflights: dict[str, Preflight] = {}
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        if any(isinstance(event, ServiceChanged) for event in events):
+        changes = [each for each in events if isinstance(each, ServiceChanged | ModelChanged)]
+        if changes:
+            self._versions.changed.set()
+        if any(isinstance(event, ServiceChanged) for event in changes):
             self._changed.set()
             self._models_changed.set()
             self._scores.changed.set()
@@ -103,12 +111,15 @@ class PreflightDriver:
         self._changed.stop()
         self._models_changed.stop()
         self._scores.changed.stop()
+        self._versions.changed.stop()
 
     async def run(self, epoch: int) -> None:
         running: dict[str, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             marking = tasks.create_task(self._mark_embeddings())
-            scoring = tasks.create_task(self._scores.run())
+            scoring = [
+                tasks.create_task(each) for each in (self._scores.run(), self._versions.run())
+            ]
             has_ended = True  # Perhaps under the previous leader.
             while not self._changed.stopped:
                 self._changed.clear()
@@ -125,7 +136,7 @@ class PreflightDriver:
                     await asyncio.sleep(INTERVAL_S)
                 else:
                     await self._changed.wait()
-            for task in (marking, scoring, *running.values()):
+            for task in (marking, *scoring, *running.values()):
                 task.cancel()
 
     async def _cancel_gates(self) -> bool:
@@ -174,15 +185,15 @@ class PreflightDriver:
 
     async def _look(self, preflight: Preflight, progress: _Progress) -> Verdict | None:
         _, state = await self._reads.query_with_retries(find_gate_run, preflight)
-        needs_replay = preflight.is_replayed and not progress.has_passed
+        needs_replay = (
+            preflight.is_replayed or preflight.is_scored_in_run
+        ) and not progress.has_passed
         if state and needs_replay and await self._reads.query_with_retries(has_findings, preflight):
             progress.has_passed, needs_replay = True, False  # Under the previous leader.
         if (needs_replay or not state) and not is_due(preflight, self._clock.now()):
             return None
         if needs_replay:
-            progress.recorded = progress.recorded or await self._await_recorded(preflight, progress)
-            calls = self._call(preflight.service, preflight.token_number)
-            report = await Replay(preflight, calls).run(progress.recorded)
+            report = await self._check(preflight, progress)
             progress.unrecorded = await self._record(preflight, report)
             if not (report.verdict.has_passed and preflight.gate):
                 return report.verdict
@@ -195,6 +206,18 @@ class PreflightDriver:
             await asyncio.sleep(RETRY_S)
             raise Refused(answer.reason)
         return None
+
+    async def _check(self, preflight: Preflight, progress: _Progress) -> Report:
+        runs = self._runs(preflight.key) if preflight.is_scored_in_run else None
+        if runs and not preflight.is_replayed:
+            trial = await try_holdout(runs, preflight.following, preflight.live)
+            return weigh_score(preflight, trial)
+        progress.recorded = progress.recorded or await self._await_recorded(preflight, progress)
+        calls = self._call(preflight.service, preflight.token_number)
+        return await Replay(preflight, calls, runs).run(progress.recorded)
+
+    def _runs(self, key: str) -> HoldoutRuns:
+        return HoldoutRuns(self._proposer, self._reads, self._clock, self._read_blob, key)
 
     def _call(self, service: str, token_number: int) -> Calls:
         token = service_token(self._key(), service, token_number)

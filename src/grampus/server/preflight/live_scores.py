@@ -16,6 +16,7 @@ from grampus.ledger.services.queries.findings import Unscored, list_unscored
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.calls import Calls
+from grampus.server.preflight.holdout.predictions import Replicas
 from grampus.server.preflight.holdout.trial import try_holdout
 from grampus.server.preflight.report import describe, metrics_of
 
@@ -49,7 +50,8 @@ class LiveScores:
     async def _score(self, each: Unscored) -> bool:
         """Returns False if it should be tried again."""
         try:
-            trial = await try_holdout(self._call(each.service, each.token_number), each.live, None)
+            replicas = Replicas(self._call(each.service, each.token_number))
+            trial = await try_holdout(replicas, each.live, None)
         except Exception as error:  # One model must not interrupt the preflights of all others.
             is_bug = not isinstance(error, GrampusError)
             log.info("%s can't be scored yet: %s", each.live.model, error, exc_info=is_bug)

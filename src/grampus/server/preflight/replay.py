@@ -12,6 +12,7 @@ from grampus.domain.answer_quality import LABELS, STRICT_CALLERS
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
 from grampus.server.preflight.calls import Calls
+from grampus.server.preflight.holdout.predictions import Predictor, Replicas
 from grampus.server.preflight.holdout.trial import try_holdout
 from grampus.server.preflight.recorded import Answered, Recorded
 from grampus.server.preflight.report import Evidence, Report, weigh
@@ -42,7 +43,9 @@ _MAX_EXAMPLE_BYTES = 16 << 20
 class Replay:
     """One try. Its methods raise GrampusError if the preflight should be tried again."""
 
-    def __init__(self, preflight: Preflight, calls: Calls) -> None:
+    def __init__(self, preflight: Preflight, calls: Calls, runs: Predictor | None = None) -> None:
+        """`runs` predicts the holdout if the replicas can't."""
+        self._predictor = runs or Replicas(calls)
         self._preflight = preflight
         self._calls = calls
         self._blanks = BlankOutputs()
@@ -59,11 +62,10 @@ class Replay:
             return Report(refuse(preflight.service, reason))
         if not (verdict.has_passed and preflight.compares):
             return Report(verdict)
-        live = preflight.live if self._has_live else None
         evidence = Evidence(
             recorded=[each for each in self._answered if each.request is not None],
             example=[each for each in self._answered if each.request is None],
-            holdout=await try_holdout(self._calls, preflight.following, live),
+            holdout=await try_holdout(self._predictor, preflight.following, preflight.live),
             live_labels=await self._read_labels(preflight.live),
             new_labels=await self._read_labels(preflight.following),
             too_long=self._too_long,

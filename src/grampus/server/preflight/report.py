@@ -90,7 +90,7 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     if not replayed:
         findings += check_second_output(holdout.pairs or example)
     largest = max(sources.values(), key=lambda each: each.rows)
-    if largest.rows < ENOUGH_ROWS:
+    if largest.rows < ENOUGH_ROWS and (holdout.pairs or not holdout.scores):
         findings.append(Finding(Weight.NOTE, _explain_lack(preflight)))
     if limit is not None:
         findings += (recorded if recorded.rows >= ENOUGH_ROWS else largest).check_limit(limit)
@@ -107,6 +107,15 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
         for id in recorded.examples[:MAX_EXAMPLES]
     )
     return Report(verdict, describe(findings), metrics_of(holdout), examples)
+
+
+def weigh_score(preflight: Preflight, trial: Trial) -> Report:
+    """For a version that gets no requests in its preflight."""
+    why = "it isn't clearly worse on the holdout" if trial.scores else "it has no score to compare"
+    verdict = Verdict(True, why)
+    if faults := texts_of(trial.findings, Weight.FAULT):
+        verdict = Verdict(False, f"{faults[0]}. {confirmation_advice(preflight.service)}")
+    return Report(verdict, describe(trial.findings), metrics_of(trial))
 
 
 def _explain_lack(preflight: Preflight) -> str:

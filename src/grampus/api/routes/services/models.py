@@ -59,8 +59,11 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.service import describe_rejection
 from grampus.domain.validation.model import check_alias, check_manifest, check_model_name
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, VersionMismatch
+from grampus.ledger.apply_versions import FINDINGS_VERSION
+from grampus.ledger.holdouts.queries import read_holdout_note
 from grampus.ledger.models.commands import (
     AddModelVersion,
+    AddVersionWithHoldout,
     DeleteModel,
     DeleteModelAlias,
     DeleteModelVersion,
@@ -357,7 +360,10 @@ async def add_version(
     content = manifest.content()
     hash = manifest_hash(content)
     await backend.blobs.put(hash, _one(content))
-    command = AddModelVersion(
+    kind = AddModelVersion
+    if manifest.holdout and await backend.reads.query(RunQueries.has_version, FINDINGS_VERSION):
+        kind = AddVersionWithHoldout
+    command = kind(
         at=backend.clock.now(), model=name, manifest=hash, format=manifest.format,
         files=len(manifest.own_files), size=manifest.size,
         blobs=bytes.fromhex("".join(manifest.blobs)),
@@ -401,6 +407,7 @@ async def get_version(
     answer = ModelVersionDetailAnswer(
         warning=warning and f"{name}@{found.version} {warning}",
         rejected=rejected,
+        holdout=await backend.reads.query(read_holdout_note, name, found.version),
         **_version_fields(found, view.aliases),
         columns=await _read_columns(backend, manifest),
         manifest=msgspec.json.decode(content),

@@ -55,6 +55,10 @@ class ModelVersionDetailAnswer(ModelVersionAnswer):
     warning: str = Field(
         description="What has to be guessed about its columns, and how to fix that. Usually empty."
     )
+    holdout: str = Field(
+        description="Its score beside that of the live version, or why it has none. It is empty"
+        " without a holdout."
+    )
 
 
 class ModelAliasAnswer(Answer):

@@ -9,6 +9,7 @@ from grampus.domain.service import (
     HOLDOUT_METRIC,
     PENDING,
     WAIVED,
+    is_compared,
     why_unchecked,
 )
 from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
@@ -63,10 +64,10 @@ def list_unscored(queries: RunQueries) -> list[Unscored]:
         "SELECT name, live, token_number FROM service WHERE live AND NOT stopped ORDER BY name"
     ):
         workflow, action = ledger.workflow(name, live), ledger.serve(name, live)
-        if workflow is None or workflow.service is None or action is None:
+        if workflow is None or action is None or not is_compared(workflow):
             continue
-        service, endpoint = workflow.service, workflow.tasks[0].endpoint
-        if not (service.checks_answers and service.compares and endpoint and endpoint.repeat):
+        task = workflow.tasks[0]
+        if task.model is not None or not (task.endpoint and task.endpoint.repeat):
             continue
         if ledger.db.value(
             "SELECT 1 FROM model_version WHERE model = ? AND version = ? AND NOT instr(metrics, ?)",

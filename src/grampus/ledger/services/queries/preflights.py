@@ -6,11 +6,12 @@ import re
 
 from msgspec import Struct
 
-from grampus.domain.service import PENDING, WAIVED, is_replayed
+from grampus.domain.service import PENDING, WAIVED, holdout_workflow, is_replayed
 from grampus.ids import next_run_id, run_id_of_key
-from grampus.ledger.apply_versions import PREFLIGHT_VERSION
+from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.models import is_scored_in_run
 
 _ANSWERS_SINCE = """
 SELECT min(e.since) FROM replica p JOIN endpoint e ON e.run = p.run
@@ -51,6 +52,8 @@ class Preflight(Struct, frozen=True):
     max_disagreement: float | None = None
     #: True if the live version records its requests.
     is_recorded: bool = False
+    #: True if there is a holdout that the replicas can't be asked to predict.
+    is_scored_in_run: bool = False
 
     @property
     def key(self) -> str:
@@ -93,6 +96,7 @@ def list_preflights(queries: RunQueries) -> list[Preflight]:
     if not queries.has_version(PREFLIGHT_VERSION):
         return []
     ledger, found = Definitions.of(queries), []
+    has_holdouts = queries.has_version(FINDINGS_VERSION)
     for name, live, version, step, since, token_number in ledger.db.query(
         "SELECT name, live, version, step, step_since, token_number FROM service"
         " WHERE preflight = ? AND NOT stopped AND replicas ORDER BY name",
@@ -106,6 +110,7 @@ def list_preflights(queries: RunQueries) -> list[Preflight]:
                     step, since, token_number, is_replayed(before, after), after.service.gate or "",
                     after.service.compares, after.service.max_disagreement,
                     is_recorded=bool(before.service and before.service.record),
+                    is_scored_in_run=has_holdouts and is_scored_in_run(ledger.db, before, after),
                 )
             )  # fmt: skip
     return found
@@ -146,12 +151,16 @@ def list_live_models(queries: RunQueries) -> list[LiveModel]:
 
 
 def find_gate_run(queries: RunQueries, preflight: Preflight) -> tuple[str, str]:
-    """Returns the id of the gate's run, and its state, which is "" before it exists."""
-    run = run_id_of_key(preflight.key)
+    return find_keyed_run(queries, preflight.key)
+
+
+def find_keyed_run(queries: RunQueries, key: str) -> tuple[str, str]:
+    """Returns the id of the run with this request, and its state, which is "" before it exists."""
+    run = run_id_of_key(key)
     while row := queries.database.one("SELECT request, state FROM run WHERE id = ?", (run,)):
-        if row[0] == preflight.key:
+        if row[0] == key:
             return run, row[1]
-        run = next_run_id(run, preflight.key)  # A client has taken that id.
+        run = next_run_id(run, key)  # A client has taken that id.
     return run, ""
 
 
@@ -160,6 +169,9 @@ def describe_preflight(queries: RunQueries, preflight: Preflight) -> str:
     run, state = find_gate_run(queries, preflight)
     if state:
         return f"waits for run {run} of its gate, {preflight.gate}"
+    if preflight.is_scored_in_run:
+        workflow = holdout_workflow(preflight.following.model.partition("@")[0])
+        return f"waits for its score from a run of {workflow}"
     return "is being tried before it gets requests"
 
 

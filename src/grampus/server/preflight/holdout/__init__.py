@@ -1,1 +1,1 @@
-"""Scores versions on a holdout. Their replicas predict, so each runs its own code."""
+"""Scores versions on a holdout. Each predicts with its own code, in a replica or in a task."""

@@ -5,47 +5,96 @@ from __future__ import annotations
 import asyncio
 import tempfile
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple, Protocol
 
 from grampus.domain.answer_quality import INPUT_NAMES
-from grampus.domain.model import ModelFile
+from grampus.domain.model import ModelFile, read_manifest
 from grampus.ledger.services.queries.preflights import Revision
-from grampus.server.preflight.calls import Calls
+from grampus.server.preflight.calls import Calls, ReadBlob
 from grampus.server.preflight.comparison.outputs import split_rows
-from grampus.server.preflight.holdout.rows import (
+from grampus.server.preflight.rules import is_handled
+from grampus.tasks.models.holdout_batches import BATCH_ROWS, Batches, Predictions
+from grampus.tasks.models.holdout_rows import (
     MAX_BYTES,
     Holdout,
     Unscorable,
     read_holdout,
     write_request,
 )
-from grampus.server.preflight.rules import is_handled
-
-#: The outputs for each row, or None where the version has failed.
-Predictions = list[dict[str, Any] | None]
-
-#: Batches are small, because the live version's callers wait behind them.
-BATCH_ROWS, BATCH_CELLS = 32, 100_000
-#: A version gets no further rows after this time, or once it has returned this much.
-BUDGET_S, BUDGET_BYTES = 120.0, 16 << 20
-#: A version that fails on so many rows at the start can't take this holdout.
-MAX_FAILED = 3
 
 
-async def find_holdout(calls: Calls, revision: Revision) -> ModelFile | None:
+class Question(NamedTuple):
+    file: ModelFile
+    holdout: Holdout
+    new: Revision
+    live: Revision | None
+    #: True if the holdout is that of `new`.
+    is_own: bool
+
+    @property
+    def owners(self) -> list[Revision]:
+        """Both versions, beginning with the one that the holdout comes from."""
+        both = [self.new] if self.live is None else [self.new, self.live]
+        return both if self.is_own else both[::-1]
+
+
+class Answers(NamedTuple):
+    new: Predictions
+    live: Predictions
+    #: The live version's second answers. Without them, only the scores are compared.
+    again: Predictions | None
+    #: Why the live version has no answers, if that is known.
+    live_error: str = ""
+
+
+class Predictor(Protocol):
+    read_blob: ReadBlob
+    #: False if it doesn't need `Holdout.x`.
+    sends_rows: bool
+
+    def can_compare(self, new: Revision, live: Revision) -> bool: ...
+
+    async def predict(self, question: Question) -> Answers:
+        """Raises Unscorable."""
+
+
+class Replicas:
+    """Implements `Predictor`."""
+
+    sends_rows = True
+
+    def __init__(self, calls: Calls) -> None:
+        self._calls, self.read_blob = calls, calls.read_blob
+
+    def can_compare(self, new: Revision, live: Revision) -> bool:
+        return live.answers_since is not None and not live.has_own_program
+
+    async def predict(self, question: Question) -> Answers:
+        calls, holdout, live = self._calls, question.holdout, question.live
+        if question.new.has_own_program:
+            raise Unscorable("its program has its own API")
+        inputs = await find_inputs(calls, question.owners)
+        # The live version goes first and last, so that even a timestamp is seen to vary by itself.
+        again = await predict(calls, live, holdout, inputs, 2 * BATCH_ROWS) if live else []
+        its = await predict(calls, question.new, holdout, inputs, len(holdout.y))
+        usual = await predict(calls, live, holdout, inputs, len(its)) if live and any(again) else []
+        return Answers(its, usual, again)
+
+
+async def find_holdout(read_blob: ReadBlob, revision: Revision) -> ModelFile | None:
     if not revision.manifest:
         return None
-    manifest = await calls.read_manifest(revision)
+    manifest = read_manifest(await read_blob(revision.manifest))
     return next((file for file in manifest.files if file.path == manifest.holdout), None)
 
 
-async def load_holdout(calls: Calls, file: ModelFile) -> Holdout:
+async def load_holdout(read_blob: ReadBlob, file: ModelFile) -> Holdout:
     """Raises Unscorable."""
     if file.size > MAX_BYTES:
         raise Unscorable("it is too large")
     with tempfile.TemporaryFile() as copy:
         for part in file.parts:
-            await asyncio.to_thread(copy.write, await calls.read_blob(part))
+            await asyncio.to_thread(copy.write, await read_blob(part))
         return await asyncio.to_thread(read_holdout, copy)
 
 
@@ -64,21 +113,10 @@ async def predict(
 ) -> Predictions:
     """Predicts the first `count` rows, or as many as the budget allows. Raises Unscorable."""
     now = asyncio.get_running_loop().time
-    until, room = now() + BUDGET_S, BUDGET_BYTES
-    size = max(1, min(BATCH_ROWS, BATCH_CELLS // len(holdout.x[0])))
-    found: Predictions = []
-    while len(found) < count and now() < until and room > 0:
-        rows = holdout.x[len(found) : min(len(found) + size, count)]
+    batches = Batches(holdout, count, now())
+    while rows := batches.next_rows(now()):
         body = await asyncio.to_thread(write_request, rows, holdout.shape, inputs)
         reply = await calls.infer(revision, body)
-        room -= len(reply.body)
         answers = await asyncio.to_thread(split_rows, reply.body) if is_handled(reply) else []
-        if len(answers) == len(rows) and type(answers[0]) is dict:
-            found += answers
-        elif len(rows) > 1:
-            size = 1  # One row may be at fault, or the model takes no batches.
-        else:
-            found.append(None)
-            if len(found) == MAX_FAILED and not any(found):
-                break
-    return found
+        batches.add(len(rows), answers, len(reply.body))
+    return batches.found

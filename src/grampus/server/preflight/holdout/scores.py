@@ -12,7 +12,7 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from grampus.server.preflight.comparison.outputs import MAX_NUMBER
-from grampus.server.preflight.holdout.rows import MAX_CLASSES, Unscorable
+from grampus.tasks.models.holdout_rows import MAX_CLASSES, Unscorable
 
 ACCURACY, R2 = "balanced_accuracy", "r2"
 #: A score is clearly worse if it is this much lower, or half as much with twice the squared error.

@@ -8,48 +8,48 @@ from typing import Any
 
 from grampus.domain.model import ModelFile
 from grampus.ledger.services.queries.preflights import Revision
-from grampus.server.preflight.calls import Calls
 from grampus.server.preflight.comparison.findings import Finding, Weight
 from grampus.server.preflight.comparison.outputs import Pair, as_answer
 from grampus.server.preflight.holdout.outcome import Trial
 from grampus.server.preflight.holdout.predictions import (
-    BATCH_ROWS,
-    Predictions,
+    Answers,
+    Predictor,
+    Question,
     find_holdout,
-    find_inputs,
     load_holdout,
-    predict,
 )
 from grampus.server.preflight.holdout.ranking import score_rankings
-from grampus.server.preflight.holdout.rows import Unscorable
 from grampus.server.preflight.holdout.scores import Score, choose_output, score
 from grampus.server.preflight.rules import MAX_MISSED
+from grampus.tasks.models.holdout_rows import Unscorable
 
 
-async def try_holdout(calls: Calls, new: Revision, live: Revision | None) -> Trial:
-    """Uses the holdouts of both versions. `live` is None if none answers."""
-    live = None if live is None or live.has_own_program else live
-    own = await find_holdout(calls, new)
-    other = None if live is None else await find_holdout(calls, live)
+async def try_holdout(predictor: Predictor, new: Revision, live: Revision | None) -> Trial:
+    """Uses the holdouts of both versions."""
+    live = live if live is not None and predictor.can_compare(new, live) else None
+    own = await find_holdout(predictor.read_blob, new)
+    other = None if live is None else await find_holdout(predictor.read_blob, live)
     if (file := own or other) is None:
         return Trial()
     try:
-        if new.has_own_program:
-            raise Unscorable("its program has its own API")
-        trial = await _run(calls, file, new, live, is_own=file == own, is_lives=file == other)
+        trial = await _run(predictor, file, new, live, is_own=file == own, is_lives=file == other)
     except Unscorable as error:
-        return Trial([Finding(Weight.WARNING, f"it wasn't scored on the holdout: {error}")])
+        return unscored(str(error))
     second = Trial()
     if trial.new is not None and other is not None and other != file:
         with suppress(Unscorable):
-            second = await _run(calls, other, new, live, is_own=False, is_lives=True)
+            second = await _run(predictor, other, new, live, is_own=False, is_lives=True)
     if live is not None:
         trial.conclude(second, live.model)
     return trial
 
 
+def unscored(why: str) -> Trial:
+    return Trial([Finding(Weight.WARNING, f"it wasn't scored on the holdout: {why}")])
+
+
 async def _run(
-    calls: Calls,
+    predictor: Predictor,
     file: ModelFile,
     new: Revision,
     live: Revision | None,
@@ -57,24 +57,24 @@ async def _run(
     is_own: bool,
     is_lives: bool,
 ) -> Trial:
-    holdout = await load_holdout(calls, file)
-    owners = [new] if live is None else [new, live] if is_own else [live, new]
-    inputs = await find_inputs(calls, owners)
-    # The live version goes first and last, so that even a timestamp is seen to vary by itself.
-    repeated = min(len(holdout.y), 2 * BATCH_ROWS)
-    again = await predict(calls, live, holdout, inputs, repeated) if live else []
-    its = await predict(calls, new, holdout, inputs, len(holdout.y))
-    usual = await predict(calls, live, holdout, inputs, len(its)) if live and any(again) else []
-    trial = await asyncio.to_thread(_judge, holdout.y, its, usual, again)
+    holdout = await load_holdout(predictor.read_blob, file)
+    if not predictor.sends_rows:
+        holdout = holdout._replace(x=[])  # Many runs may wait for a worker.
+    question = Question(file, holdout, new, live, is_own)
+    answers = await predictor.predict(question)
+    trial = await asyncio.to_thread(_judge, holdout.y, answers)
     trial.is_own, trial.live_labels = is_own, frozenset(holdout.y if is_lives else ())
     if trial.new is not None:
-        whose = "its holdout" if is_own else f"the holdout of {owners[0].model}"
+        whose = "its holdout" if is_own else f"the holdout of {question.owners[0].model}"
         text = f"on {len(trial.new.losses)} rows of {whose}, it has {_show(trial.new)}"
         if live is not None:
             text += f", and {live.model} has {_show(trial.live) if trial.live else 'no score'}"
         if ranking := trial.ranking:
             text += f" ({_show(ranking.new)} and {ranking.live.value:.3f})"
         trial.findings.append(Finding(Weight.NOTE, text))
+    if live is not None and answers.live_error:
+        text = f"{live.model} can't be scored beside it: {answers.live_error}"
+        trial.findings.append(Finding(Weight.WARNING, text))
     return trial
 
 
@@ -82,10 +82,10 @@ def _show(found: Score) -> str:
     return f"{found.metric} {found.value:.3f}"
 
 
-def _judge(y: list[Any], its: Predictions, usual: Predictions, again: Predictions) -> Trial:
+def _judge(y: list[Any], answers: Answers) -> Trial:
     """Raises Unscorable if neither version takes the rows."""
-    live = {at: row for at, row in enumerate(usual) if row}
-    new = {at: row for at, row in enumerate(its) if row and (at in live or not live)}
+    live = {at: row for at, row in enumerate(answers.live) if row}
+    new = {at: row for at, row in enumerate(answers.new) if row and (at in live or not live)}
     missed = len(live.keys() - new.keys())
     if missed > max(1, MAX_MISSED * len(live)):
         text = f"it fails on {missed} of {len(live)} holdout rows that the live version handles"
@@ -93,8 +93,8 @@ def _judge(y: list[Any], its: Predictions, usual: Predictions, again: Prediction
     if not new:
         raise Unscorable("the model fails on its rows")
     trial, labels = Trial(), [y[at] for at in new]
-    repeated = {at: as_answer([row]) for at, row in enumerate(again) if row}
-    for at in new if live else ():
+    repeated = {at: as_answer([row]) for at, row in enumerate(answers.again or ()) if row}
+    for at in new if live and answers.again is not None else ():
         trial.pairs.append(Pair(as_answer([live[at]]), as_answer([new[at]]), repeated.get(at)))
     rows, output = list(new.values()), None
     if live:

@@ -24,7 +24,7 @@ from grampus.domain.definition.requirements import environment_key, merged
 from grampus.domain.huggingface import with_audio_library
 from grampus.domain.model import Manifest
 from grampus.domain.training.images import image_key
-from grampus.domain.workflow import Notebook, Score, Serve, Task
+from grampus.domain.workflow import Notebook, Task
 from grampus.errors import ServerUnreachable
 from grampus.protocol import (
     EnvironmentState,
@@ -442,4 +442,4 @@ def _purpose(task: Task) -> str:
     worker's installation besides Grampus."""
     if isinstance(task.action, Notebook):
         return "kernel"
-    return "model" if isinstance(task.action, Serve | Score) else ""
+    return "model" if task.only_predicts else ""

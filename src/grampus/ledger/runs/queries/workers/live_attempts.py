@@ -6,7 +6,7 @@ from itertools import groupby
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import Notebook, Score, Serve
+from grampus.domain.workflow import Notebook
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.views import LiveAttemptView, WorkerAttemptsView
 from grampus.storage.sqlite import Database
@@ -49,7 +49,7 @@ def find_live_attempt(
     graph = graphs.get(db, workflow, version)
     assert graph is not None
     found = graph.task(task)
-    only_reads = isinstance(found.action, Serve | Score)
+    only_reads = found.only_predicts
     note = found.action.path if isinstance(found.action, Notebook) else None
     return LiveAttemptView(
         run, workflow, graph.label(task), attempt, AttemptState(state), started, only_reads,

@@ -43,6 +43,11 @@ class Holdout(NamedTuple):
     y: list[Any]
     shape: tuple[int, ...]
 
+    @property
+    def checksum(self) -> int:
+        """Shows whether two processes have drawn the same sample."""
+        return zlib.crc32(ascii(self.y[:100]).encode())
+
 
 class _Array:
     """A file in numpy's format, which is read forwards only."""

@@ -1,0 +1,50 @@
+"""Starts the runs that score versions, and records their outcome.
+
+Rule: nobody has chosen to run this code, so it gets no more rights than any author of the model.
+"""
+
+from __future__ import annotations
+
+from grampus.domain.access.caller import NODE_USER
+from grampus.domain.definition.workflow_pattern import best_pattern
+from grampus.ledger.access.rows import has_users
+from grampus.ledger.apply_versions import FINDINGS_VERSION
+from grampus.ledger.holdouts.commands import RecordScore, SubmitHoldoutRun
+from grampus.ledger.models.apply import add_score
+from grampus.ledger.models.commands import AddModelVersion, AddVersionWithHoldout
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import SubmitTrial
+from grampus.ledger.subject import Handlers, Subject
+from grampus.ledger.team_rows import author_patterns
+
+
+def add_version(handlers: Handlers, tx: RunTransaction, command: AddVersionWithHoldout) -> object:
+    return handlers[AddModelVersion](tx, command)
+
+
+def submit_run(handlers: Handlers, tx: RunTransaction, command: SubmitHoldoutRun) -> object:
+    answer = handlers[SubmitTrial](tx, command)
+    if answer != "created":
+        return answer
+    # Otherwise, it would take the place of the training as the `last` run.
+    tx.db.execute("UPDATE workflow SET has_endpoint = 1 WHERE name = ?", (command.workflow,))
+    if has_users(tx.db):
+        team = best_pattern(author_patterns(tx.db), command.model) or command.model
+        tx.db.execute(
+            "INSERT INTO version_scope (workflow, version, pattern, user)"
+            " SELECT workflow, version, ?, ? FROM run WHERE id = ?",
+            (team, NODE_USER, command.run),
+        )
+    return answer
+
+
+def record_score(tx: RunTransaction, command: RecordScore) -> str:
+    add_score(tx, command.at, command.model, command.version, dict(command.metrics), command.note)
+    return "done"
+
+
+HOLDOUTS = Subject(
+    FINDINGS_VERSION,
+    commands={RecordScore: record_score},
+    contains={AddVersionWithHoldout: add_version, SubmitHoldoutRun: submit_run},
+)

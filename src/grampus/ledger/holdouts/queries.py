@@ -1,0 +1,108 @@
+"""Finds the versions that wait for a score, what to compare them with, and where."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from grampus.domain.access.reservations import refuse_group
+from grampus.domain.service import PENDING, holdout_workflow, is_compared
+from grampus.domain.workflow import DEFAULT_GROUP, Workflow
+from grampus.ledger.apply_versions import FINDINGS_VERSION
+from grampus.ledger.models.queries import version_files
+from grampus.ledger.models.rejections import Definitions
+from grampus.ledger.reservations.queries import read_reservations
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.preflights import Revision
+
+#: An incremental update scores the version that it makes.
+_WAITS = "holdout_at IS NOT NULL AND holdout_note = '' AND NOT learned"
+_SERVICES = """
+SELECT s.name, s.version, s.live, s.preflight = ? AND NOT s.stopped AND s.replicas FROM service s
+JOIN workflow_version v ON v.name = s.name AND v.version = s.version
+WHERE instr(v.content, ?) ORDER BY s.stopped, s.name
+"""
+
+
+class Waiting(NamedTuple):
+    model: str
+    version: int
+    since: int
+    new: Revision
+    #: The version that a service or an alias uses instead, or has used until now.
+    live: Revision | None
+    #: False if all services of the model have turned the comparison off.
+    is_wanted: bool
+
+
+class _User(NamedTuple):
+    """A service. `live` and `tried` are versions of its model."""
+
+    workflow: Workflow
+    live: int | None
+    tried: int | None
+
+
+def list_waiting(queries: RunQueries, limit: int) -> list[Waiting]:
+    """Returns the newest such version of each model, unless a preflight is about to score it."""
+    if not queries.has_version(FINDINGS_VERSION):
+        return []
+    found = []
+    for model, version, since, manifest in queries.database.query(
+        "SELECT model, max(version), holdout_at, manifest FROM model_version"
+        f" INDEXED BY model_version_unscored WHERE {_WAITS} GROUP BY model ORDER BY 3 LIMIT ?",
+        (limit,),
+    ):
+        users = _list_users(queries, model)
+        if all(each.tried != version for each in users):
+            new = Revision(0, f"{model}@{version}", manifest)
+            live = _find_live(queries, model, version, users)
+            is_wanted = not users or any(is_compared(each.workflow) for each in users)
+            found.append(Waiting(model, version, since, new, live, is_wanted))
+    return found
+
+
+def _list_users(queries: RunQueries, model: str) -> list[_User]:
+    ledger, found = Definitions.of(queries), []
+    for name, newest, live, is_tried in ledger.db.query(
+        _SERVICES, (PENDING, f'"model":"{model}"'.encode())
+    ):
+        following, served = (
+            action.version if action and action.model == model else None
+            for action in (ledger.serve(name, newest), ledger.serve(name, live))
+        )
+        if following and (workflow := ledger.workflow(name, newest)):
+            found.append(_User(workflow, served, following if is_tried else None))
+    return found
+
+
+def _find_live(
+    queries: RunQueries, model: str, version: int, users: list[_User]
+) -> Revision | None:
+    aliased = queries.database.query(
+        "SELECT iif(version = ?1, before, version) FROM model_alias WHERE model = ?2"
+        " ORDER BY version = ?1, changed, alias",
+        (version, model),
+    )
+    for other in [each.live for each in users] + [number for (number,) in aliased]:
+        if other and other != version and (files := version_files(queries, model, other)):
+            return Revision(0, f"{model}@{other}", files[2])
+    return None
+
+
+def choose_group(queries: RunQueries, model: str) -> str:
+    """Prefers the workers that serve the model, because they have what it needs."""
+    reserved = read_reservations(queries.database)
+    serving = [each.workflow.tasks[0].group for each in _list_users(queries, model)]
+    groups = (*serving, DEFAULT_GROUP, *(each.group for each in reserved))
+    return next((each for each in groups if not refuse_group(reserved, model, each)), DEFAULT_GROUP)
+
+
+def read_holdout_note(queries: RunQueries, model: str, version: int) -> str:
+    if not queries.has_version(FINDINGS_VERSION):
+        return ""
+    command = f"grampus run list --workflow {holdout_workflow(model)}"
+    note: str | None = queries.database.value(
+        f"SELECT iif({_WAITS}, ?, holdout_note) FROM model_version WHERE model = ? AND version = ?",
+        (f"it is waiting for its score: see `{command}`", model, version),
+    )
+    return note or ""
