@@ -634,6 +634,28 @@ def test_a_resumed_job_is_one_run_with_one_curve(ground, laptop):
     assert curve("stepless") == [(0, 1), (0, 2), (0, 3), (0, 4)]
 
 
+TWO_PHASES = """
+import os, signal, sys, mlflow
+
+mlflow.set_experiment("phases")
+if os.environ["GRAMPUS_ATTEMPT"] == "1":
+    with mlflow.start_run() as run:
+        mlflow.log_metric("loss", 1, step=5)
+        os.kill(int(sys.argv[1]), signal.SIGTERM)
+        mlflow.get_run(run.info.run_id)
+    sys.exit(1)
+with mlflow.start_run():
+    mlflow.log_metric("loss", 2, step=6)
+"""
+
+
+def test_a_run_that_another_line_starts_is_another_run(ground, laptop):
+    shell = f"python {ground.write('phases.py', TWO_PHASES)} $PPID"
+    train(ground, "phases", "", shell=shell, checkpoints=True, retry={"max": 1, "delay": "1ms"})
+    runs = laptop.search_runs(laptop.get_experiment_by_name("phases").experiment_id)
+    assert sorted(run.data.metrics["loss"] for run in runs) == [1, 2]
+
+
 STEPS = """
 import os, pathlib, sys, mlflow
 

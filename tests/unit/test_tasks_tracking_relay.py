@@ -333,7 +333,8 @@ def test_a_run_that_ends_after_the_notice_counts_as_interrupted(resumed, has_not
 )
 def test_starting_over_in_a_run_that_had_finished_is_not_silent(why, step, count):
     warnings = []
-    EarlierValues(old_run(interrupted=why), warnings.append).mark({"metrics": [point(step)]})
+    earlier = EarlierValues(old_run(interrupted=why), warnings.append, has_checkpoint=bool(why))
+    earlier.mark({"metrics": [point(step)]})
     assert len(warnings) == count
 
 
@@ -382,6 +383,57 @@ def test_other_params_without_a_further_step_get_a_warning(resumed, why, value, 
     resumed.call("runs/log-batch", run_id="old", metrics=[logged], params=as_pairs({"p": value}))
     resumed.relay.close()
     assert sum("run_name" in each for each in resumed.stream().warnings) == count
+
+
+@pytest.mark.parametrize(
+    ("why", "events", "is_warned"),
+    [
+        # The next fold, phase or trial takes over the run.
+        ("", "checkpoint p=2 loss:1 loss:9", True),
+        ("", "checkpoint loss:1", True),
+        ("raised", "p=2 loss:0 create", True),
+        ("stopped", "checkpoint p=1 loss:1", True),
+        ("stopped", "p=2 loss:1 loss:9", True),
+        ("stopped", "checkpoint p=2 loss:6 create", True),
+        ("stopped", "checkpoint p=1 loss_of_fold_two:1", True),
+        ("stopped", "checkpoint q=1 accuracy:0", True),
+        # It is the same training.
+        ("", "p=2 loss:1", False),
+        ("", "checkpoint p=1 loss:1 create", False),
+        ("", "checkpoint q=1 accuracy:0", False),
+        ("stopped", "p=1 loss:1", False),
+        ("stopped", "checkpoint p=2", False),
+        ("stopped", "checkpoint p=2 loss:0 loss:4 loss:6", False),
+        ("stopped", "checkpoint p=1 q=1 accuracy:0", False),
+        ("stopped", "checkpoint accuracy:0", False),
+        ("stopped", "checkpoint accuracy:1 q=1 loss:6 create", False),
+    ],
+)
+def test_a_run_that_is_continued_by_another_training_gets_a_warning(
+    resumed, why, events, is_warned
+):
+    if "checkpoint" in events:
+        (resumed.folder / "t" / "saved").mkdir(parents=True)
+    task = Task(resumed.folder)
+    task.found = [old_run("FINISHED" if why else "FAILED", interrupted=why)]
+    for event in ["create", *events.removeprefix("checkpoint").split()]:
+        if event == "create":
+            task.call("runs/create")
+        elif "=" in event:
+            task.call("runs/log-parameter", run_id="old", key=event[0], value=event[2])
+        else:
+            task.call("runs/log-metric", run_id="old", **point(int(event[-1]), key=event[:-2]))
+    task.call("runs/update", run_id="old", status="FINISHED")  # It may be killed after this.
+    assert any("another training" in each for each in task.stream().warnings) == is_warned
+    tags = read_pairs([tag for _, fields in task.sent for tag in fields.get("tags", ())])
+    assert tags.get("grampus.earlier.p") == ("1" if "p=2" in events else None)
+
+
+def test_a_curve_of_two_steps_can_start_over_too():
+    warnings = []
+    earlier = EarlierValues(old_run(step=1, interrupted="stopped"), warnings.append)
+    earlier.mark({"metrics": [point(0), point(1)]})
+    assert warnings
 
 
 def test_only_what_was_logged_before_is_replaced_whatever_the_workers_clock_says():

@@ -36,6 +36,7 @@ from grampus.tasks.tracking.mlflow_runs import (
 from grampus.tasks.tracking.relay.mirror import PREFIX_TAG, Mirror
 from grampus.tasks.tracking.relay.outbox import Outbox
 from grampus.tasks.tracking.relay.resuming import (
+    CALLER_FIELD,
     RAISED,
     STOPPED,
     EarlierValues,
@@ -126,6 +127,9 @@ class TaskRelay(Relay):
         self._checkpoints = os.environ.get("GRAMPUS_CHECKPOINTS", "")
         #: By the ID of a run that may be resumed from those checkpoints.
         self._earlier: dict[str, EarlierValues] = {}
+        #: The IDs of the runs that this attempt continues, by their keys.
+        self._continued: dict[str, str] = {}
+        self._has_checkpoint = may_resume()
         #: The names of the experiments that the client has looked up.
         self._looked_up: set[str] = set()
         self.stop = StopRequest()
@@ -145,6 +149,8 @@ class TaskRelay(Relay):
             return {}
         if route == "runs/update" and self._mirror.knows(run):
             self._take_over(run)
+            if run in self._earlier and fields.get("status") == "FINISHED":
+                self._earlier[run].check_progress()
         elif route == "runs/update" and fields.get("status") == "RUNNING":
             self._join(run)
         self.outbox.flush()
@@ -253,7 +259,11 @@ class TaskRelay(Relay):
     def _create_run(self, target: str, fields: Fields) -> Fields:
         with self._creating:  # Two runs must not get the same prefix.
             key = resume_key(fields, self._checkpoints)
+            fields.pop(CALLER_FIELD, None)
+            if earlier := self._earlier.get(self._continued.get(key, "")):
+                earlier.check_progress(is_one_of_several=True)
             if key and (run := self._find_interrupted(key, fields.get("experiment_id", "0"))):
+                self._continued[key] = run["info"]["run_id"]
                 return self._continue(run, fields)
             prefix = self._mirror.next_prefix(fields)
             own = self._tags | self._attempt | ({PREFIX_TAG: prefix} if prefix else {})
@@ -293,7 +303,7 @@ class TaskRelay(Relay):
             # Params such as the path of the checkpoint differ between attempts.
             self._mirror.adopt(run | {"data": run.get("data", {}) | {"params": []}}, fields)
             if self._mirror.knows(id):
-                self._earlier[id] = EarlierValues(run, self._writer.warn)
+                self._earlier[id] = EarlierValues(run, self._writer.warn, self._has_checkpoint)
 
     def _choose(self, method: str, target: str, route: str, fields: Fields) -> Fields:
         """Uses the workflow's experiment in place of one that the task may not use."""

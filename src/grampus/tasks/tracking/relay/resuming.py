@@ -17,14 +17,18 @@ from grampus.domain.tracking.mlflow_address import (
     REPLACES_FIELD,
     RESUME_KEY_TAG,
 )
-from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, own_task, read_pairs
+from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, as_pairs, own_task, read_pairs
 from grampus.tasks.tracking.relay.servers import Servers
 
 #: Values of INTERRUPTED_TAG: the task had been asked to stop, or an exception was on its way.
 STOPPED, RAISED = "stopped", "raised"
+#: In a request that creates a run: the line of code that it comes from.
+CALLER_FIELD = "grampus_caller"
+#: Begins the tag that keeps the value of a param that was replaced.
+_EARLIER_TAG, _MAX_TAG = "grampus.earlier.", 250
 _NAME_RUNS = (
-    "this attempt continues an MLflow run that had finished, and replaces some of its values."
-    " If you meant to start another run, give each one a run_name"
+    "this attempt continues the MLflow run of an earlier one, and replaces the values that it logs"
+    " again, but it looks like another training. If it is, give each run its own run_name"
 )
 
 
@@ -61,6 +65,7 @@ def resume_key(fields: Fields, checkpoints: str) -> str:
     is_trial = parent and not name  # A resumed search continues with another one.
     if is_trial or not checkpoints:
         return ""
+    name = name or fields.get(CALLER_FIELD, "")
     # Workers may mount the checkpoints at different paths.
     parts = [own_task(), os.path.basename(checkpoints), fields.get("experiment_id"), parent, name]
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:32]
@@ -105,20 +110,48 @@ def choose_run(runs: Sequence[Fields]) -> Fields | None:
 class EarlierValues:
     """What earlier attempts have logged to a run."""
 
-    def __init__(self, run: Fields, warn: Callable[[str], None]) -> None:
+    def __init__(
+        self, run: Fields, warn: Callable[[str], None], has_checkpoint: bool = True
+    ) -> None:
         data = run.get("data", {})
         self._warn = warn
+        #: Without one, the same training has to start over.
+        self._has_checkpoint = has_checkpoint
         self._last_points = {point["key"]: point for point in data.get("metrics", ())}
         self._was_stopped = read_pairs(data.get("tags", ())).get(INTERRUPTED_TAG) == STOPPED
         #: The curves that this attempt has yet to continue.
         self._curves = set(self._last_points)
         self._params = read_pairs(data.get("params", ()))
+        #: The names that this attempt has logged.
+        self._logged_params: set[str] = set()
+        self._logged_metrics: set[str] = set()
         self._has_changed_params = self._has_advanced = False
+        #: Whether an old curve has begun again, and whether a new one has begun that early.
+        self._has_started_over = self._has_early_curve = False
+        self._last_step = max(map(_step, self._last_points.values()), default=0)
 
-    def check_progress(self) -> None:
-        """Call it last. With other params and no further step, it was probably another training."""
-        if self._was_stopped and self._has_changed_params and not self._has_advanced:
+    def check_progress(self, *, is_one_of_several: bool = False) -> None:
+        """Call it once this attempt is done with the run."""
+        if self._has_changed_params and is_one_of_several:
             self._warn(_NAME_RUNS)
+        if self._has_advanced or not self._logged_metrics:
+            return
+        has_other_metrics = self._logged_metrics.isdisjoint(self._last_points)
+        has_other_params = bool(self._logged_params) and not self._has_same_params
+        if self._was_stopped and has_other_params:
+            self._warn(_NAME_RUNS)
+        elif has_other_metrics and self._has_early_curve:
+            self._check_fresh_start()
+
+    def _check_fresh_start(self) -> None:
+        is_repetition = self._has_same_params and not self._was_stopped
+        is_successor = self._has_changed_params and self._was_stopped
+        if is_successor or (self._has_checkpoint and not is_repetition):
+            self._warn(_NAME_RUNS)
+
+    @property
+    def _has_same_params(self) -> bool:
+        return not (self._has_changed_params or self._logged_params.isdisjoint(self._params))
 
     def is_repeat(self, point: Fields) -> bool:
         """Returns True for an old point that `log_model` sends again, to link it to a model."""
@@ -129,10 +162,20 @@ class EarlierValues:
 
     def mark(self, batch: Fields) -> Fields:
         """Returns the batch with REPLACES_FIELD wherever it takes over a name."""
-        for name, value in read_pairs(batch.get("params", ())).items():
-            self._has_changed_params |= self._params.get(name, value) != value
+        params = read_pairs(batch.get("params", ()))
+        replaced = {
+            (_EARLIER_TAG + name)[:_MAX_TAG]: self._params[name]
+            for name, value in params.items()
+            if self._params.get(name, value) != value
+        }
+        self._logged_params.update(params)
+        self._has_changed_params |= bool(replaced)
+        points = [self._mark_point(point) for point in batch.get("metrics", ())]
+        if self._has_started_over:
+            self._check_fresh_start()
         return batch | {
-            "metrics": [self._mark_point(point) for point in batch.get("metrics", ())],
+            "metrics": points,
+            "tags": [*batch.get("tags", ()), *as_pairs(replaced)],
             "params": [
                 param | {REPLACES_FIELD: True} if param["key"] in self._params else param
                 for param in batch.get("params", ())
@@ -142,13 +185,18 @@ class EarlierValues:
     def _mark_point(self, point: Fields) -> Fields:
         name, step = point["key"], _step(point)
         self._has_advanced |= step > _step(self._last_points.get(name, point))
-        if name not in self._curves or self.is_repeat(point):
+        if self.is_repeat(point):
+            return point
+        follows_zero = step == 1 and name in self._logged_metrics
+        self._logged_metrics.add(name)
+        if name not in self._curves:
+            self._has_early_curve |= 0 < 2 * step <= self._last_step
             return point
         if step:  # A value without a step doesn't say where the curve continues.
             self._curves.discard(name)
             # Going back a little, to the last checkpoint, is normal.
-            if self._was_stopped and 2 * step <= _step(self._last_points[name]):
-                self._warn(_NAME_RUNS)
+            last = _step(self._last_points[name])
+            self._has_started_over |= 2 * step <= last or (follows_zero and last == 1)
         return point | {REPLACES_FIELD: True}
 
 

@@ -11,8 +11,9 @@ from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, TASK_USER
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 from grampus.tasks.tracking.mlflow_server import Handler, LoopbackServer
-from grampus.tasks.tracking.relay.exit_plugin import CRASHED, EXIT_HEADER, RAISING
+from grampus.tasks.tracking.relay.exit_plugin import CALLER_HEADER, CRASHED, EXIT_HEADER, RAISING
 from grampus.tasks.tracking.relay.requests import Relay
+from grampus.tasks.tracking.relay.resuming import CALLER_FIELD
 from grampus.tasks.tracking.relay.servers import Servers
 
 _TIMEOUT_VARIABLE, _WEEK_S = "MLFLOW_HTTP_REQUEST_TIMEOUT", 7 * 24 * 3600
@@ -56,6 +57,8 @@ class _Handler(Handler):
 
     def read_fields(self) -> Fields:
         fields, exit = super().read_fields(), self.headers.get(EXIT_HEADER)
+        if self.path.endswith("/runs/create") and (caller := self.headers.get(CALLER_HEADER)):
+            return fields | {CALLER_FIELD: caller}
         if self.path.endswith("/runs/update") and fields.get("status") == "FINISHED":
             if exit == CRASHED:
                 return fields | {"status": "FAILED"}
