@@ -40,6 +40,7 @@ class Unscorable(Exception):
 class Holdout(NamedTuple):
     #: In random order. Each row is flat, and `shape` is its real shape.
     x: list[list[Any]]
+    #: Tuples if it has several columns.
     y: list[Any]
     shape: tuple[int, ...]
 
@@ -102,11 +103,15 @@ def read_holdout(file: IO[bytes]) -> Holdout:
     try:
         with zipfile.ZipFile(file) as npz, npz.open("x.npy") as xs, npz.open("y.npy") as ys:
             x, y = _Array(xs), _Array(ys)
-            if x.rows != y.rows or y.width != 1:
-                raise Unscorable("`y` must have one value for each row of `x`")
+            if x.rows != y.rows:
+                raise Unscorable("`y` must have as many rows as `x`")
             drawn = Random(0).sample(range(y.rows), min(y.rows, y.most_rows, MAX_DRAWN_ROWS))
             read = dict(zip(sorted(drawn), y.read(sorted(drawn)), strict=True))
-            labels = {row: read[row][0] for row in drawn if _is_finite(read[row][0])}
+            labels = {
+                row: tuple(read[row]) if y.width > 1 else read[row][0]
+                for row in drawn
+                if all(map(_is_finite, read[row]))
+            }
             chosen = _choose(labels, min(MAX_ROWS, x.most_rows))
             rows = dict(zip(sorted(chosen), x.read(sorted(chosen)), strict=True))
     except _DAMAGED:

@@ -360,9 +360,8 @@ async def add_version(
     content = manifest.content()
     hash = manifest_hash(content)
     await backend.blobs.put(hash, _one(content))
-    kind = AddModelVersion
-    if manifest.holdout and await backend.reads.query(RunQueries.has_version, FINDINGS_VERSION):
-        kind = AddVersionWithHoldout
+    can_score = await backend.reads.query(RunQueries.has_version, FINDINGS_VERSION)
+    kind = AddVersionWithHoldout if manifest.holdout and can_score else AddModelVersion
     command = kind(
         at=backend.clock.now(), model=name, manifest=hash, format=manifest.format,
         files=len(manifest.own_files), size=manifest.size,

@@ -48,9 +48,11 @@ class Answers(NamedTuple):
 
 
 class Predictor(Protocol):
-    read_blob: ReadBlob
     #: False if it doesn't need `Holdout.x`.
     sends_rows: bool
+
+    @property
+    def read_blob(self) -> ReadBlob: ...
 
     def can_compare(self, new: Revision, live: Revision) -> bool: ...
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Sequence
+from itertools import islice
 from statistics import fmean
 from typing import Any, NamedTuple
 
@@ -19,6 +20,8 @@ ACCURACY, R2 = "balanced_accuracy", "r2"
 MARGIN = 0.05
 #: It also has to be lower by so many standard errors, which happens once in 200 by chance.
 STANDARD_ERRORS = 2.6
+#: The name of an output, or one name for each column of `y`.
+Outputs = str | tuple[str, ...]
 
 
 class Score(NamedTuple):
@@ -79,10 +82,13 @@ def without_balance(found: Score) -> Score:
     return Score("accuracy", [bool(each) / len(found.losses) for each in found.losses], 0)
 
 
-def choose_output(rows: Sequence[dict[str, Any]], y: Sequence[Any]) -> str:
+def choose_output(rows: Sequence[dict[str, Any]], y: Sequence[Any]) -> Outputs:
     """Returns `predict`, or else the output that fits the labels best. Raises Unscorable."""
     scores, problem = {}, Unscorable("the model has no outputs")
-    for name in ["predict"] if "predict" in rows[0] else list(rows[0])[:20]:
+    names: list[Outputs] = ["predict"] if "predict" in rows[0] else [*islice(rows[0], 20)]
+    if type(y[0]) is tuple and len(y[0]) == len(rows[0]):
+        names.append(tuple(rows[0]))
+    for name in names:
         try:
             scores[name] = score(rows, name, y).value
         except Unscorable as error:
@@ -92,25 +98,67 @@ def choose_output(rows: Sequence[dict[str, Any]], y: Sequence[Any]) -> str:
     return max(scores, key=scores.__getitem__)
 
 
-def score(rows: Sequence[dict[str, Any]], output: str, y: Sequence[Any]) -> Score:
+def score(rows: Sequence[dict[str, Any]], output: Outputs, y: Sequence[Any]) -> Score:
     """Raises Unscorable."""
-    answers = [_unwrap(row.get(output)) for row in rows]
+    if isinstance(output, tuple):
+        return _score_columns([_flatten([row.get(name) for name in output]) for row in rows], y)
+    if type(y[0]) is tuple:
+        return _score_columns([_flatten(row.get(output)) for row in rows], y)
+    return _score_column([_unwrap(row.get(output)) for row in rows], y)
+
+
+def _score_columns(answers: Sequence[list[Any]], y: Sequence[tuple[Any, ...]]) -> Score:
+    """Returns the mean of the columns that vary, unless `y` is a one-hot encoding of classes."""
+    width, widths = len(y[0]), set(map(len, answers))
+    is_one_hot = all(row.count(1) == 1 and row.count(0) == width - 1 for row in y)
+    if is_one_hot and widths in ({1}, {width}):
+        return _score_column([_unwrap(each) for each in answers], [row.index(1) for row in y])
+    if widths != {width}:
+        raise Unscorable(f"`y` has {width} columns, and the predictions don't")
+    both = zip(zip(*answers, strict=True), zip(*y, strict=True), strict=True)
+    columns = [(its, right) for its, right in both if len(set(right)) > 1]
+    if not columns:
+        raise Unscorable("`y` has only one value")
+    scores = [_score_column(*each) for each in columns]
+    if len({each.metric for each in scores}) > 1:
+        scores = [_score_numbers(*each) for each in columns]
+    losses = [fmean(row) for row in zip(*(each.losses for each in scores), strict=True)]
+    return Score(scores[0].metric, losses, fmean(each.baseline for each in scores))
+
+
+def _flatten(value: Any) -> list[Any]:
+    return [x for each in value for x in _flatten(each)] if type(value) is list else [value]
+
+
+def _score_column(answers: Sequence[Any], y: Sequence[Any]) -> Score:
     if type(y[0]) is str:
         if not all(type(each) in (str, int, bool) for each in answers):
             raise Unscorable("`y` has text, and the predictions don't")
         return _score_classes([str(each) for each in answers], y)
     are_whole = all(each == int(each) for each in y)
     if are_whole and all(type(each) is str for each in answers):
-        return _score_classes(answers, [str(each) for each in y])
+        answers = [each.removesuffix(".0") for each in answers]
+        return _score_classes(answers, [str(int(x) if type(x) is float else x) for x in y])
     if are_whole and all(type(x) is list and x and all(map(_is_number, x)) for x in answers):
+        if min(y) < 0 or max(y) >= max(map(len, answers)):
+            raise Unscorable("to match probabilities, the classes in `y` must be numbered from 0")
         return _score_classes([each.index(max(each)) for each in answers], y)
-    if not all(map(_is_number, [*answers, *y])):
-        raise Unscorable("the predictions aren't single numbers, as in `y`")
+    _require_numbers([*answers, *y])
     if set(y) <= {0, 1} and all(0 <= each <= 1 for each in answers):
         return _score_classes([each >= 0.5 for each in answers], y)
     are_few = len(set(y)) <= max(2, min(MAX_CLASSES, len(y) // 4))
     if are_whole and are_few and all(each == int(each) for each in answers):
         return _score_classes(answers, y)
+    return _score_numbers(answers, y)
+
+
+def _require_numbers(values: Sequence[Any]) -> None:
+    if not all(map(_is_number, values)):
+        raise Unscorable("the predictions aren't single numbers, as in `y`")
+
+
+def _score_numbers(answers: Sequence[Any], y: Sequence[Any]) -> Score:
+    _require_numbers(answers)
     mean = fmean(y)
     spread = sum((each - mean) ** 2 for each in y)
     if spread < 1 / MAX_NUMBER:
