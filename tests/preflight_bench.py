@@ -31,6 +31,7 @@ class Version:
     predict: Any
     holdout: tuple | None = None
     labels: tuple = ()
+    has_plain_callers: bool = False
 
     def compute(self, rows):
         return {n: as_output(x) for n, x in as_outputs(self.predict(rows), None).items()}
@@ -38,7 +39,8 @@ class Version:
     def answer(self, call, example):
         if call.json is None:
             tensor = {"name": "X", "datatype": "FP64", "shape": [1, len(example)], "data": example}
-            described = {"inputs": [tensor], "parameters": {"labels": self.labels}}
+            parameters = {"labels": self.labels, "plain_callers": self.has_plain_callers}
+            described = {"inputs": [tensor], "parameters": parameters}
             return ServiceReply(200, json.dumps(described).encode())
         try:
             if call.path.endswith("/invocations"):

@@ -62,6 +62,14 @@ def stamped(x, version="v1"):
     return churn(x) | {"model": [version] * len(x), "id": ids, "ms": 5 + noise(x)}
 
 
+def beside(model, text):
+    return lambda x: model(x) | {"about": [text] * len(x)}
+
+
+def priced(x):
+    return {"price": price(x)}
+
+
 BROKEN = {
     "no probabilities": (churn, label, "`predictions` is text instead of an object"),
     "dropped": (stamped, churn, "it no longer returns `id`"),
@@ -102,9 +110,14 @@ BROKEN = {
     "other vectors": (lambda x: x, lambda x: x[:, ::-1], "is far from"),
     "other items": (ranking, lambda x: ranking(x, 9), "most items"),
     "the usual class": (
-        lambda x: {"kind": ["ok"] * len(x), "price": price(x)},
-        lambda x: {"kind": ["fraud"] * len(x), "price": price(x)},
-        "`kind` has different labels",
+        lambda x: {"predict": ["ok"] * len(x), "price": price(x)},
+        lambda x: {"predict": ["fraud"] * len(x), "price": price(x)},
+        "`predict` has different labels",
+    ),
+    "a second output beside objects": (
+        tags,
+        lambda x: {"found": tags(x), "price": price(x)},
+        "`tags` has moved into another object",
     ),
 }
 HONEST = {
@@ -113,6 +126,9 @@ HONEST = {
     "new outputs": (churn, stamped),
     "metadata": (stamped, lambda x: stamped(x, "v2")),
     "a name": (lambda x: stamped(x, "forest"), lambda x: stamped(x, "boosting")),
+    "a version": (beside(priced, "latest"), beside(priced, "2027-01-01.rc1")),
+    "a description": (beside(priced, "A forest."), beside(priced, "Boosted trees. " * 5)),
+    "a model of rare events": tuple(beside(lambda x: churn(x, cuts=(9,)), x) for x in "ab"),
     "a dollar more": (lambda x: price(x).astype(int), lambda x: price(x).astype(int) + 1),
     "inflation": (price, lambda x: 1.05 * price(x)),
     "single precision": (lambda x: x, lambda x: x.astype("float32")),
@@ -212,10 +228,25 @@ def test_the_contract_needs_no_records(case):
 
 def test_a_second_output_changes_what_invocations_returns():
     versions = Version(label), Version(churn)
-    assert "only if a model has several outputs" in run_preflight(*versions, FEW).verdict.reason
+    reason = "/invocations now returns an object for each row instead of a plain value"
+    assert reason in run_preflight(*versions, FEW).verdict.reason
+    invoked = Version(label, has_plain_callers=True)
+    assert reason in run_preflight(invoked, versions[1], FEW, records=False).verdict.reason
+    assert run_preflight(invoked, invoked, FEW, records=False).verdict.has_passed
     report = run_preflight(*versions, FEW, records=False)
     assert report.verdict.has_passed
     assert "warning: it has a second output" in report.findings
+
+
+@pytest.mark.parametrize("records", [True, False])
+def test_a_fixed_word_may_change_unless_it_is_a_label(records):
+    live, new = beside(priced, "forest"), beside(priced, "boosting")
+    report = run_preflight(Version(live), Version(new), FEW, records=records, max_disagreement=0)
+    assert report.verdict.has_passed
+    assert "on 0 of" in report.findings
+    assert "warning: `about` has changed from one fixed word to another" in report.findings
+    labeled = Version(live, labels=("forest", "boosting"))
+    assert not run_preflight(labeled, Version(new), FEW).verdict.has_passed
 
 
 def test_declared_labels_need_no_sample():

@@ -147,6 +147,28 @@ def test_records_alone_cast_doubt_on_a_model_of_rare_events(new, text):
     assert text in run_preflight(live, Version(new), X[:100]).findings
 
 
+def fraud(x, share=1.0):
+    p = share / (1 + np.exp(5 - 3 * x[:, 0]))
+    return {"predict": rare(x), "predict_proba": np.stack([1 - p, p], axis=1)}
+
+
+@pytest.mark.parametrize(
+    ("live", "new", "text"),
+    [
+        (lambda x: x @ [1, 1, 0.5, 0], lambda x: x @ [0.3, 0.7, 0.5, 0], "follows only"),
+        (fraud, lambda x: fraud(x, 0.5), "`predict_proba` follows only 50 %"),
+        (lambda x: rare(x, 1), lambda x: rare(x * (x[:, 1:2] > 0), 1), "is much rarer"),
+        (rare, lambda x: label(x, cuts=(2.3,), tilt=0.9), ""),
+        (fraud, lambda x: fraud(x, 0.7), ""),
+        (rare, lambda x: rare(x, 1.8), ""),
+    ],
+)
+def test_records_alone_show_a_lost_feature_or_lost_labels(live, new, text):
+    report = run_preflight(Version(live), Version(new), ROWS)
+    assert report.verdict.has_passed
+    assert (text in report.findings, "warning" in report.findings) == (True, bool(text))
+
+
 @pytest.mark.parametrize(("scale", "has_passed"), [(3, False), (1.4, True)])
 def test_a_holdout_with_the_same_bug_as_the_training_is_no_excuse(scale, has_passed):
     report = report_on(price, lambda x: price(scale * x), (X / scale, PRICED[1]), PRICED)
@@ -162,6 +184,50 @@ def test_versions_with_other_columns_are_compared_on_the_holdout_that_both_take(
     report = report_on(wide, lambda x: price(x) + 20, narrow, PRICED)
     assert "clearly worse on the holdout of m@1" in report.verdict.reason
     assert report_on(price, wide, PRICED, narrow).verdict.has_passed
+
+
+def targets(x):
+    return x[:, :2] * [999, 1]
+
+
+def named(x):
+    return {"wide": targets(x)[:, 0], "narrow": targets(x)[:, 1]}
+
+
+def one_hot(x):
+    return np.eye(3)[x[:, :3].argmax(axis=1)]
+
+
+@pytest.mark.parametrize(
+    ("model", "y", "metric"),
+    [
+        (targets, targets(X), "r2"),
+        (named, targets(X), "r2"),
+        (lambda x: x.reshape(-1, 2, 2), X.reshape(-1, 2, 2), "r2"),
+        (lambda x: x * [1, 1, 0, 0], X * [1, 1, 0, 0], "r2"),
+        (lambda x: 1 / (1 + np.exp(-x[:, :2])), X[:, :2] > 0, "balanced_accuracy"),
+        (lambda x: np.where(x > 0, "a", "b"), np.where(X > 0, "a", "b"), "balanced_accuracy"),
+        (lambda x: x[:, :3], one_hot(X), "balanced_accuracy"),
+        (lambda x: x[:, :3].argmax(axis=1), one_hot(X), "balanced_accuracy"),
+    ],
+)
+def test_each_column_of_y_counts(model, y, metric):
+    assert report_on(model, model, (X, y)).metrics == ((f"holdout_{metric}", 1),)
+    worse = report_on(model, lambda x: model(x + x[:, 3:] * [0, 1.5, 0, 0]), (X, y))
+    assert "clearly worse" in worse.verdict.reason
+
+
+def test_r2_of_several_columns_equals_that_of_scikit_learn():
+    r2 = pytest.importorskip("sklearn.metrics").r2_score
+    answers, y = targets(X + X[::-1] / 2), targets(X)
+    found = score([{"a": each} for each in answers.tolist()], "a", [*map(tuple, y.tolist())])
+    assert found.value == pytest.approx(r2(y, answers))
+
+
+def test_labels_in_another_form_give_no_wrong_score():
+    assert score([{"a": "1"}, {"a": "2"}], "a", [1.0, 2.0]).value == 1
+    with pytest.raises(rows.Unscorable, match="numbered from 0"):
+        score([{"a": [0.9, 0.1]}, {"a": [0.1, 0.9]}], "a", [1, 2])
 
 
 def test_a_small_holdout_only_warns():

@@ -27,6 +27,8 @@ OUTPUT_LINES = {
 PINNED_LINE = b"Grampus-Pinned: yes\r\n"
 #: A parameter in a replica's example: its callers would be refused for an unknown input.
 STRICT_CALLERS = "strict_callers"
+#: This one says that /invocations has returned plain values, which a second output would wrap.
+PLAIN_CALLERS = "plain_callers"
 #: Two more: the names of the inputs of a model without a signature, and a classifier's labels.
 INPUT_NAMES, LABELS = "input_names", "labels"
 #: These say nothing about the inputs.

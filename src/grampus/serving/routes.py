@@ -15,7 +15,13 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 import numpy as np
 
-from grampus.domain.answer_quality import INPUT_NAMES, LABELS, PINNED_LINE, STRICT_CALLERS
+from grampus.domain.answer_quality import (
+    INPUT_NAMES,
+    LABELS,
+    PINNED_LINE,
+    PLAIN_CALLERS,
+    STRICT_CALLERS,
+)
 from grampus.domain.base_urls import find_misdirected, is_from_openai
 from grampus.domain.model import Signature, Tensor
 from grampus.serving.blame import report_bug
@@ -65,6 +71,7 @@ _KINDS = {
     **dict.fromkeys(("/v1/rerank", "/v2/rerank"), "a reranker from Hugging Face"),
     "/v1/embeddings": "an embedding model from Hugging Face",
 }
+_WITH_OBJECTS = b'{"predictions":[{', b'{"predictions":{'
 _ALL_AS_JSON = Wish(None, None, False)
 Handler = Callable[[Request], None]
 
@@ -94,6 +101,7 @@ class Routes:
         self._check = check
         #: True after a request in which an unknown input would have been an error.
         self._has_strict_callers = False
+        self._has_plain_callers = False
         listed = model.listed_signature or Signature(())
         #: Inputs that take only texts.
         self._texts = [each.name for each in listed.inputs if each.datatype == "BYTES"]
@@ -217,6 +225,7 @@ class Routes:
         parameters = {
             STRICT_CALLERS: self._has_strict_callers,
             INPUT_NAMES: [] if example["inputs"] else list(self._model.input_names(())),
+            PLAIN_CALLERS: self._has_plain_callers,
             LABELS: self._model.labels,
         }
         if known := {name: value for name, value in parameters.items() if value}:
@@ -359,7 +368,10 @@ class Routes:
     def _send_predictions(
         self, request: Request, write: Callable[[Result], bytes], result: Result
     ) -> None:
-        request.answer(200, write(result), self._tell_batches())
+        body = write(result)
+        if len(result) == 1 and not self._has_plain_callers:
+            self._has_plain_callers = not body.startswith(_WITH_OBJECTS)
+        request.answer(200, body, self._tell_batches())
 
     def _tell_batches(self) -> bytes:
         """Returns the header line with the numbers of batches since the last answer and of requests

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from grampus.api.service_calls import ServiceReply
-from grampus.domain.answer_quality import LABELS, STRICT_CALLERS
+from grampus.domain.answer_quality import LABELS, PLAIN_CALLERS, STRICT_CALLERS
 from grampus.errors import ServerUnreachable
 from grampus.ledger.services.queries.preflights import Preflight, Revision
 from grampus.server.preflight.calls import Calls
@@ -62,18 +62,21 @@ class Replay:
             return Report(refuse(preflight.service, reason))
         if not (verdict.has_passed and preflight.compares):
             return Report(verdict)
+        live = await self._read_parameters(preflight.live)
+        new = await self._read_parameters(preflight.following)
         evidence = Evidence(
             recorded=[each for each in self._answered if each.request is not None],
             example=[each for each in self._answered if each.request is None],
             holdout=await try_holdout(self._predictor, preflight.following, preflight.live),
-            live_labels=await self._read_labels(preflight.live),
-            new_labels=await self._read_labels(preflight.following),
+            live_labels=live.get(LABELS, ()),
+            new_labels=new.get(LABELS, ()),
             too_long=self._too_long,
+            has_plain_callers=bool(live.get(PLAIN_CALLERS)),
         )
         return await asyncio.to_thread(weigh, preflight, verdict, evidence)
 
-    async def _read_labels(self, revision: Revision) -> list[Any]:
-        return list((await self._calls.describe(revision)).get("parameters", {}).get(LABELS, ()))
+    async def _read_parameters(self, revision: Revision) -> dict[str, Any]:
+        return dict((await self._calls.describe(revision)).get("parameters", {}))
 
     async def _ask_next(self, send: Send) -> ServiceReply:
         reply = await send(self._preflight.following)

@@ -46,6 +46,8 @@ class Evidence(NamedTuple):
     new_labels: Sequence[Any]
     #: The number of requests whose answers were cut off.
     too_long: int
+    #: True if the live version has returned plain values at /invocations.
+    has_plain_callers: bool
 
 
 def describe(findings: Sequence[Finding]) -> str:
@@ -88,7 +90,9 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
         text = f"{evidence.too_long} of its answers weren't compared, because they exceed 1 MiB"
         findings.append(Finding(Weight.WARNING, text))
     if not replayed:
-        findings += check_second_output(holdout.pairs or example)
+        findings += check_second_output(
+            holdout.pairs or example, has_plain_callers=evidence.has_plain_callers
+        )
     largest = max(sources.values(), key=lambda each: each.rows)
     if largest.rows < ENOUGH_ROWS and (holdout.pairs or not holdout.scores):
         findings.append(Finding(Weight.NOTE, _explain_lack(preflight)))

@@ -22,12 +22,15 @@ from grampus.server.preflight.comparison.outputs import (
 ENOUGH_ROWS = 10
 #: The sample may lack the live version's own exceptions, so this share only gets a warning.
 RARE = 0.05
+_WRAPPED = "/invocations now returns an object for each row instead of a plain value"
 
 
-def check_contract(outputs: Mapping[Place, Output]) -> Iterator[Finding]:
+def check_contract(outputs: Mapping[Place, Output], pairs: Sequence[Pair]) -> Iterator[Finding]:
+    added = {x for pair in pairs[:1] for row in pair.new.rows for x in row if x not in outputs}
+    moved = {(*place[:-2], place[-1]) for place in added if len(place) > 1}
     for place, output in outputs.items():
         if place and place[-1] != ITEMS:
-            yield from _check_presence(output, outputs[place[:-1]])
+            yield from _check_presence(output, outputs[place[:-1]], has_moved=place in moved)
         yield from _check_type(output)
         yield from _check_blanks(output)
         yield from _check_length(output, outputs.get((*place, ITEMS)))
@@ -41,14 +44,16 @@ def check_row_counts(pairs: Sequence[Pair]) -> Iterator[Finding]:
             yield Finding(_weigh(changed, len(pairs)), "it returns a different number of rows")
 
 
-def check_second_output(pairs: Sequence[Pair]) -> Iterator[Finding]:
+def check_second_output(pairs: Sequence[Pair], *, has_plain_callers: bool) -> Iterator[Finding]:
     """Takes answers in the V2 format, where a second output does no harm."""
     for pair in pairs[:1]:
         live, new = (
             {place[0] for row in x.rows for place in row if place} for x in (pair.live, pair.new)
         )
-        if len(live) == 1 < len(new):
-            text = "it has a second output, so /invocations now returns an object for each row"
+        if len(live) == 1 < len(new) and has_plain_callers:
+            yield Finding(Weight.FAULT, f"it has a second output, so {_WRAPPED}")
+        elif len(live) == 1 < len(new):
+            text = "it has a second output, which can change the shape of what /invocations returns"
             yield Finding(Weight.WARNING, text)
 
 
@@ -71,7 +76,7 @@ def kinds_of(cells: Iterable[Cell]) -> set[str]:
     return {kind for cell in cells for kind in cell.kinds}
 
 
-def _check_presence(output: Output, parent: Output) -> Iterator[Finding]:
+def _check_presence(output: Output, parent: Output, *, has_moved: bool) -> Iterator[Finding]:
     expected = [id for id in output.live if id in parent.new and OBJECT in parent.new[id].kinds]
     missing = sum(id not in output.new for id in expected)
     is_required = all(
@@ -80,7 +85,8 @@ def _check_presence(output: Output, parent: Output) -> Iterator[Finding]:
     )
     if missing and not output.new:
         weight = Weight.FAULT if is_required or missing >= ENOUGH_ROWS else Weight.WARNING
-        yield Finding(weight, f"it no longer returns {output.name}")
+        moved = f"{output.name} has moved into another object, where its callers don't expect it"
+        yield Finding(weight, moved if has_moved else f"it no longer returns {output.name}")
     elif missing and is_required and len(expected) >= ENOUGH_ROWS:
         text = f"{output.name} is missing in {missing} of {len(expected)} rows"
         yield Finding(_weigh(missing, len(expected)), text)
@@ -94,7 +100,9 @@ def _check_type(output: Output) -> Iterator[Finding]:
     if not (before and added):
         return
     text = f"{output.name} is {' or '.join(sorted(added))} instead of {' or '.join(sorted(before))}"
-    if output.place == ("predictions",) and OBJECT in before | added:
+    if output.place == ("predictions",) and added == {OBJECT}:
+        text = f"it has more outputs, so {_WRAPPED}, which its callers don't expect"
+    elif output.place == ("predictions",) and OBJECT in before:
         text += " (/invocations returns objects only if a model has several outputs)"
     changed = sum(bool(cell.kinds & added) for cell in output.new.values())
     yield Finding(_weigh(changed, len(output.new)), text)

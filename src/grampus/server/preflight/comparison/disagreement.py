@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator
-from statistics import StatisticsError, correlation, fmean
+from statistics import StatisticsError, correlation, fmean, linear_regression
 from typing import Any
 
 from grampus.domain.cluster.significance import is_above
@@ -21,6 +21,8 @@ CLEAR_ROWS = 8
 ALMOST_ALL = 0.75
 #: The shares of chance at which answers count as unrelated, and at which they get a warning.
 UNRELATED, SUSPICIOUS = 0.8, 0.65
+#: Honest retrainings keep more than this share of a number's variation, and of a label's rows.
+LEAST_KEPT = 0.6
 
 
 def is_almost_all(hits: int, rows: int) -> bool:
@@ -87,6 +89,16 @@ def check_labels(values: Values) -> Iterator[Finding]:
         yield Finding(Weight.DIFFERENCE, text)
     elif any(n - before[x] >= max(before[x], rows / 8, CLEAR_ROWS) for x, n in after.items()):
         yield Finding(Weight.DIFFERENCE, f"a label of {values.name} is at least twice as frequent")
+
+
+def check_rarer_labels(values: Values, extras: Collection[int]) -> Iterator[Finding]:
+    """The requests in `extras` were chosen for their live label, so they can only lose it."""
+    rows = [id for id in values.live if id.request not in extras]
+    before, after = (Counter(side[id] for id in rows) for side in (values.live, values.new))
+    gained = {values.new[id] for id in rows if values.new[id] != values.live[id]}
+    for label in before.keys() - gained:
+        if after[label] <= min(LEAST_KEPT * before[label], before[label] - LEAST_ROWS):
+            yield Finding(Weight.DIFFERENCE, f"a label of {values.name} is much rarer than before")
 
 
 def _are_close_counts(values: Values) -> bool:
@@ -157,6 +169,20 @@ def check_numbers(values: Values, changed: int, *, is_score: bool) -> Iterator[F
         yield Finding(Weight.WARNING, text)
     elif changed and gap >= SUSPICIOUS * chance:
         yield Finding(Weight.DIFFERENCE, text)
+
+
+def check_sensitivity(values: Values) -> Iterator[Finding]:
+    """A model that has lost a feature or some of its labels stays closer to the average."""
+    most = 2 if values.is_probability else 1
+    is_single = all(len(each) <= most for each in values.live.values())
+    if not is_single or values.exceptions < 3 * CLEAR_ROWS or values.noise > values.spread / 10:
+        return
+    live, new = ([each[-1] for each in side.values()] for side in (values.live, values.new))
+    if max(live) - min(live) <= (0.05 if values.is_probability else 1e-6 * (1 + values.size)):
+        return
+    if (kept := linear_regression(live, new).slope) < LEAST_KEPT:
+        text = f"follows only {100 * max(kept, 0):.0f} % of the live version's variation"
+        yield Finding(Weight.DIFFERENCE, f"{values.name} {text}, so check its features and labels")
 
 
 def check_generated(values: Values) -> Iterator[Finding]:

@@ -15,6 +15,8 @@ from grampus.server.preflight.comparison.disagreement import (
     check_labels,
     check_numbers,
     check_offset,
+    check_rarer_labels,
+    check_sensitivity,
     check_variety,
 )
 from grampus.server.preflight.comparison.findings import Finding, Weight
@@ -61,14 +63,14 @@ def compare(
 ) -> Comparison:
     """`others` are answers from another source, which may show that a version isn't constant."""
     outputs = line_up(pairs)
-    findings = [*check_row_counts(pairs), *check_contract(outputs)]
+    findings = [*check_row_counts(pairs), *check_contract(outputs, pairs)]
     differing = {RowId(at, 0) for at, each in enumerate(pairs) if each.live.size != each.new.size}
     for output in outputs.values():
         differing |= _find_reshaped(output)
     reworded: set[RowId] = set()
     filled = [values for each in outputs.values() if (values := _read_values(each))]
     has_label = any(_is_decision(each) for each in filled)
-    has_classes = any(_is_decision(each) and each.exceptions for each in filled)
+    has_classes = any(_is_decision(x) and (x.exceptions or x.output.is_prediction) for x in filled)
     is_constant = all(each.is_constant for each in filled if not each.varies)
     other_rows = (row for each in others for row in each.new.rows)
     is_constant &= all(one == other for one, other in pairwise(other_rows))
@@ -77,7 +79,10 @@ def compare(
             findings += check_constant(values, is_whole_answer=is_constant)
         is_score = has_label and values.is_probability
         rows = values.find_differing(is_score=is_score)
-        if why := _why_not_compared(values, is_alone=len(filled) == 1, has_classes=has_classes):
+        if len(filled) > 1 and _is_setting(values, known_labels):
+            findings += [_describe_setting(values, has_classes=has_classes)] if rows else []
+            continue
+        if why := _why_not_compared(values):
             if rows or values.varies:
                 findings.append(Finding(Weight.NOTE, f"{values.name} {why}, so it doesn't count"))
             if values.nature is Nature.GENERATED:
@@ -89,6 +94,10 @@ def compare(
         for part in () if found else values.split():
             found += _check_part(part, is_score=is_score)
             differing |= set() if part.varies else part.find_differing(is_score=is_score)
+        if not found and values.nature is Nature.NUMBER:
+            found += check_sensitivity(values)
+        elif not found and not any(each.is_probability for each in filled):
+            found += check_rarer_labels(values, {at for at, x in enumerate(pairs) if x.is_extra})
         findings += found
     return _count(pairs, findings, differing, reworded)
 
@@ -151,22 +160,31 @@ def _looks_like_a_class(values: Values) -> bool:
     )
 
 
-def _why_not_compared(values: Values, *, is_alone: bool, has_classes: bool) -> str:
-    """`has_classes` is True if some output has labels that depend on the request."""
+def _why_not_compared(values: Values) -> str:
     if values.varies:
         return "varies by itself"
     if values.nature is Nature.GENERATED:
         return "differs, but is free text or a file"
-    is_known = len(values.live) >= LEAST_ROWS or values.nature is Nature.LABEL
-    is_fixed = is_known and values.is_constant and not values.exceptions
-    is_name = (
-        has_classes
-        and not values.output.is_prediction
-        and TEXT in kinds_of(values.output.live.values())
-    )
-    if is_fixed and not is_alone and (is_name or not _looks_like_a_class(values)):
-        return "has changed, but looks like a version or a setting"
     return ""
+
+
+def _is_setting(values: Values, known_labels: Collection[Any]) -> bool:
+    """Returns True for an output that depends on the version, and not on the request."""
+    is_known = len(values.live) >= LEAST_ROWS or values.nature is Nature.LABEL
+    if values.varies or values.exceptions or not (is_known and values.is_constant):
+        return False
+    if TEXT not in kinds_of(values.output.live.values()):
+        return not _looks_like_a_class(values)
+    return not (values.output.is_prediction or any(each in known_labels for each in values.seen))
+
+
+def _describe_setting(values: Values, *, has_classes: bool) -> Finding:
+    """Unless another output has the classes, a word may be the only class in these requests."""
+    if has_classes or values.nature is not Nature.LABEL or not _looks_like_a_class(values):
+        text = "has changed, but looks like a version or a setting, so it doesn't count"
+        return Finding(Weight.NOTE, f"{values.name} {text}")
+    text = "has changed from one fixed word to another, which matters only if it is a label"
+    return Finding(Weight.WARNING, f"{values.name} {text}")
 
 
 def _count(
