@@ -459,3 +459,23 @@ async def test_a_request_for_another_kind_of_model_or_without_v1_is_told_so():
         assert "delay isn't a chat model" in (await client.post(CHAT)).json()["error"]["message"]
         assert "isn't an embedding model" in (await client.post(EMBED)).text
         assert "/v1" in (await client.post(f"{ROOT}/chat/completions")).text
+
+
+@looped
+async def test_a_route_of_the_model_is_no_base_url():
+    model = "/v2/models/delay"
+    bases = f"{model}/infer", f"{model}/versions/3/infer", model, f"{ROOT}/invocations"
+    async with replica(FunctionModel(THREE, sums)) as client:
+        for base in (*bases, f"{ROOT}{model}/infer"):
+            for route in (f"{model}/infer", "/v2/health/ready"):
+                assert "give KServe's or Triton's client" in (await client.post(base + route)).text
+        assert "OpenAI's client" in (await client.post(f"{model}/infer/chat/completions")).text
+        assert "is not here" in (await client.post(f"{model}/versions/99/infer")).text
+
+
+@looped
+async def test_a_replica_tells_preflights_that_its_callers_get_plain_values():
+    async with replica(FunctionModel(THREE, sums)) as client:
+        assert "plain_callers" not in (await client.get(f"{ROOT}/example")).text
+        (await client.post(f"{ROOT}/invocations", json={"inputs": [[1, 2, 3]]})).raise_for_status()
+        assert "plain_callers" in (await client.get(f"{ROOT}/example")).text

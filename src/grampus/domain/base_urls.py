@@ -9,6 +9,7 @@ from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 
 #: What people put after the port: parts of the right base URL or of another one, or a whole route.
 _PARTS = r"api|v1|v2|mlflow|openai|services/[\w-]+|chat/completions|embeddings|rerank"
+_PARTS += r"|invocations|models(?:/[\w-]+(?:/versions/\d+)?)?|infer"
 _BASE = rf"(?P<base>(?:/+(?:{_PARTS})){{0,6}}?/?)"
 
 
@@ -54,7 +55,8 @@ _APIS = (
         advice="log in at {url}/auth/token",
     ),
     ImitatedApi(
-        _below_base("v2/(?:models|health|repository)/.+"),
+        # If another route follows, this one is a part of the base.
+        _below_base("v2/(?:models|health|repository)(?!/.+/(?:v2|infer)/.)/.+"),
         is_at_gateway=True,
         bases=("",),
         advice="give KServe's or Triton's client {url}",
