@@ -38,6 +38,7 @@ def test_swapped_labels_are_shown_and_held_back_until_you_confirm(tmp_path, monk
         ) as http:
             for calls in range(20):
                 row = {"calls": calls, "months": 9.5}
+                http.headers["X-Request-Id"] = f"{calls:x<300}"
                 http.post("invocations", json={"dataframe_records": [row]}).raise_for_status()
         until(lambda: client.models.show("churn@1").metrics == {"holdout_balanced_accuracy": 1})
         until(lambda: service.records().stored == 20)
@@ -45,6 +46,10 @@ def test_swapped_labels_are_shown_and_held_back_until_you_confirm(tmp_path, monk
         add("swapped", "<")
         until(lambda: service.info().rejected)
         shown = ground.cli("service", "show", "churn").stdout
+        listed = ground.cli("service", "records", "churn")
+        assert "x" * 70 not in shown + listed.stdout
+        assert "20 stored (" in listed.stderr
+        assert "(0 " not in listed.stderr
         for text in (shown, ground.cli("service", "history", "churn").stdout):
             assert "it disagrees with churn@1 on 20 of 20 recorded requests" in text
             assert "it has balanced_accuracy 0.000, and churn@1 has balanced_accuracy 1.000" in text

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from grampus.cli.output import escape, print_table
+from grampus.cli.service.records import MAX_ID, shorten
 from grampus.errors import Forbidden
 
 if TYPE_CHECKING:
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
     from grampus.sdk.answers import Difference, ServiceInfo
     from grampus.sdk.client import Client
 
-_MAX_INPUT, _MAX_OUTPUT = 40, 70
+_MAX_OUTPUT = 70
 
 
 def print_findings(info: ServiceInfo) -> None:
@@ -37,11 +38,13 @@ def print_differences(differences: Sequence[Difference]) -> None:
     if not differences:
         return
     rows = [
-        (x.id, _cut(x.input, _MAX_INPUT), _cut(x.live_output), _cut(x.output)) for x in differences
+        (
+            shorten(x.id, MAX_ID),
+            shorten(x.input),
+            shorten(x.live_output, _MAX_OUTPUT),
+            shorten(x.output, _MAX_OUTPUT),
+        )
+        for x in differences
     ]
     print()
     print_table(("REQUEST", "INPUT", differences[0].live_model, differences[0].model), rows)
-
-
-def _cut(text: str, most: int = _MAX_OUTPUT) -> str:
-    return text if len(text) <= most else text[: most - 1] + "…"

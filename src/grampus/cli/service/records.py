@@ -7,16 +7,17 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.options import Connect, Format, Output
-from grampus.cli.output import escape, note, print_json, print_table
+from grampus.cli.output import escape, note, print_json, print_table, short_size
 from grampus.cli.service.options import Name
 from grampus.cli.times import local_time
-from grampus.domain.scalars.size import describe_size
 from grampus.errors import NotFound
 
 if TYPE_CHECKING:
     from grampus.sdk.answers.records import RecordedRequest, ServiceRecords
 
 _MAX_CELL = 40
+#: A trace ID or a SHA-256 fits, so that you can copy it.
+MAX_ID = 64
 
 
 def service_records(
@@ -43,16 +44,19 @@ def service_records(
             note(f"to see its training run and data: grampus model show {version}")
     else:
         rows = [
-            (x.id, local_time(x.time), x.version, str(x.status), _cut(x.input), _cut(x.output))
+            (
+                shorten(x.id, MAX_ID), local_time(x.time), x.version, str(x.status),
+                shorten(x.input), shorten(x.output),
+            )
             for x in found.items
-        ]
+        ]  # fmt: skip
         if rows:
             print_table(("ID", "TIME", "VERSION", "STATUS", "INPUT", "OUTPUT"), rows)
         note(_summary(name, found))
 
 
 def _summary(name: str, found: ServiceRecords) -> str:
-    totals = f"{found.stored:,} stored ({describe_size(found.size)}), {found.dropped:,} dropped"
+    totals = f"{found.stored:,} stored ({short_size(found.size)}), {found.dropped:,} dropped"
     if found.sample:
         return f"{name} records {100 * found.sample:g}% of its requests: {totals}"
     return f"{name} isn't recording: {totals}. To start, add `record: true` to its file"
@@ -70,5 +74,5 @@ def _describe(record: RecordedRequest) -> str:
     return "\n".join(f"{label:9} {escape(text)}" for label, text in lines.items() if text)
 
 
-def _cut(text: str) -> str:
-    return text if len(text) <= _MAX_CELL else text[: _MAX_CELL - 1] + "…"
+def shorten(text: str, most: int = _MAX_CELL) -> str:
+    return text if len(text) <= most else text[: most - 1] + "…"
