@@ -1,6 +1,7 @@
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { ModelDetail, ModelVersionDetail } from "../api/types"
+import { WithCode } from "../parts/with_code"
 
 /** Each version needs a request. `grampus model show` has the warning of any version. */
 const MAX_EXAMINED = 10
@@ -20,5 +21,9 @@ export function Guesses({ model: { name, newest, aliases, services } }: { model:
 function Guess({ model, version }: { model: string; version: number }) {
   const path = address(["models", model, "versions", version])
   const warning = useRead<ModelVersionDetail>(path, { isFixed: true }).data?.warning
-  return warning ? <p className="alert model-alert">Warning: {warning}.</p> : null
+  return warning ? (
+    <p className="alert model-alert">
+      Warning: <WithCode text={warning} />.
+    </p>
+  ) : null
 }

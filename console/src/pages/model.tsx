@@ -10,6 +10,7 @@ import { Versions } from "../models/versions"
 import { ActionButton } from "../parts/action_button"
 import { ProblemText } from "../parts/problem_text"
 import { useTitle } from "../parts/title"
+import { WithCode } from "../parts/with_code"
 import { go, href } from "../routes/hash"
 import "./model.css"
 
@@ -73,10 +74,10 @@ export function ModelPage({ name }: { name: string }) {
   )
 }
 
-/** What the newest version takes and returns. A version never changes. */
+/** What the newest version takes and returns, and how it scores. */
 function Signature({ model, version }: { model: string; version: number }) {
   const path = address(["models", model, "versions", String(version)])
-  const { data } = useRead<ModelVersionDetail>(path, { isFixed: true })
+  const { data } = useRead<ModelVersionDetail>(path)
   if (!data) return null
   const tensors = describeTensors(data.manifest, "inputs")
   const inputs = tensors.length > 0 ? tensors : data.columns
@@ -94,6 +95,14 @@ function Signature({ model, version }: { model: string; version: number }) {
         <dd>{inputs.length > 0 ? inputs.map(line) : "not specified"}</dd>
         {outputs.length > 0 && <dt>Outputs</dt>}
         {outputs.length > 0 && <dd>{outputs.map(line)}</dd>}
+        {data.holdout && <dt>Holdout</dt>}
+        {data.holdout && (
+          <dd>
+            <span>
+              <WithCode text={data.holdout} />
+            </span>
+          </dd>
+        )}
         <dt>Requires</dt>
         <dd>{requires.length > 0 ? requires.map(line) : "none (uses the worker's packages)"}</dd>
       </dl>

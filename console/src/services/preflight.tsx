@@ -5,6 +5,7 @@ import { allows } from "../api/rights"
 import type { RecordList, ServiceDetail } from "../api/types"
 import { Table } from "../datasets/parts"
 import { ProblemText } from "../parts/problem_text"
+import { WithCode } from "../parts/with_code"
 import { revisionName } from "./present"
 import "./preflight.css"
 
@@ -33,8 +34,7 @@ export function Preflight({ service }: { service: ServiceDetail }) {
 }
 
 function Sentence({ text }: { text: string }) {
-  const parts = `${text.charAt(0).toUpperCase()}${text.slice(1)}.`.split("`")
-  return <>{parts.map((part, at) => (at % 2 ? <code key={part}>{part}</code> : part))}</>
+  return <WithCode text={`${text.charAt(0).toUpperCase()}${text.slice(1)}.`} />
 }
 
 function Examples({ name, revision }: { name: string; revision: number }) {

@@ -1,6 +1,7 @@
 import { memo } from "react"
 import type { Service } from "../api/types"
 import { count } from "../parts/text"
+import { WithCode } from "../parts/with_code"
 import { href, servicePath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { OpenLink } from "./open_link"
@@ -45,7 +46,12 @@ export const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
       {isUrgent ? (
         <Why service={service} why={why} />
       ) : (
-        note && note !== condition && <p className="service-row-note quiet">{plainReason(note)}</p>
+        note &&
+        note !== condition && (
+          <p className="service-row-note quiet">
+            <WithCode text={plainReason(note)} />
+          </p>
+        )
       )}
     </li>
   )

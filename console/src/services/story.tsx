@@ -4,6 +4,7 @@ import type { ServiceStory as Story } from "../api/types"
 import { Loading } from "../parts/loading"
 import { ProblemText } from "../parts/problem_text"
 import { moment, useNow } from "../parts/time"
+import { WithCode } from "../parts/with_code"
 import { href, runPath } from "../routes/hash"
 import "./story.css"
 
@@ -25,13 +26,15 @@ export function ServiceStory({ name }: { name: string }) {
             <time dateTime={at}>{moment(at, now)}</time>
             {run ? (
               <span>
-                {text}{" "}
+                <WithCode text={text} />{" "}
                 <a className="id text" href={href(runPath(run, "main"))}>
                   {run}
                 </a>
               </span>
             ) : (
-              <b>{text}</b>
+              <b>
+                <WithCode text={text} />
+              </b>
             )}
           </li>
         ))}

@@ -1,6 +1,7 @@
 import type { Service } from "../api/types"
 import { useRunReasons } from "../parts/run_reasons"
 import { count } from "../parts/text"
+import { WithCode } from "../parts/with_code"
 import { explainedRuns, missingReasons, needsPerson, plainReason, revisionName } from "./present"
 
 /** Why replicas of services that need a person have no worker, by run. */
@@ -20,7 +21,11 @@ export function Why({ service, why }: WhyProps) {
   const live = revisionName(service.live, service.live_model)
   return (
     <div className="alert">
-      {errors && <p>Its callers get errors: {errors}.</p>}
+      {errors && (
+        <p>
+          Its callers get errors: <WithCode text={errors} />.
+        </p>
+      )}
       {service.failing && service.ready > 0 && !rejected && (
         <p>
           {live} keeps serving because {newest} fails to start.
@@ -28,7 +33,7 @@ export function Why({ service, why }: WhyProps) {
       )}
       {rejected && (
         <p>
-          {newest} was rejected: {rejected}. <b>{live} keeps serving.</b>
+          {newest} was rejected: <WithCode text={rejected} />. <b>{live} keeps serving.</b>
         </p>
       )}
       {alias_rejected && (
@@ -41,11 +46,13 @@ export function Why({ service, why }: WhyProps) {
       {reasons.map(({ reason, replicas }) => (
         <p key={reason}>
           {service.replicas > 1 && <b>{count(replicas, "replica")}: </b>}
-          {reason}
+          <WithCode text={reason} />
         </p>
       ))}
       {reasons.length === 0 && !rejected && !alias_rejected && !errors && (
-        <p>{plainReason(service.note)}</p>
+        <p>
+          <WithCode text={plainReason(service.note)} />
+        </p>
       )}
     </div>
   )
