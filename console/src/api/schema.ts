@@ -1709,6 +1709,7 @@ export interface components {
             /** @enum {string} */
             format: "onnx" | "mlflow" | "sklearn" | "callable" | "huggingface" | "files";
             hash: string;
+            holdout: string;
             manifest: {
                 [key: string]: unknown;
             };

@@ -551,11 +551,13 @@ CREATE INDEX model_blob_by_version ON model_blob (model, version);
 CREATE TABLE model_version (
     model TEXT NOT NULL, version INTEGER NOT NULL, manifest TEXT NOT NULL, format TEXT NOT NULL,
     files INTEGER NOT NULL, size INTEGER NOT NULL, base INTEGER, metrics BLOB NOT NULL,
-    origin BLOB, author TEXT NOT NULL, created INTEGER NOT NULL, learned INTEGER NOT NULL, counts_for TEXT,
+    origin BLOB, author TEXT NOT NULL, created INTEGER NOT NULL, learned INTEGER NOT NULL, counts_for TEXT, holdout_at INTEGER, holdout_note TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (model, version)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX model_version_by_manifest ON model_version (model, manifest);
 CREATE INDEX model_version_learned ON model_version (model, version) WHERE learned;
+CREATE INDEX model_version_unscored ON model_version (model, version)
+WHERE holdout_at IS NOT NULL AND holdout_note = '' AND NOT learned;
 
 CREATE TABLE newest_date (
     workflow TEXT PRIMARY KEY, date INTEGER NOT NULL, run TEXT NOT NULL,
