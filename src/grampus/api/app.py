@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 import msgspec
-from fastapi import Depends, FastAPI
+from fastapi import Depends, FastAPI, Request
 from fastapi.openapi.utils import get_openapi
 from pydantic.json_schema import models_json_schema
 from starlette.responses import Response
@@ -257,11 +257,13 @@ def create_app(
         },
         tags=["node"],
     )
-    async def get_document() -> Response:
+    async def get_document(request: Request) -> Response:
+        # FastAPI caches this function, so it would keep `backend` in memory if it referred to that.
+        work = request.app.state.shared.backend.reads.work
         # Created at the first request, because this takes longer than the rest of the start.
         async with describing:
             if not document:
-                document.append(await backend.reads.work.run(OPENAPI, _encode_document))
+                document.append(await work.run(OPENAPI, _encode_document))
         return Response(document[0], media_type="application/json")
 
     check_rules(app.routes)

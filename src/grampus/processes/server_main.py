@@ -42,6 +42,7 @@ from grampus.server.maintenance.lifecycle import with_advice
 from grampus.server.maintenance.tls import ServerTls
 from grampus.storage.generation import Generation
 from grampus.storage.wal.disk import Disk
+from grampus.system import garbage_collector
 
 log = logging.getLogger("grampus.server")
 
@@ -67,6 +68,7 @@ async def run_server(
             failure = exit_error(errors)
         if not await guard.rejoin_after(failure):
             raise failure
+        del failure  # Its traceback refers to all parts of the server.
 
 
 async def _run_member(
@@ -126,6 +128,8 @@ async def _run_member(
             except* (GrampusError, OSError) as errors:
                 if not guard.can_reopen_after(errors):
                     raise
+            finally:
+                garbage_collector.begin_restart()
 
 
 class _Once:

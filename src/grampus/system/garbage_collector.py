@@ -23,6 +23,11 @@ def begin_start() -> None:
     gc.set_threshold(STARTING_THRESHOLD, *_USUAL_THRESHOLDS[1:])
 
 
+def begin_restart() -> None:
+    """Lets the collector free the objects of the last start, which a server is about to replace."""
+    gc.unfreeze()
+
+
 def end_start(*, is_server: bool = False) -> None:
     """Restores the usual thresholds. The objects that exist now live as long as the process, so the
     collector skips them from here on."""
