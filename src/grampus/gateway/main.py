@@ -224,7 +224,7 @@ class GatewayProcess(asyncio.Protocol):
         gc.freeze()
         gc.set_threshold(20_000)
         try:
-            await proxy.run()
+            await proxy.run(gc.collect)
         finally:
             server.close()
 

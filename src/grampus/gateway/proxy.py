@@ -56,6 +56,9 @@ TUNNEL_SILENCE_S = 3600.0
 #: An idle connection to an endpoint is closed after this time in s. Many servers close theirs after
 #: 5 s.
 IDLE_S = 4.0
+#: Garbage is collected once so many connections have closed. Each is a reference cycle with large
+#: buffers, but with too few objects to make Python's collector run.
+COLLECT_AFTER_CLOSED = 20
 LOOPBACK = "127.0.0.1"
 
 AnyProtocol = TypeVar("AnyProtocol", bound=asyncio.Protocol)
@@ -103,6 +106,8 @@ class Proxy:
         self._networks: Counter[bytes] = Counter()
         self._tunnels: set[Tunnel] = set()
         self._connections: set[EndpointConnection] = set()
+        #: Numbers of connections: all so far, and those that had closed at the last collection.
+        self._opened = self._collected = 0
         self.plan = router.plan
         self._watch = ReplicaWatch(self._open, self.start, time.monotonic, self._connections)
         self.watch, self.check = self._watch.add, self._watch.check
@@ -122,7 +127,7 @@ class Proxy:
             ssl_handshake_timeout=HANDSHAKE_TIMEOUT_S if tls else None,
         )  # fmt: skip
 
-    async def run(self) -> None:
+    async def run(self, collect_garbage: Callable[[], object] = lambda: None) -> None:
         """Closes connections that have exceeded a time limit, and writes the access log, once a
         second. Runs until it is cancelled."""
         peers_checked = self._loop.time()
@@ -147,6 +152,10 @@ class Proxy:
                     connection.exchange.check_route()
                 elif now - connection.idle_since > IDLE_S:
                     connection.transport.close()
+            still_open = len(self.clients) + len(self._connections) + 2 * len(self._tunnels)
+            if (closed := self._opened - still_open) >= self._collected + COLLECT_AFTER_CLOSED:
+                self._collected = closed
+                collect_garbage()
 
     def _abort_dead_peers(self) -> None:
         for client in list(self.clients):
@@ -207,6 +216,7 @@ class Proxy:
                 client.end(unavailable("The gateway has no free connection", text))
             else:
                 client.abort()
+        self._opened += 1
         self.clients.add(client)
         self._networks[network] += 1
 
@@ -260,6 +270,7 @@ class Proxy:
             transport, connection = await self._loop.create_connection(
                 make, host, port, ssl=None if tls is None else tls.context
             )
+        self._opened += 1
         if view.relay and not transport.is_closing():
             probe_when_idle(transport.get_extra_info("socket"), NODE_SILENCE_S)
         if tls is not None:

@@ -12,6 +12,7 @@ import socket
 import weakref
 from collections import Counter
 from collections.abc import Callable, Sized
+from contextlib import suppress
 from typing import Any
 
 import h11
@@ -119,6 +120,18 @@ class HttpConnection(PlainConnection):
         self._stop_timer()
         self._peer_watch.cancel()
         super().connection_lost(exc)
+
+    def shutdown(self) -> None:
+        """Doesn't wait for an idle client to confirm the end of TLS, because it isn't reading."""
+        transport = self.transport
+        if transport.is_closing():
+            return
+        connection = transport.get_extra_info("socket")
+        is_idle = not self.is_busy and not transport.get_write_buffer_size()
+        super().shutdown()
+        if is_idle and self.scheme == "https":
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RD)
 
     def send_400_response(self, msg: str) -> None:
         """Answers invalid HTTP, which does not reach the application, with a problem document."""
