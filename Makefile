@@ -34,7 +34,7 @@ DOCS_VENV := $(VENV)/docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all test-slow test-peers test-platforms test-older-airflows costs lowest raft generate console console-dev docs picture dist lint style format bench bench-readme soak fuzz clean
-.PHONY: test-release release-plan release-report is-root can-boot-guests soak-node soak-cluster soak-illnesses soak-healthy soak-heavy
+.PHONY: test-release release-plan release-report is-root can-boot-guests soak-node soak-cluster soak-illnesses soak-healthy soak-heavy soak-lifetime
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
@@ -61,6 +61,7 @@ help: ## this list
 	@echo "make bench  speed, side by side with the limits of this machine (BENCH=name for one)"
 	@echo "make bench-readme  the times in the README, with Dagster, Metaflow and Prefect in the same run"
 	@echo "make soak   faults of a busy node, then of a busy cluster, for SOAK=minutes each (default 10), then the random tests with many more examples"
+	@echo "make soak-lifetime  a cluster with teams, through faults, an upgrade and damaged files, for MINUTES (default 90)"
 	@echo "make fuzz   fuzz Grampus's own parsers with atheris, for MINUTES each (default 10; FUZZ=name for one)"
 	@echo "make clean  remove what the above made"
 
@@ -435,6 +436,8 @@ soak-healthy: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.health --healthy $(or $(SOAK),10)
 soak-heavy: $(VENV)/dev.stamp $(VENV)/workbench.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.heavy --minutes $(or $(SOAK),30)
+soak-lifetime: $(VENV)/dev.stamp $(VENV)/workbench.stamp $(RAFT)
+	@$(BIN)/python -m tests.soak.cluster.lifetime --minutes $(or $(MINUTES),90)
 
 soak: $(VENV)/dev.stamp $(RAFT)
 	@$(SUBMAKE) --jobs 1 soak-node soak-cluster soak-illnesses soak-healthy soak-heavy

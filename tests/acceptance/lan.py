@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import secrets
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -147,7 +147,9 @@ class Machines(Site):
 
 
 @contextmanager
-def machines(folder: Path, servers: str = "abc", workers: str = "") -> Iterator[Machines]:
+def machines(
+    folder: Path, servers: str = "abc", workers: str = "", kind: Callable[..., Machines] = Machines
+) -> Iterator[Machines]:
     """Each letter is a machine. Skips the test where no namespaces can be made."""
     if os.geteuid():
         pytest.skip("only root can make network namespaces")
@@ -156,7 +158,7 @@ def machines(folder: Path, servers: str = "abc", workers: str = "") -> Iterator[
     except (AssertionError, FileNotFoundError) as error:
         pytest.skip(f"no network namespace can be made here: {error}")
     try:
-        made = Machines(folder, lan, servers)
+        made = kind(folder, lan, servers)
         try:
             yield made
         finally:

@@ -27,16 +27,20 @@ def check_all(work: Workload) -> Counter[str]:
                 assert client.wait(each.id, WORK_OFF).state == "SUCCEEDED", each
         _runs(work, client)
         _ticks(client)
-        counts = _lines(work)
+        counts = check_lines(work)
         _alerts(work, client)
         assert client.pools.show("dwh").used == 0
-        index = client.begin_check().index
-        until(lambda: client.ledger_check(index).complete, every=0.2)
-        assert {each.state for each in client.ledger_check(index).servers} == {"same"}
+        check_ledgers(client)
     for log in work.ground.folder.glob("*.log"):
         for word in ("Traceback", "keys and locks", SECRET):
             assert word not in log.read_text(), f"{log} has {word}"
     return counts
+
+
+def check_ledgers(client: Client) -> None:
+    index = client.begin_check().index
+    until(lambda: client.ledger_check(index).complete, every=0.2)
+    assert {each.state for each in client.ledger_check(index).servers} == {"same"}
 
 
 def _runs(work: Workload, client: Client) -> None:
@@ -62,7 +66,7 @@ def _ticks(client: Client) -> None:
     assert days == list(range(1, DAYS + 1))
 
 
-def _lines(work: Workload) -> Counter[str]:
+def check_lines(work: Workload) -> Counter[str]:
     starts: dict[tuple[str, str], list[tuple[int, int]]] = defaultdict(list)
     ends: Counter[tuple[str, str]] = Counter()
     for what, run, task, attempt, token in work.lines():

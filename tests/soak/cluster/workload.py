@@ -103,6 +103,9 @@ class Workload:
     def begin(self) -> None:
         self.place.mkdir()
         (self.place / "lines").touch()
+        # Workers may run as another user.
+        self.place.chmod(0o777)
+        (self.place / "lines").chmod(0o666)
         places = " ".join(map(str, range(PLACES)))
         (self.place / "life").write_text(_LIFE.format(place=self.place, places=places))
         text = _FLOWS + "".join(map(_FAILING.format, range(FAILING_WORKFLOWS)))

@@ -111,6 +111,8 @@ def _targets():
     for target in ("soak-cluster", "soak-illnesses", "soak-healthy"):
         yield Suite(f"make-{target}", (*MAKE, target), requires=(*MAKE, "is-root"), minutes=15)
     yield Suite("make-soak-heavy", (*MAKE, "soak-heavy"), requires=(*MAKE, "is-root"), minutes=35)
+    lifetime = (*MAKE, "soak-lifetime", "MINUTES=15")
+    yield Suite("make-soak-lifetime", lifetime, requires=(*MAKE, "is-root"), minutes=18)
 
 
 def all_suites(root):
