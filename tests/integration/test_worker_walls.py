@@ -60,6 +60,33 @@ def test_each_landlock_allows_exactly_what_its_level_admits(tmp_path, abi):
     assert json.loads(printed) == ["own", "given", *admitted]
 
 
+def test_the_first_landlock_is_refused():
+    with pytest.raises(OSError, match="older than Linux"):
+        landlock.restrict(Walls("", (), (), ()), 1)
+
+
+def test_granted_paths_appear_in_the_teams_home(tmp_path):
+    (folders := TeamFolders(tmp_path / "worker", "etl_*")).create()
+    for name in ("home/file", "home/folder/m", "disk/m", "home/private"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(f"{name} ")
+    (tmp_path / "home/linked").symlink_to(tmp_path / "disk")
+    (folders.home / "folder").write_text("in the way")
+    home = f"{tmp_path}/home"
+    granted = tuple(f"{home}/{name}" for name in ("file", "folder", "linked"))
+    own = (str(folders.own), str(folders.home))
+    walls = Walls(str(folders.slots), (home,), granted, own, ((str(folders.home), home),))
+    argv = ["sh", "-c", "cat file folder/m linked/m private folder.moved-* > seen"]
+    launch = Launch(1, argv, {"PATH": os.defpath}, home, None, 0, "r/t.1", walls=walls)
+
+    async def story(ground):
+        ground.client.send(launch)
+        await ground.ended(1)
+
+    play(story, tmp_path / "worker", "pid-namespace", slots=1)
+    assert (folders.home / "seen").read_text() == "home/file home/folder/m disk/m in the way"
+
+
 def test_what_a_running_attempt_still_sees(tmp_path):
     (folders := TeamFolders(tmp_path / "worker", "etl_*")).create()
     for name in ("closed/granted", "replaced", "moved"):

@@ -120,6 +120,16 @@ def test_applying_a_trusted_version_again_gives_it_a_team_once():
     assert team.queries.workflow("hr_pay").version == 2
     assert read_new_team(team.queries, "hr_pay") == "hr_*"
     assert team_of_run(team.ledger.database, earlier) == ""
+    team.do(SetIsolation(6, "off"))
+    assert read_new_team(team.queries, "hr_pay") == ""
+
+
+def test_a_built_in_name_awaits_no_team():
+    team = Team()
+    team.do(GrantRole(2, "anna", ADMIN), GrantRole(2, "group:/all", Grant(Role.AUTHOR, "*")))
+    for _ in range(2):
+        apply(team, "grampus.python")
+    assert team.queries.workflow("grampus.python").version == 1
 
 
 def test_a_run_stays_listed_and_keeps_its_folders_when_its_version_joins_a_team():
