@@ -50,6 +50,7 @@ def test_versions_are_scored_without_a_service_and_behind_your_own_program(tmp_p
         assert not list(client.runs())
         run, _, _ = client.runs(workflow="etl_rent.holdout")
         assert "etl_*" in ground.cli("run", "show", run.id).stdout
+        ground.cli("run", "explain", run.id).check_returncode()
 
         client.apply(ground.write("web.yaml", SERVICE))
         service = client.service("etl_web")

@@ -33,7 +33,7 @@ def test_adding_a_version_again_retries_only_if_it_has_no_score(metrics):
     add(book)
     add(book, "five", learned=True)
     assert waiting(book) == [("m@4", "m@1")]
-    assert "--workflow m.holdout" in read_holdout_note(book.queries, "m", 4)
+    assert read_holdout_note(book.queries, "m", 4) == "it is waiting for its score"
     book.do(RecordScore(book.at, "m", 4, "first", metrics))
     book.do(RecordScore(book.at, "m", 4, "second", metrics))
     assert (waiting(book), read_holdout_note(book.queries, "m", 4)) == ([], "first")

@@ -94,6 +94,8 @@ async def test_each_end_of_a_run_is_reported_even_by_a_new_leader(alias, results
     book = leader.book
     async with leader.leading():
         await until(leader.runs)
+    waiting = book.service().note if alias else read_holdout_note(book.queries, "m", 4)
+    assert f"grampus run explain {min(leader.runs())}" in waiting
     leader.work(results)
     async with leader.leading():
         await until(lambda: not list_preflights(book.queries) if alias else leader.note())

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.access.reservations import refuse_group
-from grampus.domain.service import PENDING, holdout_workflow, is_compared
+from grampus.domain.service import PENDING, is_compared
 from grampus.domain.workflow import DEFAULT_GROUP, Workflow
 from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.models.queries import version_files
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.reservations.queries import read_reservations
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.services.queries.preflights import Revision
+from grampus.ledger.services.queries.preflights import Revision, describe_scoring
 
 #: An incremental update scores the version that it makes.
 _WAITS = "holdout_at IS NOT NULL AND holdout_note = '' AND NOT learned"
@@ -100,9 +100,8 @@ def choose_group(queries: RunQueries, model: str) -> str:
 def read_holdout_note(queries: RunQueries, model: str, version: int) -> str:
     if not queries.has_version(FINDINGS_VERSION):
         return ""
-    command = f"grampus run list --workflow {holdout_workflow(model)}"
     note: str | None = queries.database.value(
         f"SELECT iif({_WAITS}, ?, holdout_note) FROM model_version WHERE model = ? AND version = ?",
-        (f"it is waiting for its score: see `{command}`", model, version),
+        (f"it {describe_scoring(queries, model)}", model, version),
     )
     return note or ""

@@ -170,9 +170,18 @@ def describe_preflight(queries: RunQueries, preflight: Preflight) -> str:
     if state:
         return f"waits for run {run} of its gate, {preflight.gate}"
     if preflight.is_scored_in_run:
-        workflow = holdout_workflow(preflight.following.model.partition("@")[0])
-        return f"waits for its score from a run of {workflow}"
+        return describe_scoring(queries, preflight.following.model.partition("@")[0])
     return "is being tried before it gets requests"
+
+
+def describe_scoring(queries: RunQueries, model: str) -> str:
+    """Names the run, because lists leave it out."""
+    run = queries.database.value(
+        "SELECT id FROM run WHERE workflow = ? AND state IN ('QUEUED', 'RUNNING')"
+        " ORDER BY seq DESC LIMIT 1",
+        (holdout_workflow(model),),
+    )
+    return "is waiting for its score" + (f": see `grampus run explain {run}`" if run else "")
 
 
 def is_held(queries: RunQueries, name: str, version: int) -> bool:
