@@ -13,6 +13,7 @@ from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.quotas.owners import read_owner
 from grampus.ledger.runs.commands import SubmitRun
+from grampus.scheduler.core.placement.shares import GroupPart, Shares
 from grampus.scheduler.driver import SchedulerDriver, SendAssign
 from grampus.scheduler.workers.unisolated import UnisolatedWorkers
 from tests.unit.test_ledger_access import Team
@@ -65,6 +66,16 @@ def test_a_large_task_keeps_its_room_while_the_others_share_falls(worker, small,
     cluster.play(f"run a0 {runs('b', 6)}: {small}", f"run a1: {large}")
     cluster.play("wait 1s", "end b0", "end b1", "end b2")
     assert cluster.running == "a0 a1"
+
+
+def test_a_share_is_the_larger_part_of_slots_and_gpus():
+    cluster = Isolated("slots=1")
+    cluster.play(f"run a0: {GPU}")
+    (task,) = cluster.scheduler.queue.first_tasks()
+    (shares := Shares(None)).add(task, task.group)
+    for slots, gpus, share in [(8, 2, 0.5), (4, 8, 0.25)]:
+        shares.measure([GroupPart(task.group, slots, gpus)])
+        assert shares.of(task) == (share, 1)
 
 
 @pytest.mark.parametrize(("granted", "order"), [(None, "a0 b0 a2 b1 a1"), (1, "a0 a2 a1 b0 b1")])
