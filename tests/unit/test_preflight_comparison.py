@@ -89,6 +89,11 @@ BROKEN = {
     "split": (lambda x: three(x, "aac"), three, "has a label that the live version didn't"),
     "swapped": (label, lambda x: label(-x, tilt=0.3), "changed places"),
     "two of three swapped": (three, lambda x: three(x, "acb"), "changed places"),
+    "two of three codes swapped": (
+        lambda x: three(x, (0, 1, 2)),
+        lambda x: three(x, (0, 2, 1)),
+        "changed places",
+    ),
     "rotated": (three, lambda x: three(x, "bca"), "differs in 60 of 60 rows."),
     "unrelated labels": (three, lambda x: three(x[:, 1:]), "as by chance"),
     "probabilities swapped": (churn, lambda x: churn(x, -0.5), "`predict_proba` is high where"),
@@ -247,6 +252,27 @@ def test_a_fixed_word_may_change_unless_it_is_a_label(records):
     assert "warning: `about` has changed from one fixed word to another" in report.findings
     labeled = Version(live, labels=("forest", "boosting"))
     assert not run_preflight(labeled, Version(new), FEW).verdict.has_passed
+
+
+def findings_of(live, new):
+    answers = ([read_answer(json.dumps(each).encode()) for each in x] for x in (live, new))
+    return [each.text for each in compare(list(map(Pair, *answers))).findings]
+
+
+def test_a_changed_type_is_not_also_a_dropped_key():
+    assert findings_of([{"a": 1}], [1]) == ["the response is an integer instead of an object"]
+
+
+def test_a_key_that_may_come_from_one_request_is_not_quoted():
+    assert findings_of([{"anna": 1}, {}], [{}, {}]) == ["it no longer returns an optional output"]
+
+
+def test_lists_of_varying_length_are_not_compared_by_position():
+    live, new = (
+        [[999 * row[0], sign * row[1], 0.5][: 2 + at % 2] for at, row in enumerate(FEW)]
+        for sign in (1, -1)
+    )
+    assert findings_of(live, new) == []
 
 
 def test_declared_labels_need_no_sample():

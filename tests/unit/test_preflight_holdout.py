@@ -73,6 +73,13 @@ def test_scores_equal_those_of_incremental_updates(answers, y):
         (price, lambda x: price(x) + 15, PRICED, "clearly worse"),
         (price, lambda x: price(x) + 5, PRICED, ""),
         (price, lambda x: price(x) + 1e4 * (x[:, 0] == X[9, 0]), PRICED, "clearly worse"),
+        (price, lambda x: price(x) + 250 * (x[:, 0] == X[9, 0]), PRICED, ""),
+        (
+            lambda x: churn(x, cuts=(0.6,)),
+            lambda x: churn(x, tilt=0.8) | {"predict": label(x)},
+            LABELED,
+            "",  # Better labels outweigh a worse ranking.
+        ),
         (price, lambda x: np.where(x[:, 0] > 1, np.nan, price(x)), PRICED, "it fails on"),
         (price, lambda x: price(x.reshape(1, 4)), PRICED, ""),
         (lambda x: price(x / 5), price, PRICED, ""),  # It differs because it is much better.
