@@ -103,7 +103,9 @@ class KernelUser:
     def run_cell(self) -> None:
         self._numbers.add(number := random.randrange(10**9))
         output = self._run(f"numbers.add({number}); sum(numbers)")
-        assert output == str(sum(self._numbers)), repr(output)
+        if output != (expected := str(sum(self._numbers))):
+            self._run(f"numbers = {self._numbers}")  # Later cells shouldn't repeat this problem.
+            raise AssertionError(f"the kernel has answered {output!r} instead of {expected}")
 
     def _run(self, cell: str) -> str:
         def outputs() -> list[str]:
