@@ -1,4 +1,4 @@
-"""After a snapshot or a repair, a server constructs its parts again, and frees the old ones."""
+"""A server frees its old parts after a snapshot or a repair, and its scheduler after a term."""
 
 import re
 import sys
@@ -7,13 +7,13 @@ import pytest
 
 from tests.acceptance import counted_parts
 from tests.acceptance.cluster import site
-from tests.acceptance.node import COMMAND, until
+from tests.acceptance.node import COMMAND, PATIENCE, until
 from tests.acceptance.test_damage import Stored
 
 pytestmark = pytest.mark.raft
 
 
-def test_repairs_leave_no_parts_in_memory(tmp_path):
+def test_past_terms_and_repairs_leave_no_parts_in_memory(tmp_path):
     counting = [sys.executable, counted_parts.__file__]
     with site(tmp_path, tls=True) as cluster:
         cluster.program = lambda name: counting if name == "c" else COMMAND
@@ -29,6 +29,14 @@ def test_repairs_leave_no_parts_in_memory(tmp_path):
             until(lambda: stored.is_readable(cluster.client(1, servers="c")) and counts() != before)
             cluster.settled(3)
 
+        def schedulers():
+            return re.findall(r"schedulers in memory: (\d+)", cluster.servers["c"].said())[-1:]
+
+        with cluster.client(PATIENCE) as client:
+            client.change_member("c", "transfer")
+            until(lambda: schedulers() == ["1"])
+            client.change_member("a", "transfer")
+            until(lambda: schedulers() == ["0"])
         for kind in ("ledger", "ca-key", "ledger"):
             repair(kind)
         # The timer of a request can still refer to the latest ones.

@@ -75,6 +75,7 @@ from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
 from grampus.server.maintenance.lifecycle import ServerLifecycle, with_advice
 from grampus.server.maintenance.peers_note import note_peers
 from grampus.server.maintenance.tls import ServerTls
+from grampus.server.maintenance.unused_memory import release_unused_memory
 from grampus.server.maintenance.worker_search import WorkerSearch
 from grampus.server.node_port.admission_setup import (
     make_admission,
@@ -377,7 +378,9 @@ class ClusterNode:
         publish = partial(discovery.publish, config.state, api.url, pid=os.getpid(), ca=ca)
         keep_stored(self._token, publish)
         running = self._tasks.start(
-            in_background("deleting old runs", services.retention.run),
+            in_background(
+                "deleting old runs", lambda: services.retention.run(release_unused_memory)
+            ),
             services.run_log_store(),
             services.run_experiments(),
             in_background("fetching missing blobs", self._blob_repair.run),

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from itertools import accumulate
 
 from grampus.errors import GrampusError
@@ -69,7 +69,7 @@ class Retention:
         self._clock = clock
         self._keep_ms = keep_ms
 
-    async def run(self) -> None:
+    async def run(self, after_round: Callable[[], Awaitable[None]] | None = None) -> None:
         """Runs until it is cancelled. A failure is logged, and the next round tries again."""
         while True:
             await asyncio.sleep(INTERVAL_S)
@@ -81,6 +81,8 @@ class Retention:
                 log.warning(
                     "old runs and blobs could not be deleted and are tried again: %s", error
                 )
+            if after_round is not None:
+                await after_round()
 
     async def run_once(self) -> int:
         """Deletes the runs, notes and blobs that are old now. Returns the number of deleted
