@@ -4,28 +4,70 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from grampus.workbench.cluster_kernels import ClusterSessions, HTTPError
+from grampus.api.notes.owners import Owner
+from grampus.domain.access.roles import Grant, Role
+from grampus.workbench.cluster_kernels import ClusterKernels, ClusterSessions, HTTPError
 from grampus.workbench.page_connection import Page
 from tests.looped import looped
+from tests.waiting_async import until
 
 pytestmark = pytest.mark.workbench
 
 
-@pytest.mark.parametrize(("is_editor", "count"), [(True, 2), (False, 3)])
+@pytest.mark.parametrize(("is_editor", "shown"), [(True, b"abc"), (False, b"abcbc")])
 @looped
-async def test_output_waits_while_an_editor_is_silent(is_editor, count):
+async def test_an_editor_that_falls_asleep_between_outputs_gets_each_once(is_editor, shown):
     sent = []
     connection = Mock(is_editor=is_editor, kernel_channels=list, send=sent.extend)
     page = Page(connection)
+    page._loop = Mock(time=Mock(return_value=0))
     page.attach(connection)
-    page.add("iopub", [[b"first"]])
-    for silence in 0.5, 2:
-        page._loop = Mock(time=Mock(return_value=page._question.when() + silence))
-        page.add("iopub", [[b"later"]])
-    assert len(sent) == count
-    page.on_pong(b"2")
-    assert len(sent) == 3
+    page._loop.time.return_value += 0.5
+    page.add("iopub", [[b"a"]])
+    while len(page.delivery):
+        await until(lambda: connection.ping.called)
+        (number,) = connection.ping.call_args.args
+        connection.ping.reset_mock()
+        page.on_pong(b"%d" % number)
+    for text in b"b", b"c":
+        page._loop.time.return_value += 0.5
+        page.add("iopub", [[text]])
+    page.attach(connection)
+    page.send()
+    assert b"".join(parts[0] for _, parts in sent) == shown
     page.close()
+
+
+@pytest.mark.parametrize(
+    ("path", "note"),
+    [
+        ("a.ipynb", "home/anna/a.ipynb"),
+        ("etl/a.ipynb", "etl/a.ipynb"),
+        ("/etl/a.ipynb", "etl/a.ipynb"),
+        ("etl/missing/a.ipynb", "home/anna/a.ipynb"),
+        ("notebooks/a.ipynb", "home/anna/a.ipynb"),
+        ("home/a.ipynb", "home/anna/a.ipynb"),
+        ("home/ben/a.ipynb", "home/anna/a.ipynb"),
+        ("../a.ipynb", "home/anna/editor"),
+        ("数" * 90, "home/anna/editor"),
+    ],
+)
+@looped
+async def test_an_editors_kernel_works_where_its_owner_can_save(path, note):
+    stored = dict.fromkeys(["etl", "notebooks", "home", "home/ben"], Mock())
+    backend = Mock(reads=Mock(query=AsyncMock(side_effect=lambda _, path: stored.get(path))))
+    caller = Mock(user="anna", grants=(Grant(Role.AUTHOR, "etl_*"),))
+    assert await Owner(backend, caller, True, False, True)._place_for_editor(path) == note
+
+
+@looped
+async def test_a_kernel_without_a_session_is_stopped_if_it_does_not_start(monkeypatch):
+    monkeypatch.setattr("grampus.workbench.cluster_kernels.CLIENT", AsyncMock())
+    kernels = AsyncMock()
+    kernels.wait.side_effect = HTTPError(503, "no worker has a GPU")
+    with pytest.raises(HTTPError, match="GPU"):
+        await ClusterKernels.start_kernel(kernels)
+    kernels.shutdown_kernel.assert_awaited_once_with(*kernels.wait.call_args.args)
 
 
 @pytest.mark.parametrize(("state", "is_stopped"), [("WAITING", True), ("UNREACHABLE", False)])

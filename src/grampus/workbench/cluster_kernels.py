@@ -8,6 +8,7 @@ id in the path.
 from __future__ import annotations
 
 import uuid
+from contextlib import suppress
 from typing import Any
 
 from jupyter_server import CallContext
@@ -139,7 +140,13 @@ class ClusterKernels(AsyncMappingKernelManager):
                 id, kernel=kernel, group=group, note=note, setup=setup
             )
         )
-        await self.wait(id)
+        try:
+            await self.wait(id)
+        except HTTPError:
+            # The client never learns its ID, so it would hold its memory and GPUs for nobody.
+            with suppress(HTTPError):
+                await self.shutdown_kernel(id)
+            raise
         return id
 
     async def kernel_model(self, kernel_id: str) -> dict[str, Any]:

@@ -45,9 +45,9 @@ ASK_AGAIN_S = 0.3
 MAX_HELD = 1000
 #: Seconds after which a page that confirms nothing counts as gone, although it is connected.
 SILENT_AFTER_S = 10.0
-#: Seconds after which an editor that confirms nothing gets no more messages. It would show all
-#: unconfirmed output twice after a reconnect.
-EDITOR_SILENT_AFTER_S = 1.0
+#: Seconds after which a silent editor has to answer a ping before it gets more messages. It would
+#: show all unconfirmed output twice after a reconnect.
+EDITOR_SILENT_AFTER_S = 0.1
 #: WebSocket status code with which a browser closes the connections of a page that the user leaves.
 GOING_AWAY = 1001
 
@@ -64,6 +64,8 @@ class Page:
         self.delivery: Delivery[Message] = Delivery(self._left_out)
         self._session = connection.session
         self._loop = asyncio.get_running_loop()
+        #: When the page last gave a sign of life, by the event loop's clock.
+        self._heard = 0.0
         self._newest_output: list[bytes] = []
         #: Timer of the next ping for a confirmation. It stays set until the page has answered.
         self._question: asyncio.TimerHandle | None = None
@@ -85,6 +87,9 @@ class Page:
     def _is_silent(self, seconds: float) -> bool:
         return self._question is not None and self._loop.time() - self._question.when() > seconds
 
+    def on_heard(self) -> None:
+        self._heard = self._loop.time()
+
     def _on_reply(self, channel: str, messages: list[list[bytes]]) -> None:
         if PageConnection.masks is not None:
             messages = PageConnection.masks.mask(messages, is_published=False)
@@ -97,6 +102,7 @@ class Page:
             # The old connection is broken, but that was not detected yet.
             old.websocket_handler.close()
         self._end_question()
+        self.on_heard()
         self.delivery.begin_connection()
 
     def close(self) -> None:
@@ -108,6 +114,7 @@ class Page:
     def on_pong(self, data: bytes) -> None:
         # Pings that only keep the connection alive contain no number.
         if data.isdigit():
+            self.on_heard()
             self.delivery.confirm(int(data))
             self._end_question()
             self.send()
@@ -139,18 +146,17 @@ class Page:
             self._announcement = None
         if (connection := self.connection) is None:
             return
-        if connection.is_editor and self._is_silent(EDITOR_SILENT_AFTER_S):
-            return
-        connection.send(iter(self.delivery.next, None))
-        if self.delivery.last_sent is None or self._question is not None:
-            return
-        self._question = asyncio.get_running_loop().call_later(ASK_AFTER_S, self._ask)
+        if not connection.is_editor or self._loop.time() - self._heard < EDITOR_SILENT_AFTER_S:
+            connection.send(iter(self.delivery.next, None))
+        if self._question is None and len(self.delivery):
+            delay = 0 if connection.is_editor else ASK_AFTER_S
+            self._question = asyncio.get_running_loop().call_later(delay, self._ask)
 
     def _ask(self) -> None:
         """Sends a ping with the number of the last message. There is only one unanswered ping at a
         time."""
-        if self.connection is not None and (last := self.delivery.last_sent) is not None:
-            self.connection.ping(last)
+        if self.connection is not None:
+            self.connection.ping(self.delivery.last_sent or 0)
 
     def _end_question(self) -> None:
         if self._question is not None:
@@ -248,6 +254,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
         channel, kind = read_request(incoming_msg, self.subprotocol == KERNEL_PROTOCOL)
         page = self.pages.get(self.session_key)
         if page is not None and kind in ("execute_request", "comm_msg", FOLLOW, SAVED):
+            page.on_heard()
             self.followers.on_request(page, kind, read_fields(incoming_msg))
         if kind not in (FOLLOW, SAVED):
             self.gate.add(channel, kind, partial(self._pass_on, incoming_msg))

@@ -16,14 +16,14 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheCaller, TheState
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
 from grampus.domain.access.cell_secrets import usable_scopes
-from grampus.domain.access.notes import home_of
+from grampus.domain.access.notes import NoteRights, home_of
 from grampus.domain.access.people import FOR_EDITORS
 from grampus.domain.access.roles import Role
 from grampus.domain.definition.workflow_pattern import FOR_NOTES
-from grampus.domain.note_path import folder_of
+from grampus.domain.note_path import folder_of, read_note_path
 from grampus.domain.secrets.secret import CONNECTIONS, SECRETS, describe_item
 from grampus.domain.workbench import InterpreterSetup
-from grampus.errors import Forbidden, Refused
+from grampus.errors import Forbidden, InvalidInput, Refused
 from grampus.ledger.notes.queries import find_note
 from grampus.ledger.vault.queries import ItemView, list_items
 
@@ -84,11 +84,16 @@ class Owner:
         return replace(setup, person=self.name, in_team=True, scopes=scopes)
 
     async def _place_for_editor(self, path: str) -> str:
-        """An editor's notebook is a file on a laptop. Unless its path names a stored folder, the
-        kernel works in its owner's home, where it can save files."""
-        if await self.backend.reads.query(find_note, folder_of(path)) is not None:
+        """An editor's notebook is a file on a laptop. Unless its path names a stored folder in
+        which the owner can save files, the kernel works in their home."""
+        home, rights = home_of(self.name), NoteRights(self.caller.grants, self.name)
+        try:
+            path = read_note_path(path)
+        except InvalidInput:
+            return f"{home}/editor"
+        if rights.may_write(path) and await self.backend.reads.query(find_note, folder_of(path)):
             return path
-        return f"{home_of(self.name)}/{path.rpartition('/')[2]}"
+        return f"{home}/{path.rpartition('/')[2]}"
 
     def _scope(self, name: str, note: str, items: list[ItemView]) -> str:
         stored = [each.scope for each in items if each.name == name]
