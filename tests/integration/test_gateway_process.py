@@ -202,6 +202,29 @@ async def test_a_taken_port_is_reported_and_ends_nothing(tmp_path: Path) -> None
 
 
 @looped_within(60)
+async def test_the_port_of_pages_opens_when_it_is_free_and_outlasts_a_restart(tmp_path: Path):
+    port, pages = free_port(), free_port()
+    (tmp_path / "grampus.toml").write_text(f"pages = {pages}")
+    first, second = Node(tmp_path, port), Node(tmp_path, port)
+    async with running(first) as service:
+        kernel = msgspec.structs.replace(service.view("abcd"), workflow="grampus.interpreter")
+        with socket.create_server(("127.0.0.1", pages)):
+            first.set(service.view(), kernel)
+            assert (await first.ask(f"GET /services/one/\n{bearer('one')}")).status == 200
+            feed = first.gateway._feed
+            assert not feed.pages.problem
+            await until(lambda: feed._on_page("page") or feed.site.pages_problem)
+            assert "the setting `pages`" in feed.site.pages_problem
+        await until(lambda: feed.pages.pid and not feed.site.pages_problem)
+        pid = feed.pages.pid
+        first.gateway.leave_behind()
+    async with running(second):
+        second.set(kernel)
+        await until(lambda: second.gateway._feed and second.pid and second.gateway._feed.pages.pid)
+        assert second.gateway._feed.pages.pid == pid
+
+
+@looped_within(60)
 async def test_with_tls_it_has_a_certificate_that_is_no_nodes(tmp_path: Path) -> None:
     node = Node(tmp_path, free_port())
     node.gateway.tls = True

@@ -153,7 +153,8 @@ class ServerGateway:
     def leave_behind(self) -> None:
         """Lets the gateway continue for the next start of this node when `run` is cancelled."""
         if self._feed is not None:
-            self._feed.process.is_left_behind = self._feed.workbench.is_left_behind = True
+            for each in self._feed.process, self._feed.workbench, self._feed.pages:
+                each.is_left_behind = True
 
     async def run(self, use_code: Callable[[str], str]) -> None:
         """Waits for the first endpoint, then runs the gateway until it is cancelled. `use_code`

@@ -52,6 +52,11 @@ def hold_address(folder: Path, name: str) -> Iterator[int]:
         os.close(handle)
 
 
+def has_run(folder: Path, name: str) -> bool:
+    """Returns True if the node has ever started this gateway."""
+    return (folder / f"{name}.sock").exists()
+
+
 def take_over(folder: Path, name: str) -> tuple[socket.socket, socket.socket] | None:
     """Connects to a gateway that has lost its parent. Returns the socket for messages and the
     listening socket for clients, or None if there is no such gateway."""

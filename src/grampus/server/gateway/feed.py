@@ -37,6 +37,7 @@ from grampus.gateway.messages import (
     ToGateway,
     TokenChecked,
 )
+from grampus.gateway.supervision.succession import has_run
 from grampus.gateway.supervision.supervisor import ProcessSupervisor
 from grampus.ledger.services.queries.views import EndpointView, RetiringReplica, Wanted
 from grampus.protocol import Traffic, VersionTraffic
@@ -122,6 +123,7 @@ class GatewayFeed:
             advice="free it, or choose another with the setting `pages`", on_code=use_code,
             on_listening=site_changed.set, on_page=self._on_page,
         )  # fmt: skip
+        self._had_pages = has_run(folder, "pages-gateway")
         self._workbench_port = workbench_port
 
     async def run(self) -> None:
@@ -155,10 +157,11 @@ class GatewayFeed:
 
     def _may_get_visitors(self, view: EndpointView) -> bool:
         """Returns True if the port of pages has to be open for this endpoint. In a cluster, a load
-        balancer can send a browser here with a link from another server."""
-        is_in_cluster = self._certificates is not None
+        balancer can send a browser here with a link from another server. After a restart, a browser
+        may still have a page open."""
+        needs_no_link = self._certificates is not None or self._had_pages
         return view.workflow.startswith(KERNEL_PAGE) or (
-            is_in_cluster and is_interpreter(view.workflow)
+            needs_no_link and is_interpreter(view.workflow)
         )
 
     def _send(self, message: ToGateway) -> None:
