@@ -139,7 +139,6 @@ class Shell:
     def click_link(self, address: str) -> Page:
         """Returns the tab that opens."""
         self.wait_for(address)
-        self.page.locator(".xterm").hover()  # Closes a dialog, which would take the mouse away.
         place = self.page.evaluate(self._PLACE, address)
         self.page.mouse.move(*place)
         self.page.wait_for_selector(".xterm-cursor-pointer")
