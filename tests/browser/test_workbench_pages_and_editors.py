@@ -79,6 +79,8 @@ def test_a_notebook_shows_what_it_serves_and_follows_its_folder(node, browser):
         page.evaluate("jupyterapp.commands.execute('docmanager:save')")
         assert "# edited" in client.notes.get("new/a.ipynb").text
         assert [each.path for each in client.notes.list()] == ["new"]
+        page.evaluate("jupyterapp.commands.execute('filebrowser:refresh')")
+        expect(page.locator("#filebrowser .jp-BreadCrumbs")).to_contain_text("new")
         client.notes.move("new", "newer")
         client.notes.put("new/a.ipynb", notebook("another one"))
         page.wait_for_function("jupyterapp.shell.currentWidget.context.path === 'newer/a.ipynb'")
@@ -102,6 +104,29 @@ def test_a_notebook_shows_what_it_serves_and_follows_its_folder(node, browser):
             client.interpreters.stop(each.id)
 
 
+def serve_page(user):
+    """Returns the link to a page of a new kernel."""
+    address = httpx.URL(user.cli("workbench", "--editor"))
+    id = ask("POST", address.copy_with(path="/workbench/api/kernels"), json={}).json()["id"]
+    url = f"{address.copy_with(scheme='ws', query=None)}api/kernels/{id}"
+    with closing(Page(url, {"Authorization": f"token {address.params['token']}"})) as editor:
+        port = editor.run(f"{SERVE}print(port)").strip()
+    return user.cli("run", "open", id, port, "--no-browser")
+
+
+def visit_another_owner(browser, first_link, second_link):
+    status = "(address) => fetch(address).then((answer) => answer.status)"
+    with browser.new_context() as context:
+        tab = context.new_page()
+        first = tab.goto(first_link).url
+        tab.evaluate("localStorage.history = 'private'")
+        assert tab.goto(second_link).status == 409
+        assert tab.evaluate(status, first) == 200
+        tab.get_by_role("link", name="Continue").click()
+        expect(tab.locator("body")).to_have_text("at / {None}")
+        assert (tab.evaluate(status, first), tab.evaluate("localStorage.length")) == (401, 0)
+
+
 def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):
     anna, ben = (User(node.ground, node.url, browser, x, "author *") for x in ("anna", "ben"))
     address = httpx.URL(anna.cli("workbench", "--editor", "--expires", "1h"))
@@ -111,14 +136,13 @@ def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):
     kernel = ask("POST", sessions, json=body).json()["kernel"]
     assert kernel["execution_state"] == "idle"
     url = f"{address.copy_with(scheme='ws', query=None)}api/kernels/{kernel['id']}"
-    state = address.copy_with(path=httpx.URL(url).path)
-    until(lambda: "use" in ask("GET", state).json(), PATIENCE)
     with closing(Page(url, {"Authorization": f"token {token}"})) as editor:
         port, folder = editor.run(f"{SERVE}print(port, os.getcwd())").split()
         assert folder.endswith("/home/anna")
         opening = "run", "open", kernel["id"][:8], port, "--no-browser"
         for link in anna.cli(*opening), node.ground.cli(*opening).stdout.strip():
             assert ask("GET", link).text == "at / {None}"
+        visit_another_owner(browser, anna.cli(*opening), serve_page(ben))
         with anna.client() as client:
             run = client.interpreters.get(kernel["id"]).run
             ports = f"{node.url}/api/v1/runs/{run}/tasks/main/ports"
@@ -126,6 +150,10 @@ def test_an_editor_runs_cells_as_its_user_until_the_token_ends(node, browser):
             assert (made.expires - made.created).total_seconds() == 3600
             with pytest.raises(InvalidInput, match="other limits"):
                 client.tokens.create("a", only=["workbench", "getRun"])
+            plain = {"Authorization": f"Bearer {client.tokens.create('d').token}"}
+            name = ask("POST", ports, json={"port": int(port)}, headers=plain).json()["service"]
+            refused = ask("POST", f"{node.url}/api/v1/services/{name}/link", json={}, headers=plain)
+            assert "grampus login" in refused.text
             short = client.tokens.create("b", only=["workbench"], expires="1s").token
         for user, status in (anna, 200), (ben, 404):
             headers = {"Authorization": f"Bearer {user.token}"}

@@ -33,7 +33,6 @@ from tests.integration.test_gateway_visitors import (
     _stay_open,
     as_,
     at_host,
-    cookie_from,
     link,
     site,
     without_login_of,
@@ -56,6 +55,11 @@ async def workbench(handler=None, owner="author"):
         ground.router.replace([*views, *(x.view(strip_path=True) for x in (ground.page, *more))])
         ground.set_site(site(is_workbench=True, pages_port=8))
         yield ground
+
+
+def cookie_from(answer):
+    lines = (line.partition(";")[0].partition(": ") for line in answer.lines)
+    return "Cookie: " + "; ".join(value for name, _, value in lines if name == "Set-Cookie")
 
 
 def entry_of(answer):
@@ -85,11 +89,59 @@ async def test_a_link_leads_only_the_owner_to_the_page_which_gets_no_login():
             assert (await ground.ask(wrong)).status == 401
         entered = await ground.ask(entry)
         assert entered.headers["location"] == f"/services/{NAME}/a%20b?c=d&e"
-        assert f"Path=/services/{NAME}; HttpOnly" in entered.headers["set-cookie"]
+        assert any(f"Path=/services/{NAME}; HttpOnly" in line for line in entered.lines)
         await ground.ask(f"{HOME}x\n{cookie_from(entered)}; own=1\n{as_('author')}")
         (got,) = ground.page.requests
         assert got.first == "GET /x HTTP/1.1"
         assert [line for line in got.lines if line.startswith("Cookie")] == ["Cookie: own=1"]
+
+
+@pytest.mark.parametrize("has_ticket", [True, False])
+@looped_within(20)
+async def test_a_browser_is_in_the_pages_of_one_owner_at_a_time(has_ticket):
+    async with workbench() as ground:
+        name, views = page_name(KEY, "efgh", 1), [each.view for each in ground.router.endpoints]
+        views += [ground.kernel.view("efgh", name=KERNEL[::-1], owner="root")]
+        ground.router.replace([*views, replace(ground.page.view("page"), workflow=name)])
+        entry = link(name, HALVES["root"].id)
+        if has_ticket:
+            sent = await ground.ask(f"GET /workbench/ports/{KERNEL[::-1]}/1/\n{as_('root')}")
+            entry = entry_of(sent)
+        cookies = await enter(ground)
+        again = f"{link(OTHER, HALVES['author'].id)}\n{cookies}\nSec-Fetch-Site: none"
+        same = await ground.ask(again)
+        assert (same.status, same.headers.get("clear-site-data")) == (303, None)
+
+        # Such a request from another site would have no cookies.
+        assert (await ground.ask(entry.replace("GET", "POST"))).status == 405
+        for source in "none", "same-site", "cross-site":
+            asked = await ground.ask(f"{entry}\n{cookies}\nSec-Fetch-Site: {source}")
+            assert (asked.status, asked.headers.get("set-cookie")) == (409, None)
+            assert b"belongs to root" in asked.body
+        onward = asked.body.decode().split()[-1]
+        entered = await ground.ask(f"GET {onward}\n{cookies}\nSec-Fetch-Site: same-origin")
+        assert entered.headers["clear-site-data"] == '"storage"'
+        login, later, page = cookies.split(";")[0], cookie_from(entered), f"GET /services/{name}/"
+        for request, status in {
+            f"{page}\n{login}\n{later}": 200,
+            f"{HOME}\n{login}\n{later}": 401,
+            f"{HOME}\n{login}": 401,
+            f"{page}\n{later}\n{cookies}": 401,
+        }.items():
+            assert (await ground.ask(request)).status == status, request
+        ground.router.replace([])
+        assert b"kernel has ended" in (await ground.ask(entry)).body
+
+
+@looped_within(20)
+async def test_a_websocket_seems_to_come_from_the_programs_own_address():
+    async with workbench(_stay_open) as ground:
+        reader, writer = await ground.connect()
+        writer.write(raw(f"{HOME}\n{await enter(ground)}\n{SOCKET}"))
+        await read_message(reader, has_body=False)
+        (got,), own = ground.page.requests, f"localhost:{ground.page.port}"
+        assert (got.headers["host"], got.headers["origin"]) == (own, f"http://{own}")
+        assert "gate:1" not in str(got.lines)
 
 
 @pytest.mark.parametrize(
@@ -255,3 +307,19 @@ async def test_a_token_in_a_query_counts_for_one_request():
         for query, status in (f"?token={TOKEN}", 200), ("", 401):
             writer.write(raw(f"GET /workbench/api{query}"))
             assert (await read_message(reader)).status == status
+
+
+@looped_within(20)
+async def test_an_editors_websocket_waits_for_a_kernel_that_the_gateway_has_yet_to_learn_of():
+    async with workbench(_stay_open) as ground:
+        ground.holders[TOKEN] = Holder("", "author", GRANTS["author"], editor="its-id")
+        router, ground.proxy.patience = ground.router, 20
+        views = [each.view for each in router.endpoints]
+        router.replace(each for each in views if each.name != KERNEL)
+        router.endpoints.find = Mock(wraps=router.endpoints.find)
+        reader, writer = await ground.connect()
+        writer.write(raw(f"GET /workbench/api/kernels/{KERNEL}/channels?token={TOKEN}\n{SOCKET}"))
+        await until(lambda: router.endpoints.find.called)
+        router.replace(views)
+        await read_message(reader, has_body=False)
+        assert (len(ground.kernel.requests), ground.server.requests) == (1, [])

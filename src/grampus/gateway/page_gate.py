@@ -7,7 +7,8 @@ with a ticket, or from the link of `grampus run open`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+import re
+from collections.abc import Awaitable, Callable, Iterable
 from urllib.parse import parse_qs, urlencode
 
 from msgspec.structs import replace
@@ -22,21 +23,25 @@ from grampus.gateway.core import admission
 from grampus.gateway.core.answers import Answer, not_allowed, redirect, send_to, unavailable
 from grampus.gateway.core.credentials import Caller, CredentialChecker, Keys, check_origin
 from grampus.gateway.core.forwarded import Sender
+from grampus.gateway.core.login_link import read_link
 from grampus.gateway.core.mount import Mount
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import Connection, EndpointTable
-from grampus.gateway.core.request import Request
+from grampus.gateway.core.request import Headers, Request
 from grampus.gateway.core.request_target import (
     INTERPRETER,
+    LOGIN,
     Place,
     find_place,
     missing_slash,
     origin_form,
 )
+from grampus.gateway.core.visitors.page_owner import OwnerCookie
 from grampus.gateway.core.visitors.site import Site
 from grampus.ledger.services.queries.views import EndpointView
 
 _ENTER = "/_enter?"
+_ORIGIN_LINE = re.compile(rb"^origin:.*\n", re.I | re.M)
 _MAX_PORT, _MAX_REFUSALS = 65535, 256
 _AGAIN = "Open it from the Workbench, or with `grampus run open KERNEL PORT`."
 NO_PAGE = Answer(404, "There is no such page here", (_AGAIN,))
@@ -63,8 +68,11 @@ class PageGate:
         clock: Clock,
         entropy: Callable[[int], bytes],
         ask: Callable[[str], None],
+        log_in: Callable[[Request, Sender], Awaitable[Answer]],
     ) -> None:
-        """`ask` asks the server to add a page to the table of endpoints."""
+        """`ask` asks the server to add a page to the table of endpoints. `log_in` answers the link
+        to any service."""
+        self._log_in = log_in
         self._keys = keys
         self._credentials = credentials
         self._clock = clock
@@ -112,10 +120,13 @@ class PageGate:
         sender: Sender,
         hosts: tuple[str, ...],
         endpoints: EndpointTable[Connection],
-    ) -> Plan[Connection] | Answer:
+    ) -> Plan[Connection] | Answer | Awaitable[Answer]:
         """Decides about a request to the origin of pages."""
         if request.target.startswith(_ENTER.encode()):
             return self._enter(request, sender)
+        linked = read_link(request.target).service if request.target.startswith(LOGIN) else ""
+        if linked.startswith(KERNEL_PAGE):
+            return self._enter_by_code(linked, request, sender)
         if place is None or not place.service.startswith(KERNEL_PAGE):
             return _send_below_page(request)
         name, headers = place.service, request.headers
@@ -127,6 +138,8 @@ class PageGate:
         if (group := endpoints.find(place)) is None:
             return self._wait(name)
         lines = f"Host: {hosts[0]}\r\n".encode("latin-1") + headers.for_service + sender.lines
+        if headers.upgrade:
+            lines = _local_socket_lines(headers, sender, group.replicas[0].view.port)
         plan = Plan(
             group,
             caller.login,
@@ -147,11 +160,32 @@ class PageGate:
         caller = self._credentials.identify(name, None, "", cookies, self._clock.now())
         if not isinstance(caller, Caller):
             return _NO_LOGIN
-        run, _ = read_page_name(self._keys.endpoints, name) or ("", 0)
-        if (kernel := self._kernels.get(run)) is None:
+        if (kernel := self._kernel_of(name)) is None:
             return _NO_KERNEL
+        if not OwnerCookie.of(self._keys, kernel.owner).is_in(cookies):
+            return _NO_LOGIN
         may_enter = admission.is_admin(caller) or admission.may_run_cells_of(caller, kernel.owner)
         return caller if may_enter else _NO_KERNEL
+
+    def _kernel_of(self, name: str) -> EndpointView | None:
+        run, _ = read_page_name(self._keys.endpoints, name) or ("", 0)
+        return self._kernels.get(run)
+
+    def _check_entry(self, name: str, request: Request) -> OwnerCookie | Answer:
+        if request.method != b"GET":
+            return Answer(405, "Open this address in a browser", headers=(("Allow", "GET"),))
+        if (kernel := self._kernel_of(name)) is None:
+            return _NO_KERNEL
+        owner = OwnerCookie.of(self._keys, kernel.owner)
+        return owner.ask_before_change(request) or owner
+
+    async def _enter_by_code(self, name: str, request: Request, sender: Sender) -> Answer:
+        if isinstance(owner := self._check_entry(name, request), Answer):
+            return owner
+        answer = await self._log_in(request, sender)
+        if "Set-Cookie" not in dict(answer.headers):
+            return answer
+        return owner.add_to(answer, request.headers.cookies, is_secure=sender.scheme == "https")
 
     def _enter(self, request: Request, sender: Sender) -> Answer:
         query, now = parse_qs(request.target[len(_ENTER) :].decode("latin-1")), self._clock.now()
@@ -160,12 +194,23 @@ class PageGate:
         if scope is None or not (path.isascii() and path.isprintable()):
             return _NO_LOGIN
         name, _, source = scope.partition(":")
+        if isinstance(owner := self._check_entry(name, request), Answer):
+            return owner
+        is_secure = sender.scheme == "https"
         (cookie,) = self._credentials.log_in(
-            name, "", now, self._entropy(ID_BYTES), is_secure=sender.scheme == "https",
-            source=source,
-        )  # fmt: skip
+            name, "", now, self._entropy(ID_BYTES), is_secure=is_secure, source=source
+        )
         headers = ("Location", f"{service_path(name)}/{path}"), ("Set-Cookie", cookie)
-        return Answer(303, "You are logged in", headers=headers)
+        answer = Answer(303, "You are logged in", headers=headers)
+        return owner.add_to(answer, request.headers.cookies, is_secure=is_secure)
+
+
+def _local_socket_lines(headers: Headers, sender: Sender, port: int) -> bytes:
+    """Programs such as Bokeh accept WebSockets only from the address that they have printed.
+    `_refuse_origin` has checked the real origin."""
+    local = Sender(sender.address, "http", f"localhost:{port}")
+    own = f"Host: {local.host}\r\nOrigin: http://{local.host}\r\n".encode()
+    return own + _ORIGIN_LINE.sub(b"", headers.for_service) + local.lines
 
 
 def _refuse_origin(request: Request, hosts: tuple[str, ...]) -> Answer | None:

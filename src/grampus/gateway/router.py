@@ -30,6 +30,7 @@ from grampus.gateway.core.answers import (
     refuse_editor,
     send_to,
     stopped,
+    unavailable,
     wrong_port,
 )
 from grampus.gateway.core.credentials import (
@@ -120,7 +121,7 @@ class GatewayRouter:
         self._entropy = entropy
         self._use_code = use_code
         self._credentials = CredentialChecker(keys)
-        self.pages = PageGate(keys, self._credentials, clock, entropy, ask_page)
+        self.pages = PageGate(keys, self._credentials, clock, entropy, ask_page, self._log_in)
         self.endpoints: EndpointTable[EndpointConnection] = EndpointTable()
         #: Time at which a service has lost its last replica, in wall ms, by service.
         self._lost: dict[str, int] = {}
@@ -182,10 +183,6 @@ class GatewayRouter:
         sender = headers.sender = self._proxies.find_sender(peer, headers.pairs)
         hosts = peer.host, sender.host
         if self._site.is_at_pages(sender):
-            if target.startswith(LOGIN + b"?") and read_link(target).service.startswith(
-                KERNEL_PAGE
-            ):
-                return self._log_in(request, sender)
             return self.pages.plan(request, place, sender, hosts, self.endpoints)
         if service.startswith(KERNEL_PAGE):
             return NO_PAGE
@@ -234,6 +231,9 @@ class GatewayRouter:
             refusal = admission.refuse_interpreter(caller, view.owner, place.interpreter, request)
             if refusal is not None:
                 return refusal
+        elif caller.is_editor and place.interpreter and headers.upgrade:
+            # An editor can learn that its kernel is ready before this gateway does.
+            return replace(unavailable("This kernel is not responding"), is_passing=True)
         lines = b"Host: %b\r\n%b%b%b" % (
             peer.host.encode("latin-1"), headers.for_service,
             admission.visitor_lines(caller, service), sender.lines,

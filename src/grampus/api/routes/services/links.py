@@ -81,6 +81,11 @@ async def create_link(
     exists = may_open and await backend.reads.query(read_service, name) is not None
     if not (exists or is_own_port):
         raise NotFound(f"there is no service {name} that {caller.name} may open")
+    if is_page and caller.kind not in _MAKE_CODES:
+        raise Refused(
+            "an API token can't log your browser in to a kernel's page: run `grampus login`, and"
+            " try again without the token"
+        )
     gateway = backend.gateway()
     url, problem = service_url_for(request, backend, name)
     if url is None or problem:
