@@ -34,6 +34,7 @@ async def test_an_editor_that_falls_asleep_between_outputs_gets_each_once(is_edi
         page.add("iopub", [[text]])
     page.attach(connection)
     page.send()
+    assert connection.ping.called is is_editor
     assert b"".join(parts[0] for _, parts in sent) == shown
     page.close()
 

@@ -146,15 +146,19 @@ class Page:
             self._announcement = None
         if (connection := self.connection) is None:
             return
-        if not connection.is_editor or self._loop.time() - self._heard < EDITOR_SILENT_AFTER_S:
+        is_paused = connection.is_editor and self._loop.time() - self._heard > EDITOR_SILENT_AFTER_S
+        if not is_paused:
+            before = self.delivery.last_sent
             connection.send(iter(self.delivery.next, None))
+            if connection.is_editor and self.delivery.last_sent != before:
+                self._ask()
         if self._question is None and len(self.delivery):
-            delay = 0 if connection.is_editor else ASK_AFTER_S
+            delay = 0 if is_paused else ASK_AFTER_S
             self._question = asyncio.get_running_loop().call_later(delay, self._ask)
 
     def _ask(self) -> None:
-        """Sends a ping with the number of the last message. There is only one unanswered ping at a
-        time."""
+        """Sends a ping with the number of the last message. A browser has only one unanswered ping
+        at a time, whereas an editor gets one right behind each burst."""
         if self.connection is not None:
             self.connection.ping(self.delivery.last_sent or 0)
 
