@@ -8,7 +8,7 @@ with a ticket, or from the link of `grampus run open`.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from urllib.parse import parse_qs, urlencode
 
 from msgspec.structs import replace
@@ -25,6 +25,7 @@ from grampus.gateway.core.credentials import Caller, CredentialChecker, Keys, ch
 from grampus.gateway.core.forwarded import Sender
 from grampus.gateway.core.login_link import read_link
 from grampus.gateway.core.mount import Mount
+from grampus.gateway.core.page_owner import OwnerCookie
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import Connection, EndpointTable
 from grampus.gateway.core.request import Headers, Request
@@ -36,7 +37,6 @@ from grampus.gateway.core.request_target import (
     missing_slash,
     origin_form,
 )
-from grampus.gateway.core.visitors.page_owner import OwnerCookie
 from grampus.gateway.core.visitors.site import Site
 from grampus.ledger.services.queries.views import EndpointView
 
@@ -120,7 +120,7 @@ class PageGate:
         sender: Sender,
         hosts: tuple[str, ...],
         endpoints: EndpointTable[Connection],
-    ) -> Plan[Connection] | Answer | Awaitable[Answer]:
+    ) -> Plan[Connection] | Answer | Coroutine[None, None, Answer]:
         """Decides about a request to the origin of pages."""
         if request.target.startswith(_ENTER.encode()):
             return self._enter(request, sender)

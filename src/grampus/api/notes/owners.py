@@ -91,7 +91,8 @@ class Owner:
             path = read_note_path(path)
         except InvalidInput:
             return f"{home}/editor"
-        if rights.may_write(path) and await self.backend.reads.query(find_note, folder_of(path)):
+        folder = await self.backend.reads.query(find_note, folder_of(path))
+        if folder is not None and rights.may_write(path):
             return path
         return f"{home}/{path.rpartition('/')[2]}"
 
