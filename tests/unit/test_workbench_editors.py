@@ -17,8 +17,7 @@ pytestmark = pytest.mark.workbench
 @pytest.mark.parametrize(("is_editor", "shown"), [(True, b"abc"), (False, b"abcbc")])
 @looped
 async def test_an_editor_that_falls_asleep_between_outputs_gets_each_once(is_editor, shown):
-    sent = []
-    connection = Mock(is_editor=is_editor, kernel_channels=list, send=sent.extend)
+    connection = Mock(is_editor=is_editor, kernel_channels=list)
     page = Page(connection)
     page._loop = Mock(time=Mock(return_value=0))
     page.attach(connection)
@@ -34,7 +33,8 @@ async def test_an_editor_that_falls_asleep_between_outputs_gets_each_once(is_edi
         page.add("iopub", [[text]])
     page.attach(connection)
     page.send()
-    assert connection.ping.called is is_editor
+    assert connection.send.call_args.args[1] == (3 if is_editor else None)
+    sent = [each for call in connection.send.call_args_list for each in call.args[0]]
     assert b"".join(parts[0] for _, parts in sent) == shown
     page.close()
 

@@ -147,11 +147,8 @@ class Page:
         if (connection := self.connection) is None:
             return
         is_paused = connection.is_editor and self._loop.time() - self._heard > EDITOR_SILENT_AFTER_S
-        if not is_paused:
-            before = self.delivery.last_sent
-            connection.send(iter(self.delivery.next, None))
-            if connection.is_editor and self.delivery.last_sent != before:
-                self._ask()
+        if not is_paused and (messages := list(iter(self.delivery.next, None))):
+            connection.send(messages, self.delivery.last_sent if connection.is_editor else None)
         if self._question is None and len(self.delivery):
             delay = 0 if is_paused else ASK_AFTER_S
             self._question = asyncio.get_running_loop().call_later(delay, self._ask)
@@ -277,21 +274,22 @@ class PageConnection(ZMQChannelsWebsocketConnection):
             page = self.pages[self.session_key]
             self._subscribing = asyncio.get_running_loop().create_task(self._until_subscribed(page))
 
-    def send(self, messages: Iterator[Message]) -> None:
+    def send(self, messages: list[Message], ping: int | None = None) -> None:
         """Sends messages, if possible in one write. If the connection breaks meanwhile, they are
-        sent again on the next one."""
+        sent again on the next one. A ping with the number `ping` follows them."""
+        end = [] if ping is None else _ping_frame(ping)
         if self.subprotocol == KERNEL_PROTOCOL:
-            self._write([piece for each in messages for piece in page_frame(*each)])
+            self._write([piece for each in messages for piece in page_frame(*each)] + end)
             return
         for channel, parts in messages:
             text = self._reserialize_reply(parts, channel)
             with suppress(WebSocketClosedError):
                 sent = self.websocket_handler.write_message(text, isinstance(text, bytes))
                 sent.add_done_callback(lambda done: done.exception())
+        self._write(end)
 
     def ping(self, number: int) -> None:
-        data = str(number).encode()
-        self._write([frame_head(PING, len(data)), data])
+        self._write(_ping_frame(number))
 
     def _write(self, pieces: list[bytes]) -> None:
         """Writes frames to the connection directly, because tornado's own method creates a task for
@@ -334,7 +332,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
 
     def _send_beat(self, counter: RequestCounter) -> None:
         content = {"received": counter.received, "state": self.kernel_manager.execution_state}
-        self.send(iter([("iopub", self.session.serialize(self.session.msg(BEAT, content)))]))
+        self.send([("iopub", self.session.serialize(self.session.msg(BEAT, content)))])
 
     def _keep_beating(self, page: Page, counter: RequestCounter) -> None:
         if page.connection is self:
@@ -387,3 +385,8 @@ class PageConnection(ZMQChannelsWebsocketConnection):
         away = [key for key, each in self.pages.items() if each.connection is None]
         if len(away) > MAX_AWAY:
             self.pages.pop(away[0]).close()
+
+
+def _ping_frame(number: int) -> list[bytes]:
+    data = str(number).encode()
+    return [frame_head(PING, len(data)), data]
