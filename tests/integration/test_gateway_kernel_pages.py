@@ -323,3 +323,28 @@ async def test_an_editors_websocket_waits_for_a_kernel_that_the_gateway_has_yet_
         router.replace(views)
         await read_message(reader, has_body=False)
         assert (len(ground.kernel.requests), ground.server.requests) == (1, [])
+
+
+@looped_within(20)
+async def test_the_first_link_waits_until_the_port_of_pages_is_open():
+    async with workbench() as ground:
+        ground.set_site(site(is_workbench=True))
+        ground.proxy.patience = 20
+        ground.router.pages._ask = lambda _: ground.set_site(site(is_workbench=True, pages_port=8))
+        assert (await ground.ask(f"{LINK}\n{as_('author')}")).status == 307
+
+
+@looped_within(20)
+async def test_open_pages_and_remembered_refusals_are_limited(monkeypatch):
+    monkeypatch.setattr("grampus.api.opened_ports.MAX_PORTS", 1)
+    monkeypatch.setattr("grampus.gateway.page_gate._MAX_REFUSALS", 1)
+    ports = OpenedPorts(lambda: KEY)
+    ports.visit = AsyncMock(return_value=PortOpened(""))
+    for _ in range(2):
+        assert await ports.open_page("abcd", Mock(), 6006, "ada") == NAME
+    with pytest.raises(Refused, match="open ports"):
+        await ports.open_page("abcd", Mock(), 6007, "ada")
+    async with gateway() as ground:
+        for name in NAME, OTHER:
+            ground.router.pages.on_refusal(name, "nothing listens")
+        assert list(ground.router.pages._refusals) == [OTHER]
