@@ -135,7 +135,7 @@ async def test_a_browser_keeps_its_newest_logins() -> None:
         base = f"http://127.0.0.1:{ground.port}"
         names = [f"s{number}" for number in range(10, 12 + MAX_SERVICE_COOKIES)]
         async with httpx.AsyncClient(base_url=base, trust_env=False) as browser:
-            for name in names:
+            for name in (*names, names[-1]):  # Logging in again pushes out no other login.
                 await browser.get(link(name))
             assert set(browser.cookies) == {f"grampus-abc-{name}" for name in names[2:]}
 
