@@ -21,7 +21,7 @@ from grampus.ledger.vault.queries import list_items
 from grampus.storage.machine_id import machine_id
 
 _NOT_ISOLATED = (
-    "Teams on one worker can read and change each other's files. To keep them apart, run:"
+    "Authors on one worker can read and change each other's files. To keep them apart, run:"
     " grampus cluster isolation on"
 )
 
@@ -107,7 +107,7 @@ async def list_warnings(backend: Backend, *, is_first_user: bool = False) -> lis
         loads = await backend.connected_workers() or {}
         full = {session for session, load in loads.items() if load.isolation == FULL}
         workers = {session: name for session, name in workers.items() if session not in full}
-    warnings = [_NOT_ISOLATED] if not is_on and len(view.teams) > 1 else []
+    warnings = [_NOT_ISOLATED] if not is_on and view.teams else []
     if not (names := list(workers.values())):
         return warnings
     return [
