@@ -1,7 +1,12 @@
 """`grampus cluster isolation` says what it changes, asks first, and names what is left."""
 
+import json
+
+import pytest
+
 from grampus.cli.doctor.isolation_checks import judge_isolation
 from tests.acceptance.node import Ground
+from tests.waiting import PATIENCE, until
 
 
 def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
@@ -39,3 +44,27 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
         assert "isolation required`" in isolation()
         assert "isolation required" in str(judge_isolation(client.isolation(), []))
         assert "no longer wait" in isolation("on")
+
+
+def test_it_also_hides_the_secret_files_of_work_without_a_team(tmp_path):
+    ground = Ground(tmp_path)
+    with ground.up("--containment=subreaper"), ground.client() as client:
+        if (worker := client.workers()[0]).isolation == "none":
+            pytest.skip(worker.isolation_gap)
+
+        def start(name, **task):
+            text = json.dumps({"workflow": name, "tasks": {"t": task}})
+            return client.start(ground.write(f"{name}.yaml", text))
+
+        client.users.add("anna", "author", "etl_*")
+        client.secrets.put("key", "only-for-admins")
+        env = {"KEY": "{{ secrets.key | file }}"}
+        holder = start("holder", shell="grep -q admins $KEY && echo $KEY && sleep 99", env=env)
+        path = until(lambda: "".join(each.text for each in client.logs(holder))).strip()
+        reader = start("etl_a", shell=f"ls -d {path} && ! cat {path}")
+        assert client.wait(reader, PATIENCE).state == "SUCCEEDED"
+
+        client.set_isolation("off")
+        assert "cluster isolation on" in str(client.users.list().warnings)
+        plain = start("plain", shell="test ! -L $KEY", env=env)
+        assert client.wait(plain, PATIENCE).state == "SUCCEEDED"

@@ -139,6 +139,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     bucket: str = ""
     #: The default of that setting; None without users.
     hide_data: bool | None = None
+    #: True if isolation is on, so that teams must not reach its `secrets`.
+    hides_secrets: bool = False
 
     def members_of(self, task: str) -> dict[str, str]:
         """Returns the part of `member_files` that belongs to an upstream task."""

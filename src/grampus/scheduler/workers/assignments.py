@@ -45,7 +45,7 @@ from grampus.ledger.apply_versions import OUTLINE_VERSION, SPLIT_VERSION, TRIAL_
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.calls.queries import CallArguments, read_arguments
-from grampus.ledger.isolation.queries import team_of_run
+from grampus.ledger.isolation.queries import is_isolation_on, team_of_run
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
 from grampus.ledger.notes.queries import run_note
 from grampus.ledger.notes.rights_queries import refuse_note
@@ -292,6 +292,7 @@ class AssignmentBuilder:
                 team=team,
                 bucket=self._closed_bucket(),
                 hide_data=self._hides_data if self._knows_users() else None,
+                hides_secrets=bool(secrets) and is_isolation_on(self._queries),
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
             ),
         )  # fmt: skip

@@ -56,8 +56,8 @@ def make_files(secrets: LaunchSecrets, hide: Callable[[str], None]) -> None:
 
 
 def link_files(secrets: LaunchSecrets, descriptors: list[int]) -> None:
-    """Like `make_files`, under Landlock. Other teams see `/dev/shm`, so the team's own folder
-    gets links to this process's descriptors. It adds those to the list."""
+    """Like `make_files`, under Landlock. All teams see `/dev/shm`, so the folder only gets links
+    to this process's descriptors, which they can't follow. It adds the descriptors to the list."""
     if secrets.files:
         remove_files(secrets.folder)
         os.mkdir(secrets.folder, 0o700)

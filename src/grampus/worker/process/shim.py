@@ -415,7 +415,8 @@ class Shim:
     def _start_with_secrets(self, launch: Launch, secrets: LaunchSecrets) -> int:
         CORE_DUMPS.forbid()
         self._secret_folder = secrets.folder
-        if launch.walls is not None and isinstance(self._containment, SharedMounts):
+        is_hidden = secrets.is_hidden or launch.walls is not None
+        if is_hidden and isinstance(self._containment, SharedMounts):
             link_files(secrets, self._secret_values)
         else:
             make_files(secrets, self._containment.hide_folder)

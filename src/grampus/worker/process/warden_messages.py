@@ -89,6 +89,8 @@ class LaunchSecrets(Struct, frozen=True, array_like=True):
     #: The folder of these files, which the shim makes and removes; "" without files.
     folder: str = ""
     clean: CleanOutput | None = None
+    #: Whether teams must not reach the files, even without mounts.
+    is_hidden: bool = False
 
     def __repr__(self) -> str:
         return f"LaunchSecrets({', '.join(self.values)})"

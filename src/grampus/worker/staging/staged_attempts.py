@@ -220,7 +220,9 @@ class StagedAttempts:
             files = staged.secret_files
             folder = os.path.dirname(next(iter(files.values()))) if files else ""
             clean = clean_output(staged.stem, staged.masks)
-            secrets = LaunchSecrets(staged.invocation.secrets, files, folder, clean)
+            secrets = LaunchSecrets(
+                staged.invocation.secrets, files, folder, clean, staged.invocation.hides_secrets
+            )
         shared = None
         if process.is_shared:
             assert staged.folder is not None
