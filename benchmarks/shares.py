@@ -3,7 +3,8 @@
     python -m benchmarks.shares [--seconds 40]
 
 One team's tasks take 0.5 s, and the other's 10 s. Both always have more waiting. With isolation,
-the short ones should get at least 40 % of the slot time.
+the short ones should get at least 40 % of the slot time, and a chain of 20 tasks of 0.2 s should
+get past the long ones in under 15 s.
 """
 
 from __future__ import annotations
@@ -41,6 +42,18 @@ def measure(client: Client, folder: Path, seconds: float) -> float:
     return held["short"] / held.total()
 
 
+def time_chain(client: Client, folder: Path) -> float:
+    """Returns the seconds that a chain takes while long tasks fill all slots. Call it last."""
+    steps = ["t0: {shell: sleep 0.2}"]
+    steps += [f"t{n}: {{shell: sleep 0.2, after: t{n - 1}}}" for n in range(1, 20)]
+    (file := folder / "chain.yaml").write_text(f"workflow: short\ntasks: {{{', '.join(steps)}}}")
+    client.start(folder / "long.yaml")
+    time.sleep(1)
+    began = time.monotonic()
+    assert client.wait(client.start(file), 300).state == "SUCCEEDED"
+    return time.monotonic() - began
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=40)
@@ -59,6 +72,7 @@ def main() -> None:
                         client.set_isolation(mode)
                         share = measure(client, Path(folder), seconds)
                         print(f"isolation {mode}: the short tasks hold {share:.0%} of the slots")
+                    print(f"isolation on: the chain takes {time_chain(client, Path(folder)):.1f} s")
             finally:
                 node.terminate()
 
