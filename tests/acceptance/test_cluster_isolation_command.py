@@ -44,6 +44,9 @@ def test_it_lists_the_changes_and_then_the_gaps(tmp_path):
         assert "isolation required`" in isolation()
         assert "isolation required" in str(judge_isolation(client.isolation(), []))
         assert "no longer wait" in isolation("on")
+        client.apply(site := ground.write("site.yaml", "service: web\nshell: sleep 99"))
+        client.users.add("wim", "author", "web*")
+        assert "service restart web" in ground.cli("service", "apply", str(site)).stderr
 
 
 def test_it_also_hides_the_secret_files_of_work_without_a_team(tmp_path):

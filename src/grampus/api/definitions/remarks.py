@@ -37,6 +37,11 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
                 f"{workflow.name} now belongs to the team {team}, which has its own home and /tmp."
                 " To give it other files, use the workers' setting team_paths"
             )
+            if workflow.service is not None:
+                notes.append(
+                    "to move its running replicas to that team too, run:"
+                    f" grampus service restart {workflow.name}"
+                )
     if workflow.service is not None:
         notes.append(await backend.reads.query(explain_unchanged, workflow))
     if tasks := [(t.name, t.group) for t in workflow.tasks if t.group != DEFAULT_GROUP]:
