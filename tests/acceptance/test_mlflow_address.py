@@ -641,6 +641,7 @@ mlflow.set_experiment("phases")
 if os.environ["GRAMPUS_ATTEMPT"] == "1":
     with mlflow.start_run() as run:
         mlflow.log_metric("loss", 1, step=5)
+        os.mkdir(os.environ["GRAMPUS_CHECKPOINTS"] + "/5")
         os.kill(int(sys.argv[1]), signal.SIGTERM)
         mlflow.get_run(run.info.run_id)
     sys.exit(1)
@@ -651,7 +652,10 @@ with mlflow.start_run():
 
 def test_a_run_that_another_line_starts_is_another_run(ground, laptop):
     shell = f"python {ground.write('phases.py', TWO_PHASES)} $PPID"
-    train(ground, "phases", "", shell=shell, checkpoints=True, retry={"max": 1, "delay": "1ms"})
+    retry = {"max": 1, "delay": "1ms"}
+    job = train(ground, "phases", "", shell=shell, checkpoints=True, retry=retry)
+    with ground.client() as client:
+        assert "didn't continue" in str(client.run(job).warnings)
     runs = laptop.search_runs(laptop.get_experiment_by_name("phases").experiment_id)
     assert sorted(run.data.metrics["loss"] for run in runs) == [1, 2]
 

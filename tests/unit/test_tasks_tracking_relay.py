@@ -429,6 +429,33 @@ def test_a_run_that_is_continued_by_another_training_gets_a_warning(
     assert tags.get("grampus.earlier.p") == ("1" if "p=2" in events else None)
 
 
+@pytest.mark.parametrize(
+    ("earlier", "has_checkpoint", "is_warned"),
+    [
+        ([old_run()], True, False),
+        ([old_run(), old_run("FINISHED")], True, True),
+        ([old_run(), old_run("FINISHED")], False, False),
+        ([old_run("FINISHED")] * 2, True, False),
+        ([old_run(step=0)] * 2, True, False),
+        ([old_run("RUNNING", attempt="2")] * 2, True, False),
+    ],
+)
+def test_a_curve_that_is_not_continued_gets_a_warning(resumed, earlier, has_checkpoint, is_warned):
+    if has_checkpoint:
+        (resumed.folder / "t" / "saved").mkdir(parents=True)
+    task = Task(resumed.folder)
+    task.found = earlier
+    task.call("runs/create")
+    task.relay.close()
+    assert any("didn't continue" in each for each in task.stream().warnings) == is_warned
+
+
+def test_the_log_says_which_run_is_continued(resumed, capsys):
+    resumed.found = [old_run()]
+    resumed.call("runs/create")
+    assert "continuing the MLflow run old" in capsys.readouterr().err
+
+
 def test_a_curve_of_two_steps_can_start_over_too():
     warnings = []
     earlier = EarlierValues(old_run(step=1, interrupted="stopped"), warnings.append)

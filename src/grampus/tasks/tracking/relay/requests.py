@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import sys
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
@@ -42,7 +43,9 @@ from grampus.tasks.tracking.relay.resuming import (
     EarlierValues,
     StopRequest,
     choose_run,
+    describe_split,
     find_runs,
+    has_unfinished_curve,
     resume_key,
 )
 from grampus.tasks.tracking.relay.servers import UNAVAILABLE, Servers
@@ -129,6 +132,8 @@ class TaskRelay(Relay):
         self._earlier: dict[str, EarlierValues] = {}
         #: The IDs of the runs that this attempt continues, by their keys.
         self._continued: dict[str, str] = {}
+        #: For each key of this attempt: the interrupted runs that have the same name, or none.
+        self._namesakes: dict[str, list[str]] = {}
         self._has_checkpoint = may_resume()
         #: The names of the experiments that the client has looked up.
         self._looked_up: set[str] = set()
@@ -275,13 +280,22 @@ class TaskRelay(Relay):
 
     def _find_interrupted(self, key: str, experiment: str) -> Fields | None:
         """Returns the run of an earlier attempt that takes the place of a new one."""
-        if self._attempt[ATTEMPT_TAG] == "1":
+        if (attempt := self._attempt[ATTEMPT_TAG]) == "1":
             return None
-        run = choose_run(find_runs(self.servers, key, experiment, self._tags["grampus.workflow"]))
+        find = partial(find_runs, self.servers, key, experiment, self._tags["grampus.workflow"])
+        if self._has_checkpoint and key not in self._namesakes:
+            self._namesakes[key] = [
+                run["info"]["run_id"]
+                for run in find(from_any_line=True)
+                if has_unfinished_curve(run, attempt)
+            ]
+        run = choose_run(find())
         return None if run is None or run["info"]["run_id"] in self._taken else run
 
     def _continue(self, run: Fields, fields: Fields) -> Fields:
         id, old_tags = run["info"]["run_id"], read_pairs(run["data"]["tags"])
+        with suppress(OSError):
+            print(f"grampus: continuing the MLflow run {id} of an earlier attempt", file=sys.stderr)
         self._inherit(run, fields)
         cleared = {name: "" for name in (INTERRUPTED_TAG, LEFT_OPEN_TAG) if name in old_tags}
         # MLflow's own tags say who has started the run, and from which code.
@@ -359,6 +373,8 @@ class TaskRelay(Relay):
                 self.outbox.add(run, {"tags": as_pairs({INTERRUPTED_TAG: ""})})
         for earlier in self._earlier.values():
             earlier.check_progress()
+        if left := {id for runs in self._namesakes.values() for id in runs} - self._taken.keys():
+            self._writer.warn(describe_split(min(left)))
         self._writer.flush()
         try:
             self.outbox.flush()

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from urllib.parse import urlencode
 
 from grampus.domain.tracking.mlflow_address import (
+    ATTEMPT_TAG,
     INTERRUPTED_TAG,
     LEFT_OPEN_TAG,
     REPLACES_FIELD,
@@ -26,6 +27,7 @@ STOPPED, RAISED = "stopped", "raised"
 CALLER_FIELD = "grampus_caller"
 #: Begins the tag that keeps the value of a param that was replaced.
 _EARLIER_TAG, _MAX_TAG = "grampus.earlier.", 250
+_DIGEST_LENGTH, _MAX_NAMESAKES = 16, 20
 _NAME_RUNS = (
     "this attempt continues the MLflow run of an earlier one, and replaces the values that it logs"
     " again, but it looks like another training. If it is, give each run its own run_name"
@@ -58,21 +60,27 @@ class StopRequest:
 
 
 def resume_key(fields: Fields, checkpoints: str) -> str:
-    """Returns the key of the run that a request creates, or "" if nobody may continue it."""
+    """Returns the key of the run that a request creates, or "" if nobody may continue it. For
+    an unnamed run, it ends with the line that starts it."""
     tags = read_pairs(fields.get("tags", ()))
     name = fields.get("run_name") or tags.get("mlflow.runName") or ""
     parent = tags.get("mlflow.parentRunId", "")
     is_trial = parent and not name  # A resumed search continues with another one.
     if is_trial or not checkpoints:
         return ""
-    name = name or fields.get(CALLER_FIELD, "")
     # Workers may mount the checkpoints at different paths.
     parts = [own_task(), os.path.basename(checkpoints), fields.get("experiment_id"), parent, name]
-    return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:32]
+    return _digest(parts) + _digest("" if name else fields.get(CALLER_FIELD, ""))
 
 
-def find_runs(servers: Servers, key: str, experiment: str, workflow: str) -> list[Fields]:
-    """Returns up to two runs with a key. They are in the workflow's experiment if the task can't
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value).encode()).hexdigest()[:_DIGEST_LENGTH]
+
+
+def find_runs(
+    servers: Servers, key: str, experiment: str, workflow: str, *, from_any_line: bool = False
+) -> list[Fields]:
+    """Returns the newest runs with a key. They are in the workflow's experiment if the task can't
     use the one that it has asked for."""
 
     def ask(method: str, route: str, fields: Fields) -> Fields:
@@ -87,24 +95,42 @@ def find_runs(servers: Servers, key: str, experiment: str, workflow: str) -> lis
         ask("GET", f"experiments/get?{urlencode({'experiment_id': experiment})}", {}),
         ask("GET", f"experiments/get-by-name?{urlencode({'experiment_name': workflow})}", {}),
     )
+    condition = f"LIKE '{key[:_DIGEST_LENGTH]}%'" if from_any_line else f"= '{key}'"
     search = {
         "experiment_ids": sorted({each["experiment"]["experiment_id"] for each in found if each}),
-        "filter": f"tags.`{RESUME_KEY_TAG}` = '{key}'",
-        "max_results": 2,
+        "filter": f"tags.`{RESUME_KEY_TAG}` {condition}",
+        "max_results": _MAX_NAMESAKES if from_any_line else 2,
     }
     return list(ask("POST", "runs/search", search).get("runs", ()))
 
 
 def choose_run(runs: Sequence[Fields]) -> Fields | None:
     """Returns which of the runs with one key to continue. Several can't be told apart."""
-    if len(runs) != 1:
-        return None
-    (run,) = runs
+    return runs[0] if len(runs) == 1 and _is_interrupted(runs[0]) else None
+
+
+def has_unfinished_curve(run: Fields, attempt: str) -> bool:
+    """The runs of `attempt` don't count: other members of a gang may be logging to them."""
+    is_earlier = read_pairs(run["data"].get("tags", ())).get(ATTEMPT_TAG) != attempt
+    return is_earlier and _is_interrupted(run) and _has_curve(run)
+
+
+def describe_split(run: str) -> str:
+    return (
+        f"this attempt didn't continue the interrupted MLflow run {run}, so its curves may be split"
+        " between two runs. Give each training its own run_name, and use it in every attempt"
+    )
+
+
+def _is_interrupted(run: Fields) -> bool:
     tags = read_pairs(run["data"].get("tags", ()))
     if run["info"]["status"] != "FINISHED" or tags.get(LEFT_OPEN_TAG):
-        return run
-    has_curve = any(_step(point) for point in run["data"].get("metrics", ()))
-    return run if has_curve and tags.get(INTERRUPTED_TAG) else None
+        return True
+    return _has_curve(run) and bool(tags.get(INTERRUPTED_TAG))
+
+
+def _has_curve(run: Fields) -> bool:
+    return any(_step(point) for point in run["data"].get("metrics", ()))
 
 
 class EarlierValues:
