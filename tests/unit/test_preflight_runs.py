@@ -7,9 +7,11 @@ import pytest
 
 np = pytest.importorskip("numpy")
 
+from grampus.domain.access.visible import Visible  # noqa: E402
 from grampus.domain.model import Manifest, ModelFile, ModelFormat  # noqa: E402
 from grampus.domain.run import AttemptState, Value  # noqa: E402
 from grampus.ledger.holdouts.queries import read_holdout_note  # noqa: E402
+from grampus.ledger.models.commands import DeleteModelVersion  # noqa: E402
 from grampus.ledger.runs.commands import ReportAttempt, StartAttempts  # noqa: E402
 from grampus.ledger.services.queries.preflights import list_preflights  # noqa: E402
 from grampus.server.preflight import driver  # noqa: E402
@@ -113,3 +115,26 @@ async def test_a_needless_run_is_not_started(compares, why):
     async with leader.leading():
         await until(leader.note)
     assert (why in leader.note(), leader.runs()) == (True, {})
+
+
+@pytest.mark.parametrize("alias", ["", "prod"])
+@looped
+async def test_a_run_ends_with_the_version_or_rollout_that_it_is_for(alias):
+    leader = Scoring(alias)
+    book = leader.book
+    async with leader.leading():
+        await until(leader.runs)
+    (run,) = leader.runs()
+    add(book, "five")
+    book.do(book.verdict("reject") if alias else DeleteModelVersion(book.at, "m", 4, "ann"))
+    async with leader.leading():
+        await until(lambda: leader.runs()[run] == "CANCELLED" and len(leader.runs()) == 2)
+
+
+@pytest.mark.parametrize(("pattern", "advice"), [("m*", ": see `"), ("m", ": an admin can see")])
+@looped
+async def test_only_those_who_can_see_the_run_are_sent_to_it(pattern, advice):
+    leader = Scoring("")
+    async with leader.leading():
+        await until(leader.runs)
+    assert advice in read_holdout_note(leader.book.queries, "m", 4, Visible((pattern,)))

@@ -5,14 +5,15 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.access.reservations import refuse_group
-from grampus.domain.service import PENDING, is_compared
+from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.service import PENDING, holdout_workflow, is_compared
 from grampus.domain.workflow import DEFAULT_GROUP, Workflow
 from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.models.queries import version_files
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.reservations.queries import read_reservations
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.services.queries.preflights import Revision, describe_scoring
+from grampus.ledger.services.queries.preflights import Revision, describe_scoring, read_pending_keys
 
 #: An incremental update scores the version that it makes.
 _WAITS = "holdout_at IS NOT NULL AND holdout_note = '' AND NOT learned"
@@ -32,6 +33,10 @@ class Waiting(NamedTuple):
     live: Revision | None
     #: False if all services of the model have turned the comparison off.
     is_wanted: bool
+
+    @property
+    def key(self) -> str:
+        return _version_key(self.model, self.version, self.since)
 
 
 class _User(NamedTuple):
@@ -59,6 +64,33 @@ def list_waiting(queries: RunQueries, limit: int) -> list[Waiting]:
             is_wanted = not users or any(is_compared(each.workflow) for each in users)
             found.append(Waiting(model, version, since, new, live, is_wanted))
     return found
+
+
+def list_needless_runs(queries: RunQueries) -> list[str]:
+    """Returns the unfinished runs for which neither a version nor a rollout is waiting."""
+    db = queries.database
+    runs = db.query(
+        "SELECT id, request FROM run WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED')"
+        " AND workflow GLOB ? AND request GLOB ?",
+        (holdout_workflow("*"), run_key("*", "*")),
+    )
+    if not (runs and queries.has_version(FINDINGS_VERSION)):
+        return []
+    # These are read second, so they have the reason for a run that has just begun.
+    keys = read_pending_keys(queries)
+    sql = f"SELECT model, version, holdout_at FROM model_version WHERE {_WAITS}"
+    keys |= {_version_key(*row) for row in db.query(sql)}
+    needed = tuple(map(run_key, keys))
+    return [run for run, request in runs if not request.startswith(needed)]
+
+
+def run_key(key: str, *versions: str) -> str:
+    """Returns the request of a run. `key` is that of a `Waiting` or a `Preflight`."""
+    return f"holdout {key} {' '.join(versions)}"
+
+
+def _version_key(model: str, version: int, since: int) -> str:
+    return f"{model}@{version} {since}"
 
 
 def _list_users(queries: RunQueries, model: str) -> list[_User]:
@@ -97,11 +129,13 @@ def choose_group(queries: RunQueries, model: str) -> str:
     return next((each for each in groups if not refuse_group(reserved, model, each)), DEFAULT_GROUP)
 
 
-def read_holdout_note(queries: RunQueries, model: str, version: int) -> str:
+def read_holdout_note(
+    queries: RunQueries, model: str, version: int, visible: Visible = ALL_NAMES
+) -> str:
     if not queries.has_version(FINDINGS_VERSION):
         return ""
     note: str | None = queries.database.value(
         f"SELECT iif({_WAITS}, ?, holdout_note) FROM model_version WHERE model = ? AND version = ?",
-        (f"it {describe_scoring(queries, model)}", model, version),
+        (f"it {describe_scoring(queries, model, visible)}", model, version),
     )
     return note or ""

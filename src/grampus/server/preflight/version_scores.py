@@ -9,8 +9,9 @@ from collections.abc import Callable
 from grampus.clock import Clock
 from grampus.errors import GrampusError
 from grampus.ledger.holdouts.commands import RecordScore
-from grampus.ledger.holdouts.queries import Waiting, list_waiting
+from grampus.ledger.holdouts.queries import Waiting, list_needless_runs, list_waiting
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.commands import CancelRun
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
@@ -43,11 +44,20 @@ class VersionScores:
         async with asyncio.TaskGroup() as tasks:
             while not self.changed.stopped:
                 self.changed.clear()
+                await self._cancel_needless()
                 running = {model: task for model, task in running.items() if not task.done()}
                 for each in await self._reads.query_with_retries(list_waiting, MAX_LISTED):
                     if each.model not in running and len(running) < MAX_AT_ONCE:
                         running[each.model] = tasks.create_task(self._record(each))
                 await self.changed.wait()
+
+    async def _cancel_needless(self) -> None:
+        commands = [
+            CancelRun(self._clock.now(), run, "Grampus, which no longer needs this score")
+            for run in await self._reads.query_with_retries(list_needless_runs)
+        ]
+        if commands:
+            await propose_or_refuse(self._proposer, commands, RETRY_S)
 
     async def _record(self, each: Waiting) -> None:
         trial = await self._score(each)
@@ -64,7 +74,7 @@ class VersionScores:
             return Trial([Finding(Weight.NOTE, text)])
         for _ in range(MAX_TRIES):
             try:
-                return await try_holdout(self._runs(str(each.since)), each.new, each.live)
+                return await try_holdout(self._runs(each.key), each.new, each.live)
             except RunFailed as error:
                 why = str(error)
                 break

@@ -406,7 +406,7 @@ async def get_version(
     answer = ModelVersionDetailAnswer(
         warning=warning and f"{name}@{found.version} {warning}",
         rejected=rejected,
-        holdout=await backend.reads.query(read_holdout_note, name, found.version),
+        holdout=await backend.reads.query(read_holdout_note, name, found.version, rights.visible),
         **_version_fields(found, view.aliases),
         columns=await _read_columns(backend, manifest),
         manifest=msgspec.json.decode(content),

@@ -6,6 +6,7 @@ import re
 
 from msgspec import Struct
 
+from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.service import PENDING, WAIVED, holdout_workflow, is_replayed
 from grampus.ids import next_run_id, run_id_of_key
 from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
@@ -83,13 +84,18 @@ def list_needless_gates(queries: RunQueries) -> list[tuple[str, str]]:
         " AND request GLOB 'gate *'"
     )
     # This is read second, so it has the preflight of a run that has just begun.
-    rows = db.query("SELECT name, version, step_since FROM service WHERE preflight = ?", (PENDING,))
-    pending = {_key(*row) for row in rows}
+    pending = read_pending_keys(queries)
     return [
         (run, found[1])
         for run, key in runs
         if key not in pending and (found := re.fullmatch(r"gate (\S+) \d+ \d+", key))
     ]
+
+
+def read_pending_keys(queries: RunQueries) -> set[str]:
+    """Includes the preflights that pause while their service has no replicas."""
+    sql = "SELECT name, version, step_since FROM service WHERE preflight = ?"
+    return {_key(*row) for row in queries.database.query(sql, (PENDING,))}
 
 
 def list_preflights(queries: RunQueries) -> list[Preflight]:
@@ -174,14 +180,15 @@ def describe_preflight(queries: RunQueries, preflight: Preflight) -> str:
     return "is being tried before it gets requests"
 
 
-def describe_scoring(queries: RunQueries, model: str) -> str:
+def describe_scoring(queries: RunQueries, model: str, visible: Visible = ALL_NAMES) -> str:
     """Names the run, because lists leave it out."""
     run = queries.database.value(
         "SELECT id FROM run WHERE workflow = ? AND state IN ('QUEUED', 'RUNNING')"
         " ORDER BY seq DESC LIMIT 1",
         (holdout_workflow(model),),
     )
-    return "is waiting for its score" + (f": see `grampus run explain {run}`" if run else "")
+    advice = "see" if visible.has(holdout_workflow(model)) else "an admin can see why with"
+    return "is waiting for its score" + (f": {advice} `grampus run explain {run}`" if run else "")
 
 
 def is_held(queries: RunQueries, name: str, version: int) -> bool:

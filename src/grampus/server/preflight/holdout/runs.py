@@ -17,7 +17,7 @@ from grampus.domain.workflow import HOLDOUT_CALL, Python, Retry, Task, Workflow
 from grampus.errors import Refused
 from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.holdouts.commands import SubmitHoldoutRun
-from grampus.ledger.holdouts.queries import choose_group
+from grampus.ledger.holdouts.queries import choose_group, run_key
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import CancelRun, Refusal, pack_definition
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -76,7 +76,7 @@ class HoldoutRuns:
 
     async def _finish(self, question: Question) -> str:
         """Starts the run unless it exists, and returns its ID once it has ended."""
-        key = " ".join(["holdout", self.key, *(each.model for each in question.owners)])
+        key = run_key(self.key, *(each.model for each in question.owners))
         while True:
             run, state = await self.reads.query_with_retries(find_keyed_run, key)
             view = await self.reads.query_with_retries(RunQueries.run, run)
