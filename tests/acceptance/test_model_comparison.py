@@ -55,6 +55,7 @@ def test_swapped_labels_are_shown_and_held_back_until_you_confirm(tmp_path, monk
             assert "it has balanced_accuracy 0.000, and churn@1 has balanced_accuracy 1.000" in text
             assert ('"leaves"' in text and '"months":9.5' in text) == (text is shown)
         assert client.models.show("churn@2").metrics == {"holdout_balanced_accuracy": 0}
+        assert "churn@1 has balanced_accuracy 1.000" in client.models.show("churn@2").holdout
 
         service.update("finish")
         until(lambda: service.info().live_model == "churn@2")

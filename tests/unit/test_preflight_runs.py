@@ -103,6 +103,8 @@ async def test_each_end_of_a_run_is_reported_even_by_a_new_leader(alias, results
         await until(lambda: not list_preflights(book.queries) if alias else leader.note())
     history = book.ledger.database.query("SELECT data FROM service_event")
     assert text in (b"".join(data for (data,) in history).decode() if alias else leader.note())
+    if BAD in results:
+        assert text in leader.note()
     assert bool(book.service().rejected) == bool(alias and is_held)
     assert set(leader.runs().values()) <= {"SUCCEEDED", "FAILED", "CANCELLED"}
 

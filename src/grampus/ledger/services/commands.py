@@ -200,6 +200,8 @@ class RecordFindings(
     since: int | None
     text: str
     metrics: tuple[tuple[str, float], ...]
+    #: The score in words. Unlike `text`, it is for everybody who can see the model.
+    score: str = ""
 
 
 class SpreadReplicas(

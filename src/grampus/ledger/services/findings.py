@@ -43,8 +43,9 @@ def record_findings(tx: RunTransaction, command: RecordFindings) -> str:
     )
     action = Definitions.of(tx).serve(name, version)
     if action is not None and action.version and command.metrics:
-        note = "a service has scored it, and has the details in its history"
-        add_score(tx, command.at, action.model, action.version, dict(command.metrics), note)
+        add_score(
+            tx, command.at, action.model, action.version, dict(command.metrics), command.score
+        )
     if row != (version, command.since):
         return "stale"
     if command.text not in list_findings(tx.db, name, version, command.since or 0):

@@ -237,7 +237,9 @@ class PreflightDriver:
             return report.findings
         version, since = preflight.following.number, preflight.since
         await self._proposer.propose(
-            RecordFindings(now, service, version, since, report.findings, report.metrics)
+            RecordFindings(
+                now, service, version, since, report.findings, report.metrics, report.score
+            )
         )
         return ""
 

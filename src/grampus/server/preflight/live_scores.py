@@ -18,7 +18,7 @@ from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.calls import Calls
 from grampus.server.preflight.holdout.predictions import Replicas
 from grampus.server.preflight.holdout.trial import try_holdout
-from grampus.server.preflight.report import describe, metrics_of
+from grampus.server.preflight.report import describe, describe_score, metrics_of
 
 log = logging.getLogger("grampus.master")
 
@@ -59,7 +59,7 @@ class LiveScores:
         if trial.findings:
             command = RecordFindings(
                 self._clock.now(), each.service, each.live.number, None,
-                describe(trial.findings), metrics_of(trial),
+                describe(trial.findings), metrics_of(trial), describe_score(trial),
             )  # fmt: skip
             (answer,) = await propose_or_refuse(self._proposer, [command], RETRY_S)
             return not isinstance(answer, Refusal)

@@ -34,6 +34,8 @@ class Report(NamedTuple):
     #: The version's score on its own holdout.
     metrics: tuple[tuple[str, float], ...] = ()
     examples: tuple[Difference, ...] = ()
+    #: The score in words.
+    score: str = ""
 
 
 class Evidence(NamedTuple):
@@ -53,6 +55,11 @@ class Evidence(NamedTuple):
 def describe(findings: Sequence[Finding]) -> str:
     warnings = [f"warning: {text}" for text in texts_of(findings, Weight.WARNING)]
     return FINDINGS_SEPARATOR.join(texts_of(findings, Weight.NOTE) + warnings)
+
+
+def describe_score(trial: Trial) -> str:
+    """For the model's page, where there is no rollout to hold back."""
+    return describe([Finding(min(weight, Weight.WARNING), text) for weight, text in trial.findings])
 
 
 def metrics_of(trial: Trial) -> tuple[tuple[str, float], ...]:
@@ -110,7 +117,9 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
         evidence.recorded[id.request].show(id.row, preflight)
         for id in recorded.examples[:MAX_EXAMPLES]
     )
-    return Report(verdict, describe(findings), metrics_of(holdout), examples)
+    return Report(
+        verdict, describe(findings), metrics_of(holdout), examples, describe_score(holdout)
+    )
 
 
 def weigh_score(preflight: Preflight, trial: Trial) -> Report:
@@ -119,7 +128,7 @@ def weigh_score(preflight: Preflight, trial: Trial) -> Report:
     verdict = Verdict(True, why)
     if faults := texts_of(trial.findings, Weight.FAULT):
         verdict = Verdict(False, f"{faults[0]}. {confirmation_advice(preflight.service)}")
-    return Report(verdict, describe(trial.findings), metrics_of(trial))
+    return Report(verdict, describe(trial.findings), metrics_of(trial), score=describe_score(trial))
 
 
 def _explain_lack(preflight: Preflight) -> str:

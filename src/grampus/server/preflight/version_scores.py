@@ -19,7 +19,7 @@ from grampus.server.preflight.comparison.findings import Finding, Weight
 from grampus.server.preflight.holdout.outcome import Trial
 from grampus.server.preflight.holdout.runs import HoldoutRuns, RunFailed
 from grampus.server.preflight.holdout.trial import try_holdout, unscored
-from grampus.server.preflight.report import describe, metrics_of
+from grampus.server.preflight.report import describe_score, metrics_of
 
 log = logging.getLogger("grampus.master")
 
@@ -61,9 +61,7 @@ class VersionScores:
 
     async def _record(self, each: Waiting) -> None:
         trial = await self._score(each)
-        # There is no rollout to hold back.
-        findings = [Finding(min(weight, Weight.WARNING), text) for weight, text in trial.findings]
-        note = describe(findings) or "it has no holdout"
+        note = describe_score(trial) or "it has no holdout"
         command = RecordScore(self._clock.now(), each.model, each.version, note, metrics_of(trial))
         await propose_or_refuse(self._proposer, [command], RETRY_S)
         self.changed.set()
