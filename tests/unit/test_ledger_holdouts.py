@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import asdict
 
 from grampus.domain.access.roles import Grant, Role
+from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import HOLDOUT_CALL, Python, Task, Workflow
 from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.holdouts.commands import RecordScore, SubmitHoldoutRun
@@ -76,3 +77,8 @@ def test_the_run_has_the_narrowest_team_of_its_model_and_is_not_the_last(model, 
     assert [team.do(command), team.do(command)] == ["created", "exists"]
     assert team_of_run(team.ledger.database, "h") == expected
     assert "h" not in team.queries.resolve_run("last")
+
+
+@pytest.mark.parametrize(("call", "version"), [(HOLDOUT_CALL, 12), ("own:predict", 0)])
+def test_a_holdout_waits_for_an_upgraded_worker(call, version):
+    assert needed_definitions(Task("a", Python(call))) == version
