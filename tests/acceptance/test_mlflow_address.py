@@ -650,13 +650,17 @@ with mlflow.start_run():
 """
 
 
-def test_a_run_that_another_line_starts_is_another_run(ground, laptop):
-    shell = f"python {ground.write('phases.py', TWO_PHASES)} $PPID"
+@pytest.mark.parametrize(
+    ("name", "arguments"), [("phases", ""), ("renamed", "run_name=os.environ['GRAMPUS_ATTEMPT']")]
+)
+def test_another_line_or_name_starts_another_run(ground, laptop, name, arguments):
+    code = TWO_PHASES.replace("phases", name).replace("start_run()", f"start_run({arguments})")
+    shell = f"python {ground.write(f'{name}.py', code)} $PPID"
     retry = {"max": 1, "delay": "1ms"}
-    job = train(ground, "phases", "", shell=shell, checkpoints=True, retry=retry)
+    job = train(ground, name, "", shell=shell, checkpoints=True, retry=retry)
     with ground.client() as client:
         assert "didn't continue" in str(client.run(job).warnings)
-    runs = laptop.search_runs(laptop.get_experiment_by_name("phases").experiment_id)
+    runs = laptop.search_runs(laptop.get_experiment_by_name(name).experiment_id)
     assert sorted(run.data.metrics["loss"] for run in runs) == [1, 2]
 
 

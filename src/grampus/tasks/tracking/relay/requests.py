@@ -132,8 +132,8 @@ class TaskRelay(Relay):
         self._earlier: dict[str, EarlierValues] = {}
         #: The IDs of the runs that this attempt continues, by their keys.
         self._continued: dict[str, str] = {}
-        #: For each key of this attempt: the interrupted runs that have the same name, or none.
-        self._namesakes: dict[str, list[str]] = {}
+        #: For each new run of this attempt, by its key: the interrupted runs that it passed over.
+        self._candidates: dict[str, list[str]] = {}
         self._has_checkpoint = may_resume()
         #: The names of the experiments that the client has looked up.
         self._looked_up: set[str] = set()
@@ -283,13 +283,14 @@ class TaskRelay(Relay):
         if (attempt := self._attempt[ATTEMPT_TAG]) == "1":
             return None
         find = partial(find_runs, self.servers, key, experiment, self._tags["grampus.workflow"])
-        if self._has_checkpoint and key not in self._namesakes:
-            self._namesakes[key] = [
-                run["info"]["run_id"]
-                for run in find(from_any_line=True)
-                if has_unfinished_curve(run, attempt)
-            ]
         run = choose_run(find())
+        is_resumed = run is not None or bool(self._continued)
+        if self._has_checkpoint and not is_resumed and key not in self._candidates:
+            self._candidates[key] = [
+                each["info"]["run_id"]
+                for each in find(with_any_ending=True)
+                if has_unfinished_curve(each, attempt)
+            ]
         return None if run is None or run["info"]["run_id"] in self._taken else run
 
     def _continue(self, run: Fields, fields: Fields) -> Fields:
@@ -373,7 +374,7 @@ class TaskRelay(Relay):
                 self.outbox.add(run, {"tags": as_pairs({INTERRUPTED_TAG: ""})})
         for earlier in self._earlier.values():
             earlier.check_progress()
-        if left := {id for runs in self._namesakes.values() for id in runs} - self._taken.keys():
+        if left := {id for runs in self._candidates.values() for id in runs} - self._taken.keys():
             self._writer.warn(describe_split(min(left)))
         self._writer.flush()
         try:

@@ -27,7 +27,7 @@ STOPPED, RAISED = "stopped", "raised"
 CALLER_FIELD = "grampus_caller"
 #: Begins the tag that keeps the value of a param that was replaced.
 _EARLIER_TAG, _MAX_TAG = "grampus.earlier.", 250
-_DIGEST_LENGTH, _MAX_NAMESAKES = 16, 20
+_DIGEST_LENGTH, _MAX_CANDIDATES = 16, 20
 _NAME_RUNS = (
     "this attempt continues the MLflow run of an earlier one, and replaces the values that it logs"
     " again, but it looks like another training. If it is, give each run its own run_name"
@@ -60,8 +60,8 @@ class StopRequest:
 
 
 def resume_key(fields: Fields, checkpoints: str) -> str:
-    """Returns the key of the run that a request creates, or "" if nobody may continue it. For
-    an unnamed run, it ends with the line that starts it."""
+    """Returns the key of the run that a request creates, or "" if nobody may continue it. It
+    ends with the run's name, or else with the line that starts it."""
     tags = read_pairs(fields.get("tags", ()))
     name = fields.get("run_name") or tags.get("mlflow.runName") or ""
     parent = tags.get("mlflow.parentRunId", "")
@@ -69,8 +69,9 @@ def resume_key(fields: Fields, checkpoints: str) -> str:
     if is_trial or not checkpoints:
         return ""
     # Workers may mount the checkpoints at different paths.
-    parts = [own_task(), os.path.basename(checkpoints), fields.get("experiment_id"), parent, name]
-    return _digest(parts) + _digest("" if name else fields.get(CALLER_FIELD, ""))
+    parts = [own_task(), os.path.basename(checkpoints), fields.get("experiment_id"), parent]
+    parts.append(name if parent else "")  # A search may abandon a trial without a warning.
+    return _digest(parts) + _digest([name, "" if name else fields.get(CALLER_FIELD, "")])
 
 
 def _digest(value: object) -> str:
@@ -78,7 +79,7 @@ def _digest(value: object) -> str:
 
 
 def find_runs(
-    servers: Servers, key: str, experiment: str, workflow: str, *, from_any_line: bool = False
+    servers: Servers, key: str, experiment: str, workflow: str, *, with_any_ending: bool = False
 ) -> list[Fields]:
     """Returns the newest runs with a key. They are in the workflow's experiment if the task can't
     use the one that it has asked for."""
@@ -95,11 +96,11 @@ def find_runs(
         ask("GET", f"experiments/get?{urlencode({'experiment_id': experiment})}", {}),
         ask("GET", f"experiments/get-by-name?{urlencode({'experiment_name': workflow})}", {}),
     )
-    condition = f"LIKE '{key[:_DIGEST_LENGTH]}%'" if from_any_line else f"= '{key}'"
+    condition = f"LIKE '{key[:_DIGEST_LENGTH]}%'" if with_any_ending else f"= '{key}'"
     search = {
         "experiment_ids": sorted({each["experiment"]["experiment_id"] for each in found if each}),
         "filter": f"tags.`{RESUME_KEY_TAG}` {condition}",
-        "max_results": _MAX_NAMESAKES if from_any_line else 2,
+        "max_results": _MAX_CANDIDATES if with_any_ending else 2,
     }
     return list(ask("POST", "runs/search", search).get("runs", ()))
 
