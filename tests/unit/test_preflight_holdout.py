@@ -237,6 +237,25 @@ def test_labels_in_another_form_give_no_wrong_score():
         score([{"a": [0.9, 0.1]}, {"a": [0.1, 0.9]}], "a", [1, 2])
 
 
+@pytest.mark.parametrize(
+    ("changed", "has_holdout", "is_warned"),
+    [(13, False, True), (12, False, False), (13, True, False)],
+)
+def test_many_changed_labels_need_a_holdout(changed, has_holdout, is_warned):
+    requests = ROWS[-100:]
+
+    def live(x):
+        return np.where(x[:, 0] > 0, "yes", "no")
+
+    def new(x):
+        return live(np.where(np.isin(x[:, :1], requests[:changed, 0]), -x, x))
+
+    holdout = (X[:100], live(X[:100])) if has_holdout else None
+    report = run_preflight(Version(live), Version(new, holdout), requests)
+    assert f"on {changed} of 100 recorded" in report.findings
+    assert (report.verdict.has_passed, "warning" in report.findings) == (True, is_warned)
+
+
 def test_a_small_holdout_only_warns():
     report = report_on(label, lambda x: label(x, tilt=0.7), (X[:20], label(X[:20])))
     assert report.verdict.has_passed

@@ -107,6 +107,8 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
         findings += (recorded if recorded.rows >= ENOUGH_ROWS else largest).check_limit(limit)
     if not holdout.is_better:
         findings += warn_of_difference(findings)
+    if limit is None and not holdout.scores and not texts_of(findings, Weight.WARNING):
+        findings += recorded.check_unscored()
     if limit is not None or holdout.is_better:
         findings = excuse_disagreement(findings)
     if faults := texts_of(findings, Weight.FAULT) or texts_of(findings, Weight.DISAGREEMENT)[:1]:

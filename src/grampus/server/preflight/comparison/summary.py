@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from grampus.server.preflight.comparison.contract import check_contract, check_row_counts, kinds_of
 from grampus.server.preflight.comparison.disagreement import (
+    CLEAR_ROWS,
     LEAST_ROWS,
     check_constant,
     check_generated,
@@ -41,12 +42,23 @@ class Comparison(NamedTuple):
     differing_rows: int
     #: A row of each request that is worth looking at, the most telling first.
     examples: list[RowId]
+    #: Of the differing rows, those with another label.
+    relabeled_rows: int
 
     def describe(self, live: str, what: str) -> str:
         text = f"it disagrees with {live} on {self.differing_requests} of {self.requests} {what}"
         if self.rows > self.requests:
             text += f" ({self.differing_rows} of {self.rows} rows)"
         return text
+
+    def check_unscored(self) -> Iterator[Finding]:
+        """Without true answers, a mistake in the training looks like a change of algorithm."""
+        if self.relabeled_rows >= max(self.rows / 8, CLEAR_ROWS):
+            yield Finding(
+                Weight.WARNING,
+                f"{self.relabeled_rows} of {self.rows} rows get another label. To find out whether"
+                " a version is better, add it with a holdout",
+            )
 
     def check_limit(self, limit: float) -> Iterator[Finding]:
         """Rows count, because nearly every large batch has one that differs."""
@@ -68,6 +80,7 @@ def compare(
     for output in outputs.values():
         differing |= _find_reshaped(output)
     reworded: set[RowId] = set()
+    relabeled: set[RowId] = set()
     filled = [values for each in outputs.values() if (values := _read_values(each))]
     has_label = any(_is_decision(each) for each in filled)
     has_classes = any(_is_decision(x) and (x.exceptions or x.output.is_prediction) for x in filled)
@@ -90,6 +103,8 @@ def compare(
                 reworded |= rows
             continue
         differing |= rows
+        if values.nature is Nature.LABEL and all(len(each) == 1 for each in values.live.values()):
+            relabeled |= rows
         found = list(_check_values(values, len(rows), known_labels, is_score=is_score))
         for part in () if found else values.split():
             found += _check_part(part, is_score=is_score)
@@ -99,7 +114,7 @@ def compare(
         elif not found and not any(each.is_probability for each in filled):
             found += check_rarer_labels(values, {at for at, x in enumerate(pairs) if x.is_extra})
         findings += found
-    return _count(pairs, findings, differing, reworded)
+    return _count(pairs, findings, differing, reworded, relabeled)
 
 
 def _check_values(
@@ -188,7 +203,11 @@ def _describe_setting(values: Values, *, has_classes: bool) -> Finding:
 
 
 def _count(
-    pairs: Sequence[Pair], findings: list[Finding], differing: set[RowId], reworded: set[RowId]
+    pairs: Sequence[Pair],
+    findings: list[Finding],
+    differing: set[RowId],
+    reworded: set[RowId],
+    relabeled: set[RowId],
 ) -> Comparison:
     sample = [each for each in pairs if not each.is_extra]
     counted = [id for id in differing if not pairs[id.request].is_extra]
@@ -202,4 +221,5 @@ def _count(
         rows=sum(min(len(each.live.rows), len(each.new.rows)) or 1 for each in sample),
         differing_rows=len(counted),
         examples=list(examples.values()),
+        relabeled_rows=len(relabeled.intersection(counted)),
     )
