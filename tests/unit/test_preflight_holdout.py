@@ -256,6 +256,19 @@ def test_many_changed_labels_need_a_holdout(changed, has_holdout, is_warned):
     assert (report.verdict.has_passed, "warning" in report.findings) == (True, is_warned)
 
 
+@pytest.mark.parametrize(("count", "agreeing"), [(30, 1), (30, 2), (100, 3)])
+def test_a_few_equal_answers_hide_no_shift(count, agreeing):
+    requests = ROWS[:count]
+
+    def live(x):
+        return 3 + x[:, 0]
+
+    def new(x):
+        return live(x) - 0.55 * requests[:, 0].std() * ~np.isin(x[:, 0], requests[:agreeing, 0])
+
+    assert "warning" in run_preflight(Version(live), Version(new), requests).findings
+
+
 def test_a_small_holdout_only_warns():
     report = report_on(label, lambda x: label(x, tilt=0.7), (X[:20], label(X[:20])))
     assert report.verdict.has_passed

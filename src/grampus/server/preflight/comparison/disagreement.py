@@ -153,7 +153,8 @@ def check_numbers(values: Values, changed: int, *, is_score: bool) -> Iterator[F
     chance = max(values.spread, (0.05 if rows >= LEAST_ROWS else 1) * values.size)
     text = f"{values.name} is far from the live version's, and differs in {changed} of {rows} rows"
     is_aligned = len({len(each) for each in values.live.values()}) == 1
-    is_shifted = changed >= max(0.97 * rows, CLEAR_ROWS) and gap >= chance / 3
+    nearly_all = min(0.97 * rows, rows - 2)  # A busy node replays few requests.
+    is_shifted = changed >= max(nearly_all, CLEAR_ROWS) and gap >= chance / 3
     outliers = sum(each > 2.5 * chance for each in gaps)
     if is_aligned and gap >= UNRELATED * chance and is_almost_all(changed, rows):
         yield Finding(Weight.DISAGREEMENT, text)
