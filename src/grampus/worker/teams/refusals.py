@@ -55,7 +55,7 @@ def _explain_relative(error: str, view: TeamView) -> str:
     refusal = "Read-only file system" if view.has_mounts else "Permission denied"
     in_python = rf"{refusal}: '[^/]"
     # This leaves out a script that isn't executable, and ssh's "(publickey)".
-    in_shell = rf" (?!\W?/)\S+: {refusal}(?! \()"
+    in_shell = rf"(?:[^:] |: (?!\./))(?![^\w.]?/)\S+: {refusal}(?! \(|:)"
     if re.search(f"{in_python}|{in_shell}", error):
         return f"If that path is outside the folders of the team {view.team}, {_SETTING}"
     return ""
