@@ -470,6 +470,13 @@ def test_an_image(teams):
         teams.run_task(**image, mounts=["TOP"])
 
 
+@pytest.mark.images
+def test_an_image_without_a_team_reads_its_secret_file(teams):
+    env = {"KEY": "{{ secrets.hr_key | file }}"}
+    task = {"image": "acme/train:7", "shell": "test ! -L $KEY && cat $KEY", "env": env}
+    teams.run("boxed.yaml", f"workflow: boxed\ntasks: {json.dumps({'t': task})}")
+
+
 @pytest.mark.workbench
 def test_a_notebook_run(teams):
     token = teams.client.tokens.create("notes", user="anna").token

@@ -220,9 +220,9 @@ class StagedAttempts:
             files = staged.secret_files
             folder = os.path.dirname(next(iter(files.values()))) if files else ""
             clean = clean_output(staged.stem, staged.masks)
-            secrets = LaunchSecrets(
-                staged.invocation.secrets, files, folder, clean, staged.invocation.hides_secrets
-            )
+            # Without mounts, hidden files are links, which can't be followed from within an image.
+            is_hidden = staged.invocation.hides_secrets and not task.image
+            secrets = LaunchSecrets(staged.invocation.secrets, files, folder, clean, is_hidden)
         shared = None
         if process.is_shared:
             assert staged.folder is not None
