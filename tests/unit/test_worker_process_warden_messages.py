@@ -57,7 +57,7 @@ LAUNCH = Launch(
                 b"spec",
                 5,
                 None,
-                [{"secrets.s": "v"}, {}, "", None],
+                [{"secrets.s": "v"}, {}, "", None, False],
                 None,
                 None,
                 False,
