@@ -269,6 +269,16 @@ def test_a_few_equal_answers_hide_no_shift(count, agreeing):
     assert "warning" in run_preflight(Version(live), Version(new), requests).findings
 
 
+def test_probabilities_that_change_a_lot_need_a_holdout_too():
+    def model(x, doubted):
+        confidence = np.where(np.isin(x[:, 0], ROWS[:doubted, 0]), 0.55, 0.99)
+        p = np.where(x[:, 0] > 0, confidence, 1 - confidence)
+        return {"predict": p > 0.5, "predict_proba": np.stack([1 - p, p], axis=1)}
+
+    live, new = Version(lambda x: model(x, 0)), Version(lambda x: model(x, 15))
+    assert "with a holdout" in run_preflight(live, new, ROWS[:100]).findings
+
+
 def test_a_small_holdout_only_warns():
     report = report_on(label, lambda x: label(x, tilt=0.7), (X[:20], label(X[:20])))
     assert report.verdict.has_passed

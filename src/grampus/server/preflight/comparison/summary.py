@@ -42,8 +42,8 @@ class Comparison(NamedTuple):
     differing_rows: int
     #: A row of each request that is worth looking at, the most telling first.
     examples: list[RowId]
-    #: Of the differing rows, those with another label.
-    relabeled_rows: int
+    #: Of the differing rows, those with another label, or a very different probability for it.
+    reclassified_rows: int
 
     def describe(self, live: str, what: str) -> str:
         text = f"it disagrees with {live} on {self.differing_requests} of {self.requests} {what}"
@@ -53,11 +53,11 @@ class Comparison(NamedTuple):
 
     def check_unscored(self) -> Iterator[Finding]:
         """Without true answers, a mistake in the training looks like a change of algorithm."""
-        if self.relabeled_rows >= max(self.rows / 8, CLEAR_ROWS):
+        if self.reclassified_rows >= max(self.rows / 8, CLEAR_ROWS):
             yield Finding(
                 Weight.WARNING,
-                f"{self.relabeled_rows} of {self.rows} rows get another label. To find out whether"
-                " a version is better, add it with a holdout",
+                f"{self.reclassified_rows} of {self.rows} rows are classified differently."
+                " To find out whether a version is better, add it with a holdout",
             )
 
     def check_limit(self, limit: float) -> Iterator[Finding]:
@@ -80,7 +80,7 @@ def compare(
     for output in outputs.values():
         differing |= _find_reshaped(output)
     reworded: set[RowId] = set()
-    relabeled: set[RowId] = set()
+    reclassified: set[RowId] = set()
     filled = [values for each in outputs.values() if (values := _read_values(each))]
     has_label = any(_is_decision(each) for each in filled)
     has_classes = any(_is_decision(x) and (x.exceptions or x.output.is_prediction) for x in filled)
@@ -103,8 +103,9 @@ def compare(
                 reworded |= rows
             continue
         differing |= rows
-        if values.nature is Nature.LABEL and all(len(each) == 1 for each in values.live.values()):
-            relabeled |= rows
+        is_single = all(len(each) == 1 for each in values.live.values())
+        if is_score or (values.nature is Nature.LABEL and is_single):
+            reclassified |= rows
         found = list(_check_values(values, len(rows), known_labels, is_score=is_score))
         for part in () if found else values.split():
             found += _check_part(part, is_score=is_score)
@@ -114,7 +115,7 @@ def compare(
         elif not found and not any(each.is_probability for each in filled):
             found += check_rarer_labels(values, {at for at, x in enumerate(pairs) if x.is_extra})
         findings += found
-    return _count(pairs, findings, differing, reworded, relabeled)
+    return _count(pairs, findings, differing, reworded, reclassified)
 
 
 def _check_values(
@@ -207,7 +208,7 @@ def _count(
     findings: list[Finding],
     differing: set[RowId],
     reworded: set[RowId],
-    relabeled: set[RowId],
+    reclassified: set[RowId],
 ) -> Comparison:
     sample = [each for each in pairs if not each.is_extra]
     counted = [id for id in differing if not pairs[id.request].is_extra]
@@ -221,5 +222,5 @@ def _count(
         rows=sum(min(len(each.live.rows), len(each.new.rows)) or 1 for each in sample),
         differing_rows=len(counted),
         examples=list(examples.values()),
-        relabeled_rows=len(relabeled.intersection(counted)),
+        reclassified_rows=len(reclassified.intersection(counted)),
     )
