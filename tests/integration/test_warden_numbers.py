@@ -47,6 +47,7 @@ def test_pids_are_unique_among_slots_and_workers(tmp_path: Path) -> None:
 def test_reuses_pids_within_the_range_of_the_slot(tmp_path: Path) -> None:
     # 2048 of 4194304 PIDs.
     narrow = "from grampus.worker.process.pids import pid_range\npid_range._WIDE_PARTS = 2048"
+    narrow += "\npid_range._NARROW_PARTS = 2048"  # Other nodes may hold all the wide ranges.
     script = "i=0; while [ $i -lt 2200 ]; do sh -c 'echo $$'; i=$((i + 1)); done"
 
     async def story(ground: Ground) -> None:
