@@ -90,6 +90,7 @@ async def test_a_gateway_closes_idle_connections_and_silent_tunnels():
     silent, active = Mock(active=0), Mock(active=now)
     gateway = Mock(clients=[Mock()], _tunnels=[silent, active], _connections=[idle, used])
     gateway._loop.time.return_value = now
+    gateway._opened = gateway._collected = 0
     async with running(proxy.Proxy.run(gateway)):
         await until(lambda: idle.transport.close.called and silent.abort.called)
     gateway.clients[0].check.assert_called_with(now)
