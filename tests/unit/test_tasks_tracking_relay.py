@@ -450,6 +450,19 @@ def test_a_curve_that_is_not_continued_gets_a_warning(resumed, earlier, has_chec
     assert any("didn't continue" in each for each in task.stream().warnings) == is_warned
 
 
+def test_continuing_one_run_does_not_hide_the_split_of_another(resumed):
+    (resumed.folder / "t" / "saved").mkdir(parents=True)
+    task = Task(resumed.folder)
+    task.found = [old_run()]
+    task.call("runs/create")
+    other = old_run()
+    other["info"]["run_id"] = "other"
+    task.found = [old_run(), other]
+    task.call("runs/create")
+    task.relay.close()
+    assert "interrupted MLflow run other" in str(task.stream().warnings)
+
+
 def test_the_log_says_which_run_is_continued(resumed, capsys):
     resumed.found = [old_run()]
     resumed.call("runs/create")

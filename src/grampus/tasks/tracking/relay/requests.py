@@ -284,8 +284,7 @@ class TaskRelay(Relay):
             return None
         find = partial(find_runs, self.servers, key, experiment, self._tags["grampus.workflow"])
         run = choose_run(find())
-        is_resumed = run is not None or bool(self._continued)
-        if self._has_checkpoint and not is_resumed and key not in self._candidates:
+        if self._has_checkpoint and run is None and key not in self._candidates:
             self._candidates[key] = [
                 each["info"]["run_id"]
                 for each in find(with_any_ending=True)
