@@ -131,4 +131,6 @@ def test_workflows_equal_plain_python(python):
     command = [python, "-m", "pytest", "-q", "-p", "no:cacheprovider", *files]
     # One of the programs raises an HTTPError, and doesn't close it.
     command += ["-W", "ignore:Implicitly cleaning up <HTTPError:ResourceWarning"]
-    subprocess.run(command, cwd=ROOT, check=True)
+    # These tests use the simulations, which the wheel leaves out.
+    env = os.environ | {"PYTHONPATH": str(ROOT / "src")}
+    subprocess.run(command, cwd=ROOT, env=env, check=True)
