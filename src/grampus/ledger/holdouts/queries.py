@@ -85,7 +85,7 @@ def list_needless_runs(queries: RunQueries) -> list[str]:
 
 
 def run_key(key: str, *versions: str) -> str:
-    """Returns the request of a run. `key` is that of a `Waiting` or a `Preflight`."""
+    """Returns the request of a run. `key` comes from a `Waiting` or a `Preflight`."""
     return f"holdout {key} {' '.join(versions)}"
 
 

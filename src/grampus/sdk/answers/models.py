@@ -65,7 +65,7 @@ class ModelVersion(Struct, frozen=True, kw_only=True):
     `manifest`: its files, its signature and what it needs; None in a list of versions.
     `rejected`: if you asked for an alias whose version a service has rejected or rolled back, why
         batch jobs must not use it.
-    `holdout`: its score beside that of the live version, or why it has none; "" in a list.
+    `holdout`: its score beside the live version's, or why it has none; "" in a list.
     """
 
     model: str

@@ -56,7 +56,7 @@ class ModelVersionDetailAnswer(ModelVersionAnswer):
         description="What has to be guessed about its columns, and how to fix that. Usually empty."
     )
     holdout: str = Field(
-        description="Its score beside that of the live version, or why it has none. It is empty"
+        description="Its score beside the live version's, or why it has none. It is empty"
         " without a holdout."
     )
 

@@ -28,7 +28,7 @@ class Question(NamedTuple):
     holdout: Holdout
     new: Revision
     live: Revision | None
-    #: True if the holdout is that of `new`.
+    #: True if the holdout belongs to `new`.
     is_own: bool
 
     @property
