@@ -268,7 +268,6 @@ def test_cold_warm_and_reused_python_tasks(teams):
     until(lambda: not list(teams.ground.data.glob("worker/teams/*/given/inputs/*")))
 
 
-@pytest.mark.peers
 def test_sub_workflows_dynamic_calls_local_runs_and_reruns(teams):
     (file := teams.project("nested") / "nested.py").write_text(NESTED)
     client = teams.client
