@@ -10,8 +10,11 @@ permissions:
   contents: read
 
 env:
-  # Words from the reasons for skipped tests that you accept, such as podman,Wine.
-  MISSING: ${{ vars.RELEASE_MISSING }}
+  # Words from the reasons for skipped tests that you accept. These four depend on the runner's
+  # kernel, so no package can help. Add others, such as podman,Wine, in the repository's variable.
+  MISSING: >-
+    no cgroup v1 for memory, Landlock is older, needs Linux 6.15, the clock is right,
+    ${{ vars.RELEASE_MISSING }}
 
 jobs:
   shards:
@@ -26,13 +29,23 @@ jobs:
     container:
       image: node:22-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
+      volumes:
+        # Tests of datasets and mounts need a real file system, not the container's overlay.
+        - /tmp
+        - /var/tmp
+        - /usr/local/lib/android:/unused/android
+        - /usr/local/.ghcup:/unused/haskell
+        - /usr/share/dotnet:/unused/dotnet
     steps:
       - uses: actions/checkout@v5
         with:
           # The tests of upgrades build the last release from its commit.
           fetch-depth: 0
           persist-credentials: false
-      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/container
+      # A runner guarantees only 14 GB.
+      - name: Make room for PyTorch and the virtual machines
+        run: rm -rf /unused/*/*
       - uses: dtolnay/rust-toolchain@stable
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the programs that the tests use
@@ -43,7 +56,14 @@ jobs:
           apt-get install -y -qq --no-install-recommends python3-venv python3-dev \
             postgresql mariadb-server chromium-headless-shell bubblewrap busybox-static nginx-light \
             openssl iproute2 rsync default-jre-headless cron podman uidmap wine wine64 \
-            mmdebstrap user-mode-linux qemu-system-x86 qemu-system-arm buildah e2fsprogs kmod
+            mmdebstrap user-mode-linux qemu-system-x86 qemu-system-arm buildah e2fsprogs kmod \
+            linux-image-cloud-amd64 maven strace systemd zsh fish
+          # Tests import this PyTorch, so its Python has to have the version of Debian's.
+          micromamba create -q -y -p /opt/peers -c conda-forge python=3.11 pytorch-cpu numpy 'llama.cpp=*=cpu*'
+          echo TORCHRUN=/opt/peers/bin/torchrun >> "$GITHUB_ENV"
+          ln -s /opt/peers/bin/llama-server /usr/local/bin
+          make .venv/dev.stamp
+          .venv/bin/uv pip install -q polars
       # With CI=true, a test that lacks a program fails, and MISSING couldn't excuse it.
       - run: env -u CI make test-release SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
       - uses: actions/upload-artifact@v5
@@ -55,6 +75,7 @@ jobs:
 
   report:
     needs: shards
+    if: ${{ !cancelled() }}
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
@@ -67,6 +88,16 @@ jobs:
           path: build/release
           merge-multiple: true
       - run: make release-report
+      # The log shows only the beginning of each list.
+      - uses: actions/upload-artifact@v5
+        if: ${{ !cancelled() }}
+        with:
+          name: report
+          path: |
+            build/release/*/report.txt
+            tests/tiers/manifest.txt
+            tests/tiers/release/durations.txt
+          overwrite: true
 
   wheels:
     strategy:
@@ -104,7 +135,7 @@ jobs:
 
   release:
     if: github.ref_type == 'tag'
-    needs: [report, wheels]
+    needs: [shards, report, wheels]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -21,9 +21,13 @@ jobs:
     container:
       image: node:22-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
+      volumes:
+        # Tests of datasets and mounts need a real file system, not the container's overlay.
+        - /tmp
+        - /var/tmp
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/container
       - run: .ci/run
