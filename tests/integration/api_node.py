@@ -108,13 +108,14 @@ class Standing:
         self.reason = ""
         #: True if the server has lost the majority.
         self.cut_off = False
+        self.is_catching_up = False
         self.loads: dict[int, WorkerLoad] = {}
 
     def not_ready_reason(self) -> str:
         return self.reason
 
     def not_voting_reason(self):
-        return "this server is catching up"
+        return "this server is catching up" if self.is_catching_up else ""
 
     def keys_not_ready_reason(self) -> str:
         return ""

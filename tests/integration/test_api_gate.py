@@ -72,6 +72,8 @@ def test_health_and_the_document_are_open(tmp_path: Path) -> None:
         assert "ledger" in problem_of(waiting, 503, "not-ready")["detail"]
         assert (await node.client.get("/readyz?for=work")).status_code == 503
         assert (await node.client.get("/readyz?for=keys")).status_code == 200
+        assert (await node.client.get("/readyz?for=voting")).status_code == 200
+        node.status.is_catching_up = True
         assert "catching up" in (await node.client.get("/readyz?for=voting")).text
         problem_of(await node.client.get("/readyz?for=locks"), 422, "invalid-input")
         assert (await node.client.get("/healthz")).status_code == 200
