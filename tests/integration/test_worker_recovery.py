@@ -296,12 +296,18 @@ def test_a_service_goes_on_while_its_node_is_killed_or_detached(site: Site) -> N
     client.apply(file)
     client.service("pages").wait(30)
     [port] = site.diary()
+    task = site.folder / "short.yaml"
+    task.write_text("workflow: short\ntasks:\n  only: {shell: echo}\n")
     for leave, options in ((site.kill, ["--detach"]), (site.end, [])):
         leave()
         socket.create_connection(("127.0.0.1", int(port)), 10).close()
         client = site.up(*options)
         client.service("pages").wait(30)
+        assert client.start(task, wait=True).state == "SUCCEEDED"
     assert site.diary() == [port]
+    # The service keeps its working directory, but not the folders of the start in between.
+    until(lambda: len(os.listdir(site.data / "worker/copies")) == 2)
+    assert os.path.isdir(os.readlink(f"/proc/{_servers(site)[0]}/cwd"))
     # The new process checks it: when its program ends, another one starts.
     os.kill(_servers(site)[0], signal.SIGKILL)
     until(lambda: len(site.diary()) == 2)

@@ -463,6 +463,7 @@ class Worker:
         for record in state.launched.values():
             self._staged.adopt(record)
         self._workspace.recover({record.stem for record in state.launched.values()})
+        self._staged.remove_old_folders()
         if state.launched:
             log.warning("taking over attempts of an earlier start: %d", len(state.launched))
 

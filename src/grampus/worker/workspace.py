@@ -217,8 +217,6 @@ class Workspace:
         for area in self.areas:
             with contained("cleaning up a team's folder") if area.team else nullcontext():
                 area.datasets.recover(set(adopted))
-                if not adopted:
-                    area.preparation.remove_old_folders()
 
     async def wait_until_ready(self) -> None:
         """Waits until the worker knows what it can offer."""

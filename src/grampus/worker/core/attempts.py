@@ -145,7 +145,9 @@ class Attempts:
         if attempt is not None and attempt.stage is Stage.PREPARING:
             attempt.stage = Stage.LAUNCHED
             if attempt.health is not None:
-                attempt.health.record = replace(attempt.health.record, port=prepared.port)
+                attempt.health.record = replace(
+                    attempt.health.record, port=prepared.port, folder=prepared.endpoint_folder
+                )
                 attempt.record = replace(attempt.record, endpoint=attempt.health.record)
             attempt.record = replace(
                 attempt.record,

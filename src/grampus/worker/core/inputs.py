@@ -88,6 +88,8 @@ class Prepared(Struct, frozen=True):
     folder: FolderRecord | None = None
     image: str = ""
     warnings: tuple[str, ...] = ()
+    #: The working directory of an endpoint.
+    endpoint_folder: str = ""
 
 
 class CacheHit(Struct, frozen=True):

@@ -53,6 +53,8 @@ class EndpointRecord(Struct, frozen=True, array_like=True):
     port: int = 0
     #: None if it is not a replica of a Spark service.
     spark: SparkAccess | None = None
+    #: Its working directory; "" before that is chosen, and in the journals of earlier releases.
+    folder: str = ""
 
 
 class BookedRecord(Struct, frozen=True, array_like=True):

@@ -16,7 +16,7 @@ import errno
 import logging
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -591,9 +591,8 @@ class Preparation:
             warnings.append(describe_changed_bundle(bundle.difference))
         return warnings if staged.masks is None else list(map(staged.masks.mask_text, warnings))
 
-    def remove_old_folders(self) -> None:
-        """Removes the working directories of earlier processes: all their attempts are over."""
-        self._work_folders.remove_old()
+    def remove_old_folders(self, in_use: Iterable[str]) -> None:
+        self._work_folders.remove_old(in_use)
 
     def _has_received_files(self, staged: StagedAttempt) -> bool:
         inputs = {} if staged.invocation is None else staged.invocation.inputs

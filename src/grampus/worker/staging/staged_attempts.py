@@ -103,8 +103,8 @@ class StagedAttempts:
         self._on_input = on_input
         self._arrivals = Arrivals()
         self._staged: dict[int, StagedAttempt] = {}
-        #: Attempts of earlier processes that are not over.
-        self._adopted: set[int] = set()
+        #: Attempts of earlier processes that are not over, each with `EndpointRecord.folder` or "".
+        self._adopted: dict[int, str] = {}
 
     def blobs_in_use(self) -> set[str]:
         """Returns the blobs that attempts may still read or upload."""
@@ -147,7 +147,7 @@ class StagedAttempts:
             staged.port = record.endpoint.port
         if record.booked is not None:
             staged.gpus = record.booked.gpus
-        self._adopted.add(record.n)
+        self._adopted[record.n] = "" if record.endpoint is None else record.endpoint.folder
         if record.secrets:
             self._area(staged).output.mask(staged, None)
         self._area(staged).preparation.adopt(staged, record)
@@ -414,11 +414,17 @@ class StagedAttempts:
             return
         self._release(staged)
         if n in self._adopted and staged.slot is None:
-            self._adopted.remove(n)
-            if not self._adopted:
+            del self._adopted[n]
+            self.remove_old_folders()
+
+    def remove_old_folders(self) -> None:
+        """Removes the working directories of earlier processes, once their tasks are over.
+        Endpoints may never end, so it doesn't wait for them, and leaves what they use."""
+        in_use = self._adopted.values()
+        if all(in_use):
+            for area in self._areas:
                 with contained("removing old working directories"):
-                    for area in self._areas:
-                        area.preparation.remove_old_folders()
+                    area.preparation.remove_old_folders(in_use)
 
     def _release(self, staged: StagedAttempt) -> None:
         with contained("cleaning up the output of an attempt"):
@@ -442,6 +448,8 @@ def _prepared(staged: StagedAttempt) -> Prepared:
     used = staged.dependencies
     names, image = ((), None) if used is None else (used.names, used.image)
     prepared = Prepared(staged.n, staged.port, names, staged.folder_record)
+    if staged.port:
+        prepared = replace(prepared, endpoint_folder=staged.folder or "")
     if staged.datasets is not None:
         prepared = replace(prepared, warnings=tuple(staged.datasets.warnings))
     if image is None and not staged.checkpoint_warning and not staged.file_warnings:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Coroutine, Iterator
+from collections.abc import Coroutine, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -50,10 +50,11 @@ class WorkFolders:
         self._history = history
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def remove_old(self) -> None:
-        """Removes the folders of earlier processes, because all their attempts are over."""
+    def remove_old(self, in_use: Iterable[str] = ()) -> None:
+        """Removes the folders of each earlier process that has made none of `in_use`."""
+        kept = {self._current.name, *(Path(folder).parent.name for folder in in_use)}
         for path in self._folder.glob("*"):
-            if path != self._current:
+            if path.name not in kept:
                 self._start_task(_remove(str(path)))
 
     def take_now(self, bundle: str, since: Since) -> str | None:
