@@ -345,3 +345,11 @@ def test_a_check_leaves_no_file_open(source) -> None:
     assert source.check(now())
     opened = (os.path.realpath(each) for each in Path("/proc/self/fd").iterdir())
     assert not any(each.startswith(source.path) for each in opened)
+
+
+def test_removing_a_folder_that_has_become_a_link_leaves_its_target_alone(tmp_path):
+    (inner := tmp_path / "elsewhere/inner").mkdir(parents=True)
+    inner.chmod(0o755)
+    (tmp_path / "work").symlink_to(inner.parent)
+    remove(str(tmp_path / "work"))
+    assert stat.S_IMODE(inner.stat().st_mode) == 0o755

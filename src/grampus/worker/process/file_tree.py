@@ -148,6 +148,8 @@ def remove(folder: str) -> None:
     """Removes a tree, including read-only folders such as caches of packages. Ignores errors."""
     import shutil  # Imported late: each fork of a shim would have to map its memory.
 
+    if os.path.islink(folder):  # `os.walk` would follow it.
+        return
     shutil.rmtree(folder, ignore_errors=True)
     for parent, names, _ in os.walk(folder):
         for path in (parent, *(f"{parent}/{name}" for name in names)):
