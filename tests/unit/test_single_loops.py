@@ -99,6 +99,27 @@ async def test_a_gateway_closes_idle_connections_and_silent_tunnels():
 
 
 @looped
+async def test_a_gateway_collects_garbage_less_often_if_that_takes_long(monkeypatch):
+    gateway = Mock(clients=[], _tunnels=[], _connections=[], _opened=0, _collected=0)
+    gateway._loop.time.side_effect = [*range(16), Enough]
+    clock, costs, seconds = Mock(), [0.0001, 0.019, 0.0001, 0.019], []
+    clock.thread_time.return_value = 100
+
+    async def close_connections(_):
+        gateway._opened += proxy.COLLECT_AFTER_CLOSED
+
+    def collect():
+        seconds.append(gateway.second)
+        clock.thread_time.return_value += costs.pop(0) if costs else 0
+
+    monkeypatch.setattr(proxy, "asyncio", Mock(sleep=close_connections))
+    monkeypatch.setattr(proxy, "time", clock)
+    with pytest.raises(Enough):
+        await proxy.Proxy.run(gateway, collect)
+    assert seconds == [1, 2, 12, 13]
+
+
+@looped
 async def test_a_gateway_reports_its_counts_only_when_they_change(monkeypatch):
     monkeypatch.setattr(reporter, "COUNT_INTERVAL_S", SHORT)
     sent, router = [], Mock(meters={})

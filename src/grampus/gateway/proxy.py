@@ -59,6 +59,9 @@ IDLE_S = 4.0
 #: Garbage is collected once so many connections have closed. Each is a reference cycle with large
 #: buffers, but with too few objects to make Python's collector run.
 COLLECT_AFTER_CLOSED = 20
+#: These collections get at most this share of the time. They hold up all requests, and take longer
+#: with each open connection and each replica.
+MAX_COLLECTING_SHARE = 0.002
 LOOPBACK = "127.0.0.1"
 
 AnyProtocol = TypeVar("AnyProtocol", bound=asyncio.Protocol)
@@ -130,7 +133,7 @@ class Proxy:
     async def run(self, collect_garbage: Callable[[], object] = lambda: None) -> None:
         """Closes connections that have exceeded a time limit, and writes the access log, once a
         second. Runs until it is cancelled."""
-        peers_checked = self._loop.time()
+        peers_checked = may_collect_at = self._loop.time()
         while True:
             await asyncio.sleep(1)
             self.second = now = self._loop.time()
@@ -153,9 +156,12 @@ class Proxy:
                 elif now - connection.idle_since > IDLE_S:
                     connection.transport.close()
             still_open = len(self.clients) + len(self._connections) + 2 * len(self._tunnels)
-            if (closed := self._opened - still_open) >= self._collected + COLLECT_AFTER_CLOSED:
+            closed = self._opened - still_open
+            if closed >= self._collected + COLLECT_AFTER_CLOSED and now >= may_collect_at:
                 self._collected = closed
+                began = time.thread_time()
                 collect_garbage()
+                may_collect_at = now + (time.thread_time() - began) / MAX_COLLECTING_SHARE
 
     def _abort_dead_peers(self) -> None:
         for client in list(self.clients):
