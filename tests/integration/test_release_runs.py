@@ -3,6 +3,8 @@
 import re
 import shutil
 import subprocess
+from importlib import import_module
+from unittest.mock import Mock
 
 import pytest
 
@@ -141,6 +143,24 @@ def test_commands_are_jobs_too(checkout, no_collection):
     assert "4 jobs: 1 passed, 1 skipped, 0 not run, 2 failed" in checkout.report
     assert "Not run (1):\n  pytest's collection" in checkout.report
     assert re.fullmatch(r"#.*\n +[\d.]+ good\n", (checkout.root / DURATIONS).read_text())
+
+
+@pytest.mark.raft
+@pytest.mark.workbench
+@pytest.mark.parametrize("name", ["__main__", "health", "heavy", "lifetime.__main__"])
+def test_a_soak_that_root_cannot_start_does_not_pass(name, tmp_path, monkeypatch, capsys):
+    soak = import_module(f"tests.soak.cluster.{name}")
+    monkeypatch.setattr("sys.argv", [name])
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr("tests.acceptance.lan.Lan", Mock(side_effect=FileNotFoundError("ip")))
+    if name.startswith("lifetime"):
+        monkeypatch.setattr("tempfile.mkdtemp", Mock(side_effect=PermissionError))
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    soak.main()
+    assert "skipped: " in capsys.readouterr().out
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    with pytest.raises(SystemExit, match="FAILED"):
+        soak.main()
 
 
 def test_a_job_that_hangs_fails(checkout, no_collection, monkeypatch):

@@ -20,7 +20,7 @@ import pytest
 
 from tests.soak.cluster.checks import check_all
 from tests.soak.cluster.faults import Faults
-from tests.soak.cluster.setup import busy_cluster
+from tests.soak.cluster.setup import busy_cluster, skip_unless_root
 
 #: A lease that the long outage does not end, in ms, and the age in s from which an attempt has it.
 GROWN_MS, GROWN_AFTER_S = 65_000, 300
@@ -77,7 +77,7 @@ def main() -> None:
         with busy_cluster(folder) as faults:
             counts = play(faults, random.Random(options.seed), 60 * options.minutes)
     except pytest.skip.Exception as reason:
-        print(f"skipped: {reason}")
+        skip_unless_root(reason)
     else:
         for what, count in sorted(counts.items()):
             print(f"{count:6} {what}")

@@ -21,7 +21,7 @@ from tests.receivers import WebReceiver
 from tests.soak.cluster.checks import check_all
 from tests.soak.cluster.faults import Faults
 from tests.soak.cluster.illnesses import NAMES, Illnesses, alerts_of
-from tests.soak.cluster.setup import busy_cluster
+from tests.soak.cluster.setup import busy_cluster, skip_unless_root
 
 #: One attempt in ten fails at random, which is no machine's fault.
 _HEAVY = f"""
@@ -92,7 +92,7 @@ def main() -> None:
                 play_illnesses(Illnesses(faults, pager, mocks), names)
             print(dict(check_all(faults.work)), "\nall is well")
     except pytest.skip.Exception as reason:
-        print(f"skipped: {reason}")
+        skip_unless_root(reason)
     shutil.rmtree(folder)
 
 

@@ -26,6 +26,7 @@ import pytest
 
 from tests.acceptance.lan import Machines, machines
 from tests.soak.cluster.heavy_clients import TIMEOUT_S, HeavyClients
+from tests.soak.cluster.setup import skip_unless_root
 from tests.waiting import until
 
 LONG = """workflow: long
@@ -133,7 +134,7 @@ def main() -> None:
         with machines(folder, workers="w") as site:
             problems = play(site, 60 * options.minutes, options.burners)
     except pytest.skip.Exception as reason:
-        print(f"skipped: {reason}")
+        skip_unless_root(reason)
     else:
         if problems:
             sys.exit("\n  ".join(["FAILED:", *problems]))

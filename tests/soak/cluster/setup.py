@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -28,3 +30,10 @@ def busy_cluster(
         faults.start_workers(WORKERS)
         faults.work.begin()
         yield faults
+
+
+def skip_unless_root(reason: object) -> None:
+    """`make test-release` runs the soaks as root, and would count a skipped one as passed."""
+    if os.geteuid() == 0:
+        sys.exit(f"FAILED: {reason}")
+    print(f"skipped: {reason}")

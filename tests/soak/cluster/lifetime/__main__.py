@@ -22,6 +22,7 @@ from tests.soak.cluster.faults import SERVERS, WORKERS, Faults
 from tests.soak.cluster.lifetime.hosts import Hosts
 from tests.soak.cluster.lifetime.journal import Journal
 from tests.soak.cluster.lifetime.scenario import Scenario
+from tests.soak.cluster.setup import skip_unless_root
 from tests.soak.cluster.workload import Workload
 
 #: Isolation hides /tmp as a whole, so there it wouldn't have to close the nodes' folders.
@@ -51,7 +52,7 @@ def main() -> None:
     try:
         folder = Path(tempfile.mkdtemp(prefix="grampus-life-", dir=PARENT))
     except PermissionError:
-        print("skipped: only root can make network namespaces")
+        skip_unless_root(f"this test needs root, and has to write to {PARENT}")
         return
     evidence = Path("build/soak", folder.name).resolve()
     journal = Journal(evidence)
