@@ -1,6 +1,7 @@
 """A data frame passes between two workers while the leader is killed."""
 
 import re
+import tempfile
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -35,6 +36,13 @@ def pair(rows: int):
 """
 
 
+@pytest.fixture
+def on_disk():
+    """Four nodes keep three results of 2 GB each, and `tmp_path` may be in memory."""
+    with tempfile.TemporaryDirectory(prefix="grampus-test-") as folder:
+        yield Path(folder)
+
+
 def peak_mib(node):
     status = Path(f"/proc/{node.process.pid}/status").read_text()
     return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
@@ -48,9 +56,9 @@ def movers_of(node):
     "size",
     [40_000_000, pytest.param(2 * 10**9, marks=[pytest.mark.peers, pytest.mark.timeout(1200)])],
 )
-def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(tmp_path, size):
+def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(on_disk, size):
     rows = size // 80
-    with site(tmp_path, tls=True) as three:
+    with site(on_disk, tls=True) as three:
         three.grow()
         for name in ("maker", "user"):
             three.worker(name, "--group", name)
