@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 
@@ -12,12 +13,17 @@ from tests.promises.releases import NEWEST, unpack_program
 from tests.properties import rerun_cases
 
 
-def test_the_plans_are_those_of_the_last_release(tmp_path):
+def test_the_plans_are_those_of_the_last_release(tmp_path, monkeypatch):
     program, count = unpack_program(NEWEST, tmp_path), examples(400)
     command = [sys.executable, rerun_cases.__file__, str(count)]
     env = os.environ | {"PYTHONPATH": str(program)}
     source, *released = subprocess.check_output(command, env=env, text=True).splitlines()
     assert source.startswith(str(program))
+    changed = [seed for seed in range(count) if rerun_cases.plans(seed) != released[seed]]
+    # Apply version 12 keeps identical calls in order when another one moves, which is rare.
+    assert len(changed) <= count // 500, changed
+    earlier_rule = partial(rerun_cases.match_tasks, sees_shifts=False)
+    monkeypatch.setattr(rerun_cases, "match_tasks", earlier_rule)
     for seed in range(count):
         assert rerun_cases.plans(seed) == released[seed], seed
 
