@@ -54,7 +54,9 @@ def test_three_servers_and_two_workers(guest):
     cluster = Operator(guest, systemd.GRAMPUS, "https://10.0.0.1:8470", "/var/lib/grampus")
     cluster.get("/cluster", until=lambda status: status["can_lose"] == 1)
     cluster.wait_for_workers(2)
-    assert guest.attempt("grep -rlsF grampus-join. /etc /run /tmp /var/l{ib,og}").stdout == ""
+    # A worker's copy of Grampus contains the prefix of tokens.
+    for search in (" -e ".join(tokens), "grampus-join. --exclude-dir=site-packages"):
+        assert guest.attempt(f"grep -rlsF -e {search} /etc /run /tmp /var/l{{ib,og}}").stdout == ""
 
     processes = guest.sh(_PROCESSES)
     for command in (first, others[2]):
