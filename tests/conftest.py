@@ -55,6 +55,7 @@ def _has_room(folder: Path) -> bool:
 
 # Each worker tries the container engine when it starts. Keep it away from the machine's daemon.
 os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
+os.environ["CONTAINER_HOST"] = "unix:///nonexistent/podman.sock"
 
 # By default, idle threads of OpenMP and OpenBLAS spin for a while, which starves other tests.
 os.environ.setdefault("OMP_WAIT_POLICY", "passive")

@@ -126,6 +126,7 @@ def test_an_image_of_the_real_podman(tmp_path):
         f'tmp_dir="{tmp_path}/libpod"\n[network]\nnetwork_config_dir="{tmp_path}/network"\n'
     )
     storage = f'[storage]\ndriver="vfs"\ngraphroot="{tmp_path}/store"\nrunroot="{tmp_path}/run"\n'
+    del ground.env["CONTAINER_HOST"]
     ground.env["CONTAINERS_CONF"] = str(ground.write("containers.conf", settings))
     ground.env["CONTAINERS_STORAGE_CONF"] = str(ground.write("storage.conf", storage))
 

@@ -37,6 +37,7 @@ class Hosts(Machines):
             "GRAMPUS_BACKUP_INTERVAL": f"{2 * keep_s}s",
             "GRAMPUS_BACKUP_KEEP": str(KEPT_BACKUPS),
             "DOCKER_HOST": f"unix://{folder}/no-docker.sock",
+            "CONTAINER_HOST": f"unix://{folder}/no-podman.sock",
         }
         os.chown(folder, 0, NOBODY)
         folder.chmod(0o750)
