@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import os
 import shutil
 import string
 from concurrent.futures import ThreadPoolExecutor
@@ -121,6 +122,8 @@ def test_an_emptied_server_is_replaced(pods):
 def test_an_update_waits_while_the_majority_depends_on_the_pod(pods):
     start_servers(pods)
     hook = pods.spec("StatefulSet")["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+    pods.execute("grampus-2", *hook)  # It also works if only root may write the pod's log.
+    os.chown(pods.folder / "grampus-2.log", USER, USER)  # runc does this.
     pods.kill("grampus-0")
     with pods.client() as client:
         until(lambda: client.cluster().can_lose == 0)

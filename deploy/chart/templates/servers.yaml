@@ -79,7 +79,12 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, 'grampus cluster wait-to-stop "$POD" --timeout {{ $wait }}s > /proc/1/fd/1 2>&1']
+                command:
+                  - sh
+                  - -c
+                  - |
+                    if [ -w /proc/1/fd/2 ]; then exec >> /proc/1/fd/2 2>&1; fi
+                    grampus cluster wait-to-stop "$POD" --timeout {{ $wait }}s
           {{- end }}
           {{- end }}
           env:
