@@ -6,7 +6,9 @@ import re
 import shlex
 import signal
 import subprocess
+import tempfile
 from contextlib import closing, suppress
+from pathlib import Path
 
 import httpx
 import pytest
@@ -22,8 +24,15 @@ pytestmark = [pytest.mark.serving, pytest.mark.filterwarnings("ignore")]
 
 
 @pytest.fixture(scope="module")
-def ground(tmp_path_factory):
-    ground = Ground(tmp_path_factory.mktemp("mlflow"))
+def on_disk():
+    """PyTorch takes ten gigabytes, and pytest's folders may be in memory."""
+    with tempfile.TemporaryDirectory(prefix="grampus-test-") as folder:
+        yield Path(folder)
+
+
+@pytest.fixture(scope="module")
+def ground(on_disk):
+    ground = Ground(on_disk)
     with ground.up(), pytest.MonkeyPatch.context() as patch:
         assert not engines(ground)
         (node,) = running_nodes(ground.folder / "state")
