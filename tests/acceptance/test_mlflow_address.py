@@ -464,7 +464,8 @@ def test_a_notebook_is_connected(ground, laptop):
     with closing(until(connect, 120, every=0.5)) as page:
         page.socket.settimeout(120)
         page.run(f"import mlflow; mlflow.start_run('{run}'); mlflow.log_text('hi', 'a.txt')")
-        assert page.run("mlflow.artifacts.load_text(mlflow.get_artifact_uri('a.txt'))") == "'hi'"
+        page.run("text = mlflow.artifacts.load_text(mlflow.get_artifact_uri('a.txt'))")
+        assert page.run("text") == "'hi'"
     assert [each.path for each in laptop.list_artifacts(run)] == ["a.txt"]
 
 
