@@ -323,10 +323,12 @@ class History:
                 self.has_put = True
 
 
-SEEDS = range(examples(36))
+SEEDS_OF_CI = 36
+SEEDS = range(examples(SEEDS_OF_CI))
+MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS[SEEDS_OF_CI:]]
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*SEEDS[:SEEDS_OF_CI], *MORE_SEEDS])
 def test_each_task_sees_what_plain_python_would_show_it(seed):
     History(seed).play()
 
