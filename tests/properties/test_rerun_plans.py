@@ -12,6 +12,11 @@ from tests.examples import examples
 from tests.promises.releases import NEWEST, unpack_program
 from tests.properties import rerun_cases
 
+#: Apply version 12 keeps identical calls in order when another one moves. Among the seeds of a
+#: ten-minute soak, that changes the plans of these.
+LISTED_SEEDS = 12_000
+CORRECTED = {844, 1813, 2154, 2545, 2640, 2976, 6286, 8270, 8901, 9036}
+
 
 def test_the_plans_are_those_of_the_last_release(tmp_path, monkeypatch):
     program, count = unpack_program(NEWEST, tmp_path), examples(400)
@@ -19,9 +24,8 @@ def test_the_plans_are_those_of_the_last_release(tmp_path, monkeypatch):
     env = os.environ | {"PYTHONPATH": str(program)}
     source, *released = subprocess.check_output(command, env=env, text=True).splitlines()
     assert source.startswith(str(program))
-    changed = [seed for seed in range(count) if rerun_cases.plans(seed) != released[seed]]
-    # Apply version 12 keeps identical calls in order when another one moves, which is rare.
-    assert len(changed) <= count // 500, changed
+    for seed in range(min(count, LISTED_SEEDS)):
+        assert (rerun_cases.plans(seed) != released[seed]) == (seed in CORRECTED), seed
     earlier_rule = partial(rerun_cases.match_tasks, sees_shifts=False)
     monkeypatch.setattr(rerun_cases, "match_tasks", earlier_rule)
     for seed in range(count):
