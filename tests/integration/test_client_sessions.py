@@ -247,6 +247,7 @@ def test_a_lock_passes_on_once_its_processes_have_stopped(client: Client, is_bro
 
 def held_lock(left: float = 10) -> SimpleNamespace:
     session = SimpleNamespace(left=left, _is_revoked=True, _time_to_stop=lambda: 10)
+    session._keep_alive_every = lambda seconds: None
     return SimpleNamespace(name="job", token=1, held=True, session=session)
 
 

@@ -1,6 +1,6 @@
 """Implements sessions and locks of the metadata center, which a process holds while it is alive.
 
-A thread sends the keep-alives of a session. Its time to live counts from the moment at which the
+Threads send the keep-alives of a session. Its time to live counts from the moment at which the
 newest confirmed keep-alive was *sent*, so that the session ends here before it ends on the servers
 (`domain.cluster.session_deadline`). A session that is over never becomes valid again. A request
 for a lock keeps its place in the queue until the lock is released or the session is over. So it can
@@ -28,13 +28,13 @@ from grampus.errors import (
     NotLeader,
     ProtocolError,
     Refused,
-    ServerUnreachable,
     SessionUnknown,
 )
 from grampus.http_client.transport import Transport
 from grampus.sdk.callbacks import call_back, check_callback, log
 from grampus.sdk.http.subscriptions import is_outage
 from grampus.sdk.http.threads import Closable
+from grampus.sdk.keep_alives import Servers
 from grampus.system.portable import host_name
 
 T = TypeVar("T")
@@ -49,8 +49,6 @@ FIRST_LOCK_WAIT_S, LOCK_WAIT_S = 1.0, 10.0
 ANSWER_TIMEOUT_S = 3.0
 #: Pause before a lock is requested again when no server could answer.
 RETRY_PAUSE_S = 0.3
-#: Time in ms for which a server that has not answered gets no keep-alives, if there are others.
-SKIP_SERVER_MS = 3_000
 #: Timeout of the request that ends a session, at one server.
 CLOSE_TIMEOUT_S = 2.0
 
@@ -99,19 +97,22 @@ class Session(Closable):
         self._is_revoked = False
         #: Set when a server says that the session is over, and by `close`.
         self._ended = threading.Event()
-        #: Shared with the thread that sends the keep-alives, and protected by `_guard`.
+        #: Shared with the threads that send the keep-alives, and protected by `_guard`.
         self._deadline = SessionDeadline(self._ttl, sent)
         #: Why a server has refused the keep-alives, such as an expired token, or "".
         self.refusal = ""
-        self._guard = threading.Lock()
+        self._guard = threading.Condition()
         self._closing = threading.Event()
-        self._servers = Servers(
-            transport.for_each_address(min(KEEP_ALIVE_TIMEOUT_S, ttl / TTL_DIVISOR))
-        )
-        self._thread = threading.Thread(
-            target=self._keep_alive, name=f"grampus-session-{self.id}", daemon=True
-        )
-        self._thread.start()
+        each = transport.for_each_address(min(KEEP_ALIVE_TIMEOUT_S, ttl / TTL_DIVISOR))
+        self._servers = Servers(len(each), self._ttl, sent)
+        self._threads = [
+            threading.Thread(
+                target=self._keep_alive, args=server, name=f"grampus-session-{self.id}", daemon=True
+            )
+            for server in enumerate(each)
+        ]
+        for thread in self._threads:
+            thread.start()
 
     def __exit__(self, *_: object) -> None:
         if self._notice_loss():
@@ -161,7 +162,7 @@ class Session(Closable):
         check_callback(callback)
         self._is_loss_known = True
 
-        # The thread of the keep-alives may be waiting for a server at that moment.
+        # The threads of the keep-alives may be waiting for servers at that moment.
         def wait() -> None:
             while left := self._left():
                 self._ended.wait(min(left, 1.0))  # A timeout stands still while a laptop sleeps.
@@ -250,77 +251,54 @@ class Session(Closable):
                 return
             self._was_closed_alive = self._deadline.is_alive(self._clock.ticks())
             self._closing.set()
+            self._guard.notify_all()
         self._ended.set()
-        self._thread.join()
-        self._servers.close()
+        for thread in self._threads:
+            thread.join()
         if self._was_closed_alive or self._is_revoked:
             end_session(self._transport, self.id)
 
-    def _keep_alive(self) -> None:
-        """Sends keep-alives until the session is closed or over. Runs in its own thread."""
-        path = f"{SESSIONS}/{self.id}/keep-alive"
-        while True:
-            now = self._clock.ticks()
-            with self._guard:
-                if not self._deadline.is_alive(now):
-                    return
-                pause = (
-                    min(self._deadline.next_keep_alive_at, self._deadline.deadline) - now
-                ) / 1000
-            if self._closing.wait(max(pause, 0.0)):
-                return
-            if pause > 0:
-                continue
-            with self._guard:
-                self._deadline.on_sent(now)
-            try:
-                self._servers.request(path, now)
-            except SessionUnknown as error:
+    def _keep_alive_every(self, seconds: float) -> None:
+        with self._guard:
+            self._servers.interval = round(1000 * seconds)
+            self._guard.notify_all()
+
+    def _keep_alive(self, server: int, transport: Transport) -> None:
+        """Sends one server's keep-alives until the session is closed or over. Each server has its
+        own thread, so one that hangs delays no other."""
+        with closing(transport):
+            while True:
                 with self._guard:
-                    self._is_revoked = revoked_text(self.id) in str(error)
-                    self._deadline.on_lost()
-                self._ended.set()
-                return
-            except GrampusError as error:
-                if isinstance(error, Refused) and not isinstance(error, NotLeader | Lagging):
-                    self.refusal = str(error)
-                with self._guard:
-                    self._deadline.on_failed(self._clock.ticks())
-            else:
-                self.refusal = ""
-                with self._guard:
-                    self._deadline.on_confirmed(now, self._clock.ticks())
+                    now, due = self._clock.ticks(), self._servers.due_at(server)
+                    if self._closing.is_set() or not self._deadline.is_alive(now):
+                        return
+                    if now < due:
+                        self._guard.wait((due - now) / 1000)
+                        continue
+                    self._servers.on_sent(server, now)
+                self._send_keep_alive(server, transport, now)
 
-
-class Servers:
-    """Selects the server for each keep-alive.
-
-    A server that does not answer is skipped for SKIP_SERVER_MS. After any other error the next
-    server is tried too, because the one that answered may be cut off from the others.
-    """
-
-    def __init__(self, each: list[Transport]) -> None:
-        """`each`: one transport for each server."""
-        self._order = each
-        #: Until when a server is skipped, in ms of the clock.
-        self._skipped_until: dict[Transport, int] = {}
-
-    def request(self, path: str, now: int) -> None:
-        """Sends a POST to one server. Raises its error, or ServerUnreachable."""
-        available = [each for each in self._order if self._skipped_until.get(each, 0) <= now]
-        chosen = (available or self._order)[0]
+    def _send_keep_alive(self, server: int, transport: Transport, sent: int) -> None:
         try:
-            chosen.request("POST", path, retry_overloaded=False)
+            transport.request("POST", f"{SESSIONS}/{self.id}/keep-alive", retry_overloaded=False)
         except GrampusError as error:
-            if type(error) is ServerUnreachable:
-                self._skipped_until[chosen] = now + SKIP_SERVER_MS
-            self._order.remove(chosen)
-            self._order.append(chosen)
-            raise
+            self._on_keep_alive_failed(server, error)
+            return
+        with self._guard:
+            self.refusal = ""
+            self._servers.on_confirmed(server)
+            self._deadline.on_confirmed(sent, self._clock.ticks())
 
-    def close(self) -> None:
-        for each in self._order:
-            each.close()
+    def _on_keep_alive_failed(self, server: int, error: GrampusError) -> None:
+        with self._guard:
+            if isinstance(error, SessionUnknown):
+                self._is_revoked = revoked_text(self.id) in str(error)
+                self._deadline.on_lost()
+                self._ended.set()
+            elif isinstance(error, Refused) and not isinstance(error, NotLeader | Lagging):
+                self.refusal = str(error)
+            self._servers.on_failed(server)
+            self._guard.notify_all()
 
 
 class Lock(Closable):

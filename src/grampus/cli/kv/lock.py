@@ -22,6 +22,9 @@ from grampus.sdk.sessions import Lock
 
 #: The command gets SIGTERM and SIGKILL when these shares of the session's time to live are left.
 TERM_LEFT, KILL_LEFT = 0.4, 0.2
+#: More than other sessions send, because one interval and the replacement of a frozen leader have
+#: to fit into the time before SIGTERM.
+KEEP_ALIVES_PER_TTL = 20
 
 
 def run(lock: Lock, ttl: float, command: Sequence[str]) -> int:
@@ -29,6 +32,7 @@ def run(lock: Lock, ttl: float, command: Sequence[str]) -> int:
     it. `ttl` is the time to live of the session, in seconds.
 
     Raises LockLost if the lock was lost before the command ended."""
+    lock.session._keep_alive_every(ttl / KEEP_ALIVES_PER_TTL)
     variables = {"GRAMPUS_LOCK": lock.name, "GRAMPUS_FENCING_TOKEN": str(lock.token)}
     stopping: list[psutil.Process] = []
 

@@ -1,0 +1,78 @@
+"""Which servers get the keep-alives of a session over HTTP, and when."""
+
+import threading
+from unittest.mock import Mock
+
+import pytest
+
+from grampus.cli.kv import lock
+from grampus.domain.cluster.pace import MAX_BUSY_S
+from grampus.errors import NotLeader
+from grampus.sdk import sessions
+from grampus.sdk.sessions import Lock, Servers, Session
+from tests.waiting import PATIENCE
+
+
+def due(servers):
+    return [servers.due_at(server) for server in range(3)]
+
+
+def test_the_others_are_only_asked_if_a_server_is_late_or_fails():
+    servers = Servers(3, ttl=20_000, sent=100)
+    assert due(servers) == [4_100, 5_100, 5_100]
+    servers.on_sent(0, 4_100)
+    servers.on_failed(0)
+    assert due(servers) == [5_300, 4_100, 4_100]
+
+
+@pytest.mark.parametrize("sent", [1_000, 1_500])
+@pytest.mark.parametrize("late_answer", ["on_confirmed", "on_failed"])
+def test_the_first_server_to_confirm_is_kept(late_answer, sent):
+    servers = Servers(3, ttl=5_000, sent=0)
+    servers.on_sent(0, sent)
+    servers.on_sent(2, 1_500)
+    servers.on_confirmed(2)
+    getattr(servers, late_answer)(0)
+    assert due(servers) == [3_000, 3_000, 2_500]
+
+
+@pytest.fixture
+def session_at(monkeypatch):
+    """Opens a session at servers that answer by these functions. Only the test moves its clock."""
+
+    def open_(*answers, ttl):
+        clock = Mock(now=0, ticks=lambda: clock.now)
+        monkeypatch.setattr(sessions, "SystemClock", lambda: clock)
+        monkeypatch.setattr(sessions, "open_session", lambda *_: 1)
+        each = [Mock(request=lambda *_, answer=answer, **__: answer()) for answer in answers]
+        return Session(Mock(for_each_address=lambda timeout: each), "s", ttl)
+
+    return open_
+
+
+@pytest.mark.parametrize("hanging", [1, 2, 4])
+def test_servers_that_hang_delay_no_other(session_at, hanging):
+    asked = threading.Event()
+    with session_at(*[asked.wait] * hanging, asked.set, ttl=0.1) as session:
+        session._clock.now = 50
+        was_asked = asked.wait(PATIENCE)
+        asked.set()
+    assert was_asked
+
+
+def test_a_shorter_interval_and_a_failure_take_effect_at_once(session_at):
+    asked = threading.Event()
+    with session_at(Mock(side_effect=NotLeader("no")), asked.set, ttl=3_000) as session:
+        session._clock.now = 300_000
+        session._keep_alive_every(300)
+        assert asked.wait(PATIENCE)
+    assert session.refusal == ""
+    assert session._servers.due_at(1) == 600_000
+
+
+@pytest.mark.parametrize("ttl", [8, 10])
+def test_the_command_of_a_lock_has_time_for_the_replacement_of_a_frozen_leader(session_at, ttl):
+    with session_at(Mock(), ttl=ttl) as session:
+        assert lock.run(Lock(session, "job", 1), ttl, ["true"]) == 0
+    election_s = 1
+    assert session._servers.due_at(0) / 1000 + MAX_BUSY_S + election_s < (1 - lock.TERM_LEFT) * ttl
