@@ -111,6 +111,23 @@ async def test_why_a_task_cannot_be_entered(name, states, fields, text):
         await visits._find_attempt(with_task(*states, **fields), "r", name)
 
 
+@pytest.mark.parametrize(
+    ("then", "refusal"), [("RUNNING", None), ("FAILED", "FAILED"), ("STARTING", "STARTING")]
+)
+@looped
+async def test_a_visitor_waits_a_while_for_a_starting_attempt(monkeypatch, then, refusal):
+    backend = with_task("STARTING")
+    (attempt,) = (await backend.reads.query(visits.RunQueries.task, "r", "t")).attempts
+    attempt.ended = None
+
+    async def sleep(seconds):
+        attempt.state = AttemptState[then]
+
+    monkeypatch.setattr(visits, "asyncio", SimpleNamespace(sleep=sleep))
+    with pytest.raises(Refused, match=refusal) if refusal else nullcontext():
+        assert await visits._find_attempt(backend, "r", "t") is attempt
+
+
 async def open_port(ports, session=1, n=1, port=80, owner="ada"):
     return await ports.open(SimpleNamespace(worker="w", session=session, n=n), port, owner, "ml_*")
 

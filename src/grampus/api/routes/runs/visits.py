@@ -39,13 +39,15 @@ from grampus.errors import Forbidden, NotFound, Refused, UsageError
 from grampus.ledger.access.scopes import read_scope
 from grampus.ledger.apply_versions import VISIT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.views import AttemptView
+from grampus.ledger.runs.views import AttemptView, TaskView
 from grampus.ledger.services.queries.interpreters import read_interpreter
 from grampus.protocol import CommandState, StartCommand, UseCommand
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 _PROBLEMS = responses("not-found", "ambiguous-id", "conflict")
 _GATEWAY_CHECKS = 50
+#: A visitor waits three seconds for an attempt to start, which is less than a client's timeout.
+_START_CHECKS, _START_CHECK_INTERVAL_S = 30, 0.1
 
 
 async def _admit(backend: Backend, rights: Rights, run: str) -> str:
@@ -79,14 +81,24 @@ async def _find_run_or_kernel(backend: TheBackend, rights: TheRights, id: RunId)
     return id
 
 
-async def _find_attempt(backend: Backend, run: str, name: str) -> AttemptView:
+async def _find_task(backend: Backend, run: str, name: str) -> TaskView:
     task = await backend.reads.query(RunQueries.task, run, name)
     if task is None and name.endswith(".0"):
         gang = await backend.reads.query(RunQueries.task, run, name.removesuffix(".0"))
         task = gang if gang and gang.members else None
     if task is None:
         raise NotFound(f"run {run} has no task {name}")
-    attempt = task.attempts[-1] if task.attempts else None
+    return task
+
+
+async def _find_attempt(backend: Backend, run: str, name: str) -> AttemptView:
+    # A task shows as RUNNING, and may have output, before the start of its process is committed.
+    for _ in range(_START_CHECKS):
+        task = await _find_task(backend, run, name)
+        attempt = task.attempts[-1] if task.attempts else None
+        if attempt is None or attempt.state is not AttemptState.STARTING:
+            break
+        await asyncio.sleep(_START_CHECK_INTERVAL_S)
     if attempt and attempt.state is AttemptState.RUNNING:
         return attempt
     if task.state in FINAL_TASK:
