@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import socket
 import subprocess
 import tomllib
 
@@ -115,3 +116,17 @@ def test_a_group_can_bring_its_own_shared_memory(worker):
     assert shared_memory(worker("{}")) == ["shared-memory"]
     own = "workers: {default: {volumeMounts: [{name: own, mountPath: /dev/shm/}]}}"
     assert shared_memory(worker(own)) == ["own"]
+
+
+@pytest.mark.parametrize("log", ["file", "socket", "missing/file"])
+def test_the_hook_waits_whether_or_not_it_can_open_the_log(tmp_path, monkeypatch, log):
+    (server,) = render()["StatefulSet", "grampus"]["spec"]["template"]["spec"]["containers"]
+    *shell, script = server["lifecycle"]["preStop"]["exec"]["command"]
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "file").write_text("started\n")
+    with socket.socket(socket.AF_UNIX) as journal:
+        journal.bind("socket")
+    stand_in = 'grampus() { echo "$2" >&2; exit 7; }\n'
+    assert subprocess.call([*shell, stand_in + script.replace("/proc/1/fd/2", log)]) == 7
+    if log == "file":
+        assert (tmp_path / "file").read_text() == "started\nwait-to-stop\n"

@@ -82,8 +82,9 @@ spec:
                 command:
                   - sh
                   - -c
+                  # Without `command`, the shell would exit if it can't open the pod's log.
                   - |
-                    if [ -w /proc/1/fd/2 ]; then exec >> /proc/1/fd/2 2>&1; fi
+                    command exec >> /proc/1/fd/2 2>&1
                     grampus cluster wait-to-stop "$POD" --timeout {{ $wait }}s
           {{- end }}
           {{- end }}
