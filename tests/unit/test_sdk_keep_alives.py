@@ -1,13 +1,16 @@
 """Which servers get the keep-alives of a session over HTTP, and when."""
 
+import sys
 import threading
+from contextlib import suppress
 from unittest.mock import Mock
 
 import pytest
 
 from grampus.cli.kv import lock
 from grampus.domain.cluster.pace import MAX_BUSY_S
-from grampus.errors import NotLeader
+from grampus.domain.cluster.session_deadline import revoked_text
+from grampus.errors import NotLeader, SessionUnknown
 from grampus.sdk import sessions
 from grampus.sdk.sessions import Lock, Servers, Session
 from tests.waiting import PATIENCE
@@ -76,3 +79,36 @@ def test_the_command_of_a_lock_has_time_for_the_replacement_of_a_frozen_leader(s
         assert lock.run(Lock(session, "job", 1), ttl, ["true"]) == 0
     election_s = 1
     assert session._servers.due_at(0) / 1000 + MAX_BUSY_S + election_s < (1 - lock.TERM_LEFT) * ttl
+
+
+def test_ctrl_c_during_a_check_does_not_block_the_other_threads(session_at):
+    def interrupt(frame, event, _):
+        """Python may handle a signal whenever it enters a function."""
+        if event == "call" and frame.f_code.co_name == "__exit__":
+            raise KeyboardInterrupt
+
+    session = session_at(Mock(), ttl=10)
+    with suppress(KeyboardInterrupt):
+        sys.setprofile(interrupt)
+        try:
+            session.check()
+        finally:
+            sys.setprofile(None)
+    closer = threading.Thread(target=session.close, daemon=True)
+    closer.start()
+    closer.join(PATIENCE)
+    assert not closer.is_alive()
+
+
+@pytest.mark.parametrize(
+    ("answers", "seconds"), [("broken broken", 9.99), ("broken gone", 0), ("gone broken", 0)]
+)
+def test_there_is_no_time_to_stop_once_any_server_says_that_the_lock_is_gone(
+    session_at, answers, seconds
+):
+    texts = {"broken": revoked_text(1), "gone": "session 1 is over"}
+    with session_at(Mock(), Mock(), ttl=10) as session:
+        for server, answer in enumerate(answers.split()):
+            session._on_keep_alive_failed(server, SessionUnknown(texts[answer]))
+        assert session.lost
+        assert session._time_to_stop() == seconds

@@ -101,7 +101,9 @@ class Session(Closable):
         self._deadline = SessionDeadline(self._ttl, sent)
         #: Why a server has refused the keep-alives, such as an expired token, or "".
         self.refusal = ""
-        self._guard = threading.Condition()
+        self._guard = threading.RLock()
+        #: Don't use it in `with`: that runs Python code, where Ctrl-C can leave `_guard` locked.
+        self._changed = threading.Condition(self._guard)
         self._closing = threading.Event()
         each = transport.for_each_address(min(KEEP_ALIVE_TIMEOUT_S, ttl / TTL_DIVISOR))
         self._servers = Servers(len(each), self._ttl, sent)
@@ -251,7 +253,7 @@ class Session(Closable):
                 return
             self._was_closed_alive = self._deadline.is_alive(self._clock.ticks())
             self._closing.set()
-            self._guard.notify_all()
+            self._changed.notify_all()
         self._ended.set()
         for thread in self._threads:
             thread.join()
@@ -261,7 +263,7 @@ class Session(Closable):
     def _keep_alive_every(self, seconds: float) -> None:
         with self._guard:
             self._servers.interval = round(1000 * seconds)
-            self._guard.notify_all()
+            self._changed.notify_all()
 
     def _keep_alive(self, server: int, transport: Transport) -> None:
         """Sends one server's keep-alives until the session is closed or over. Each server has its
@@ -273,7 +275,7 @@ class Session(Closable):
                     if self._closing.is_set() or not self._deadline.is_alive(now):
                         return
                     if now < due:
-                        self._guard.wait((due - now) / 1000)
+                        self._changed.wait((due - now) / 1000)
                         continue
                     self._servers.on_sent(server, now)
                 self._send_keep_alive(server, transport, now)
@@ -292,13 +294,15 @@ class Session(Closable):
     def _on_keep_alive_failed(self, server: int, error: GrampusError) -> None:
         with self._guard:
             if isinstance(error, SessionUnknown):
-                self._is_revoked = revoked_text(self.id) in str(error)
+                # Another server may have answered already that the locks are gone.
+                is_gone = self._ended.is_set() and not self._is_revoked
+                self._is_revoked = not is_gone and revoked_text(self.id) in str(error)
                 self._deadline.on_lost()
                 self._ended.set()
             elif isinstance(error, Refused) and not isinstance(error, NotLeader | Lagging):
                 self.refusal = str(error)
             self._servers.on_failed(server)
-            self._guard.notify_all()
+            self._changed.notify_all()
 
 
 class Lock(Closable):
