@@ -10,10 +10,10 @@ import pytest
 from grampus.cli.kv import lock
 from grampus.domain.cluster.pace import MAX_BUSY_S
 from grampus.domain.cluster.session_deadline import revoked_text
-from grampus.errors import NotLeader, SessionUnknown
+from grampus.errors import Forbidden, NotLeader, SessionUnknown
 from grampus.sdk import sessions
 from grampus.sdk.sessions import Lock, Servers, Session
-from tests.waiting import PATIENCE
+from tests.waiting import PATIENCE, until
 
 
 def due(servers):
@@ -112,3 +112,26 @@ def test_there_is_no_time_to_stop_once_any_server_says_that_the_lock_is_gone(
             session._on_keep_alive_failed(server, SessionUnknown(texts[answer]))
         assert session.lost
         assert session._time_to_stop() == seconds
+
+
+def test_a_confirmation_counts_from_its_request_and_clears_a_refusal(session_at):
+    server = Mock(request=Mock(side_effect=[Forbidden("expired"), NotLeader("no"), None]))
+    with session_at(Mock(), ttl=10) as session:
+        session._clock.now = 1_500
+        for refusal, left in [("expired", 8.49), ("expired", 8.49), ("", 9.49)]:
+            session._send_keep_alive(0, server, sent=1_000)
+            assert (session.refusal, session.left) == (refusal, left)
+    assert server.request.call_args.kwargs == {"retry_overloaded": False}
+
+
+def test_the_threads_sleep_until_a_failure_and_end_with_the_session(session_at):
+    first, asked = Mock(side_effect=NotLeader("no")), threading.Event()
+    with session_at(first, asked.set, ttl=3_000) as session:
+        assert all(thread.daemon for thread in session._threads)
+        until(lambda: first.called or len(session._changed._waiters) == 2)
+        first.assert_not_called()
+        session._clock.now = 600_000
+        session._on_keep_alive_failed(0, NotLeader("no"))
+        assert asked.wait(PATIENCE)
+        session._threads = [Mock(wraps=thread) for thread in session._threads]
+    assert all(thread.join.called and not thread.is_alive() for thread in session._threads)

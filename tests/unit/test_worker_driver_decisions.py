@@ -2,7 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
@@ -107,3 +107,17 @@ def test_cuda_is_tried_rarely_while_it_works_and_always_on_request(tmp_path, cud
     gpus._prober = Mock(try_cuda=try_cuda)
     asyncio.run(story())
     assert found == tried
+
+
+def test_old_folders_wait_for_adopted_tasks_but_not_for_endpoints():
+    area, areas, kept = Mock(), MagicMock(), []
+    areas.__iter__.return_value = [area]
+    area.preparation.remove_old_folders = lambda in_use: kept.append(list(in_use))
+    staged = StagedAttempts(areas, False, Mock(), Mock(), Mock(), Mock())
+    staged.adopt(Mock(n=1, endpoint=None))
+    staged.adopt(Mock(n=2, endpoint=Mock(folder="start/2")))
+    staged.remove_old_folders()
+    assert kept == []
+    staged.drop(1)
+    staged.drop(2)
+    assert kept == [["start/2"], []]
