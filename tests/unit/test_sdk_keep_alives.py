@@ -135,3 +135,11 @@ def test_the_threads_sleep_until_a_failure_and_end_with_the_session(session_at):
         assert asked.wait(PATIENCE)
         session._threads = [Mock(wraps=thread) for thread in session._threads]
     assert all(thread.join.called and not thread.is_alive() for thread in session._threads)
+
+
+def test_a_signal_handler_can_close_a_session_in_the_middle_of_a_check(session_at, monkeypatch):
+    monkeypatch.setattr(sessions, "KEEP_ALIVE_TIMEOUT_S", 0.01)
+    session = session_at(Mock(), ttl=10)
+    with session._guard:
+        session.close()
+    assert session._transport.with_timeout().request.call_args.args[0] == "DELETE"

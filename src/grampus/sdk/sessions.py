@@ -256,7 +256,8 @@ class Session(Closable):
             self._changed.notify_all()
         self._ended.set()
         for thread in self._threads:
-            thread.join()
+            # A signal handler may have interrupted code that holds the guard, which they need.
+            thread.join(KEEP_ALIVE_TIMEOUT_S)
         if self._was_closed_alive or self._is_revoked:
             end_session(self._transport, self.id)
 
