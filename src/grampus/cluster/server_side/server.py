@@ -293,8 +293,8 @@ class ClusterServer:
                 await self._replica.read_barrier()
         except TimeoutError:
             raise NoQuorum(
-                f"no majority of servers responded for {BARRIER_TIMEOUT_S:g} s: try again, or ask"
-                " for a stale read"
+                f"no majority of servers responded for {BARRIER_TIMEOUT_S:g} s, or this server is"
+                " still catching up: try again, or ask for a stale read"
             ) from None
 
     # writes
