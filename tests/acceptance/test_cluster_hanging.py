@@ -18,7 +18,7 @@ from grampus.sdk.answers import ClusterMember
 from tests.acceptance import hanging_disk
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import Node, until
-from tests.acceptance.writers import Writers
+from tests.acceptance.writers import PLACE, Writers
 from tests.waiting import assert_at_once
 
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
@@ -229,7 +229,8 @@ def test_large_results_are_kept_while_the_disk_of_a_follower_hangs(tmp_path: Pat
 
 def _lacks(ward: Ward, name: str, written: Writers) -> bool:
     with ward.client(servers=name) as client:
-        return bool(written.lost(client))
+        # A server that is still catching up refuses any other read after two seconds.
+        return bool(set(written.keys) - {key.key for key in client.kv.range(PLACE, stale=True)})
 
 
 def _memory(node: Node) -> int:
