@@ -119,3 +119,11 @@ CHECKSUM_VERSION = 12  # Pages may have checksums, which earlier releases would 
 DATASET_FLOW_VERSION = 12  # A task gets the version that the writers before it have left.
 DATE_VERSION = 12  # Periods, accepted dates, renames and prunes. Workflows fail by date.
 FINDINGS_VERSION = 12  # A preflight's findings and holdout scores are recorded.
+
+RELOAD_VERSION = 13  # A reader gets the reloads of its date, and its run has one snapshot.
+REPLACED_DRAFT_VERSION = 13  # Drafts that a rerun replaces stay until they expire.
+FILE_DATE_VERSION = 13  # A deployed file is dated by the deployment that last changed it.
+COVERAGE_VERSION = 13  # Windows meet across a change of schedule, and runs know their coverage.
+WHOLE_PERIOD_VERSION = 13  # A period that passes over a failed run warns.
+FAILED_ELEMENT_VERSION = 13  # A map that tolerates failed elements warns.
+LIVE_WARNING_VERSION = 13  # A model that goes live with a warning raises an alert.

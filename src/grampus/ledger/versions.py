@@ -229,6 +229,11 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.datasets", "schema_12_earlier.sql"),
         ("grampus.ledger.holdouts", "schema_12.sql"),
     ),
+    13: (
+        ("grampus.ledger.datasets", "schema_13.sql"),
+        ("grampus.ledger.windows", "schema_13.sql"),
+        ("grampus.ledger.deployments", "schema_13.sql"),
+    ),
 }
 
 

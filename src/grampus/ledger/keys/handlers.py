@@ -145,4 +145,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     10: _VERSION_9,
     11: _VERSION_11,
     12: _VERSION_11,
+    13: _VERSION_11,
 }

@@ -150,4 +150,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     10: _VERSION_8,
     11: _VERSION_8,
     12: _VERSION_8,
+    13: _VERSION_8,
 }

@@ -1,0 +1,1 @@
+-- Corrections and replaced drafts, version 13.

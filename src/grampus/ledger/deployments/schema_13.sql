@@ -1,0 +1,1 @@
+-- The dates of deployed files, version 13.

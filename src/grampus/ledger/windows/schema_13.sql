@@ -1,0 +1,1 @@
+-- Windows and their coverage, version 13.
