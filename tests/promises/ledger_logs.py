@@ -29,6 +29,7 @@ TESTS = Path(__file__).parents[1]
 SOURCES = [
     *sorted(TESTS.glob("unit/test_ledger_*.py")),
     TESTS / "unit/test_cluster_rules.py",
+    *(TESTS / f"unit/test_dataset_{name}.py" for name in ("atomic", "flow", "undo")),
     TESTS / "unit/test_records_keeper.py",
     TESTS / "properties/test_flow_commands.py",
     TESTS / "properties/test_maps.py",

@@ -1,9 +1,13 @@
 """The newest release, and the programs in `programs.tar.xz`."""
 
+import sysconfig
 import tarfile
+import venv
 from pathlib import Path
 
 NEWEST = "dd4689c"
+#: The releases whose behavior is compared with today's, and their programs.
+COMPARED = {"0.4.0": "dd4689c", "0.5.0": "1ab573c"}
 
 
 def unpack_program(release, folder):
@@ -12,3 +16,11 @@ def unpack_program(release, folder):
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(folder, (each for each in archive if each.name.startswith(release)))
     return folder / release
+
+
+def install(release: Path, folder: Path) -> str:
+    """Returns a Python whose tasks also use the release. They don't inherit PYTHONPATH."""
+    venv.create(folder, symlinks=True)
+    (packages,) = folder.glob("lib/*/site-packages")
+    (packages / "release.pth").write_text(f"{release}\n{sysconfig.get_path('purelib')}\n")
+    return str(folder / "bin/python")

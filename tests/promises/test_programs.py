@@ -10,9 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-import sysconfig
 import tarfile
-import venv
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -27,6 +25,7 @@ from tests.acceptance.cluster import Site
 from tests.acceptance.node import COMMAND, Ground, until
 from tests.acceptance.test_upgrade import Upgraded, Writers
 from tests.promises.make_folders import PYTHON, YAML
+from tests.promises.releases import install
 
 pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
@@ -170,14 +169,6 @@ def test_a_python_program_of_a_release_works_with_a_server_of_today(
         "SUCCEEDED 5 counting hello", "True", "b'blue' ['/app/colour']", "True True",
         "{b'/backup/where'}", "unlocked",
     ], done.stderr  # fmt: skip
-
-
-def install(release: Path, folder: Path) -> str:
-    """Returns a Python whose tasks also use the release. They don't inherit PYTHONPATH."""
-    venv.create(folder, symlinks=True)
-    (packages,) = folder.glob("lib/*/site-packages")
-    (packages / "release.pth").write_text(f"{release}\n{sysconfig.get_path('purelib')}\n")
-    return str(folder / "bin/python")
 
 
 #: Today, its definition has a warning about the tuple.
