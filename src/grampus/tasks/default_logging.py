@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import sys
 from _thread import allocate_lock
-from collections.abc import Callable, Sequence
-from importlib.machinery import ModuleSpec, PathFinder
+from collections.abc import Callable
 from types import ModuleType
 from typing import Any
+
+from grampus.tasks.after_import import AfterImport
 
 FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 
@@ -35,7 +36,7 @@ class _DefaultLogging:
         if "logging" in sys.modules:
             _configure()
         else:
-            sys.meta_path.insert(0, _AfterImport())
+            sys.meta_path.insert(0, AfterImport("logging", _configure_imported))
 
     def __enter__(self) -> None:
         """Sets the default in a process of the user, unless that has configured `logging`."""
@@ -57,25 +58,9 @@ class _DefaultLogging:
 DEFAULT_LOGGING = _DefaultLogging()
 
 
-class _AfterImport:
-    """A finder of modules that calls `_configure` when `logging` has been imported."""
-
-    def find_spec(
-        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
-    ) -> ModuleSpec | None:
-        spec = PathFinder.find_spec(name, path) if name == "logging" else None
-        if spec is None or spec.loader is None:
-            return None
-        loader: Any = spec.loader
-
-        def exec_module(module: ModuleType) -> None:
-            del loader.exec_module
-            loader.exec_module(module)
-            if hasattr(module, "lastResort"):  # A file of the bundle may have this name.
-                _configure()
-
-        loader.exec_module = exec_module
-        return spec
+def _configure_imported(module: ModuleType) -> None:
+    if hasattr(module, "lastResort"):  # A file of the bundle may have this name.
+        _configure()
 
 
 def _configure() -> Callable[[], None]:

@@ -18,6 +18,8 @@ from multiprocessing import AuthenticationError
 from multiprocessing.connection import Connection, Listener
 from typing import Any
 
+from grampus.tasks.models.isolation.draws import Borrower, Loan
+from grampus.tasks.models.isolation.generators import States
 from grampus.tasks.models.isolation.messages import (
     EXIT_S,
     STOP,
@@ -101,6 +103,7 @@ class _ProjectFinder:
 class _Calls:
     def __init__(self, finder: _ProjectFinder) -> None:
         self._finder = finder
+        self._borrower = Borrower()
         self._surroundings = Surroundings.here()
         self._notices: deque[Notice] = deque(maxlen=_MAX_NOTICES)
         warnings.showwarning = self._keep_warning  # type: ignore[assignment]
@@ -111,18 +114,21 @@ class _Calls:
                 connection.send_bytes(self._run(request))
 
     def _run(self, request: bytes) -> bytes:
+        changed: States = {}
         try:
             self._finder.reading.add(threading.get_ident())
             try:
-                surroundings, function, arguments = pickle.loads(request)
+                surroundings, states, function, arguments = pickle.loads(request)
             finally:
                 self._finder.reading.discard(threading.get_ident())
             if surroundings is not None:
                 surroundings.apply(self._surroundings)
                 self._surroundings = surroundings
-            return write_result(function(*arguments), self._take_notices())
+            with self._borrower.borrow(Loan(states, changed)):
+                result = function(*arguments)
+            return write_result(result, self._take_notices(), changed)
         except BaseException as error:
-            return write_error(error, self._take_notices())
+            return write_error(error, self._take_notices(), changed)
 
     def _keep_warning(
         self, text: object, kind: type[Warning], file: str, line: int, *_: Any

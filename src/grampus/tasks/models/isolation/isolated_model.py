@@ -27,7 +27,7 @@ def open_isolated(folder: Path) -> Model:
     if not has_own_code(folder):
         return open_model(folder)
     host = _Host(folder.absolute())
-    return IsolatedModel(host, host.start())
+    return IsolatedModel(host, host.start(is_first=True))
 
 
 class IsolatedModel(Model):
@@ -84,11 +84,13 @@ class _Host:
         #: By process ID, because a fork can inherit a lock that is held.
         self._locks: dict[int, threading.Lock] = {}
 
-    def start(self) -> dict[str, Any]:
+    def start(self, *, is_first: bool) -> dict[str, Any]:
         """Returns the model's attributes."""
         process = ModelProcess()
+        # The caller has loaded the model once, so what loading seeds or draws counts once.
+        call = process.call if is_first else process.call_unseeded
         try:
-            facts = process.call(hosted.open_version, self._source)
+            facts = call(hosted.open_version, self._source)
         except BaseException:
             process.kill()
             process.close()
@@ -101,7 +103,7 @@ class _Host:
             if self._process is None or self._process.is_inherited or self._process.has_ended:
                 if self.has_learned:
                     self._source, self.has_learned = self.pack(), False
-                self.start()
+                self.start(is_first=False)
             process = self._process
         assert process is not None
         try:
@@ -118,7 +120,7 @@ class _Host:
             raise TaskFailure(
                 "the model's process has ended, and what it had learned is lost: load it again"
             )
-        return self._process.call(hosted.pack_learned)
+        return self._process.call_unseeded(hosted.pack_learned)
 
 
 def _restore(files: Packed, facts: Mapping[str, Any]) -> IsolatedModel:

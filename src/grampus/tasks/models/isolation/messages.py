@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 import cloudpickle
 
 from grampus.tasks.failure import TaskFailure, one_line
+from grampus.tasks.models.isolation.generators import States
 from grampus.tasks.secret_values import SecretValues, held, hold
 from grampus.tasks.user_traceback import user_traceback
 
@@ -77,6 +78,8 @@ class Reply(NamedTuple):
     value: Any
     error: BaseException | None
     notices: Sequence[Notice]
+    #: The random generators that the call has changed.
+    states: States
 
 
 class ModelTraceback(Exception):
@@ -89,21 +92,24 @@ def mark_as_own(folder: Path) -> None:
 
 
 def write_call(
-    surroundings: Surroundings | None, function: Callable[..., Any], arguments: Sequence[Any]
+    surroundings: Surroundings | None,
+    states: States | None,
+    function: Callable[..., Any],
+    arguments: Sequence[Any],
 ) -> bytes:
     try:
-        return bytes(cloudpickle.dumps((surroundings, function, arguments)))
+        return bytes(cloudpickle.dumps((surroundings, states, function, arguments)))
     except (pickle.PicklingError, TypeError) as error:
         raise TaskFailure(
             f"the inputs can't be sent to the model's process ({error}): pass arrays or plain data"
         ) from error
 
 
-def write_result(value: Any, notices: Sequence[Notice]) -> bytes:
-    return _dump((Reply(value, None, notices), ""))
+def write_result(value: Any, notices: Sequence[Notice], states: States) -> bytes:
+    return _dump((Reply(value, None, notices, states), ""))
 
 
-def write_error(error: BaseException, notices: Sequence[Notice]) -> bytes:
+def write_error(error: BaseException, notices: Sequence[Notice], states: States) -> bytes:
     """Keeps the class and text even of an exception that pickle can't restore."""
     sent: Any = error
     # The caller's class of the same name may take other arguments.
@@ -113,9 +119,9 @@ def write_error(error: BaseException, notices: Sequence[Notice]) -> bytes:
         sent = _Call(_rebuild_error, (type(error), arguments, fields))
     trace = "" if isinstance(error, TaskFailure) else user_traceback(error)
     try:
-        return _dump((Reply(None, sent, notices), trace))
+        return _dump((Reply(None, sent, notices, states), trace))
     except Exception:
-        return _dump((Reply(None, TaskFailure(one_line(error)), ()), trace))
+        return _dump((Reply(None, TaskFailure(one_line(error)), (), states), trace))
 
 
 def read_reply(data: bytes) -> Reply:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, TextIO, TypeVar, cast
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.isolation.draws import LENDER, Loan
 from grampus.tasks.models.isolation.messages import (
     EXIT_S,
     STOP,
@@ -80,15 +81,24 @@ class ModelProcess:
     def call(self, function: Callable[..., T], *arguments: Any) -> T:
         """Returns the result, or raises the exception. Like a plain call, it takes as long as the
         function does. Raises TaskFailure if the process ends."""
+        with LENDER.lend() as loan:
+            return self._call(loan, function, arguments)
+
+    def call_unseeded(self, function: Callable[..., T], *arguments: Any) -> T:
+        """Like `call`, but it leaves the caller's random generators alone."""
+        return self._call(Loan(None, {}), function, arguments)
+
+    def _call(self, loan: Loan, function: Callable[..., T], arguments: tuple[Any, ...]) -> T:
         now = Surroundings.here()
         has_changed = now != self._sent and not self.is_inherited
-        request = write_call(now if has_changed else None, function, arguments)
+        request = write_call(now if has_changed else None, loan.given, function, arguments)
         try:
             reply = self._ask_as_fork(request) if self.is_inherited else self._ask(request)
         except (EOFError, ConnectionError):
             raise self._describe_end() from None
         self._sent = now
-        value, error, notices = read_reply(reply)
+        value, error, notices, states = read_reply(reply)
+        loan.changed.update(states)
         for notice in notices:
             warnings.warn_explicit(*notice)
         if error is not None:
