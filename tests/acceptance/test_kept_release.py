@@ -26,6 +26,7 @@ def probe(name):
     is_fork = "forkserver_main" in str(sys.orig_argv)
     if name == "forked" and not is_fork:
         return
+    assert name in ("own_path", "kernel") or "PYTHONPATH" not in os.environ
     folder = os.environ["TMPDIR"]
     open(f"{folder}/{name}.waits", "w").close()
     while not os.path.exists(f"{folder}/go"):
@@ -80,7 +81,7 @@ class Installed:
             "cold": call | {"env": {"TZ": "{{ 'utc' | upper }}"}},
             "forked": call,
             "shell": {"shell": f'python -c "{code}"'},
-            "own_path": {"shell": f'PYTHONPATH=. python -c "{code}"'},
+            "own_path": {"shell": f'PYTHONPATH=${{PYTHONPATH:-.}} python -Pc "{code}"'},
         }[name]
 
     def start_waiting(self, client, name):
@@ -127,10 +128,13 @@ def test_tasks_survive_the_deletion_of_the_package(installed):
         names = ("forked", "cold", "requires", "kernel", "shell")
         runs = {name: installed.start_waiting(client, name) for name in names}
         shutil.rmtree(installed.package)
-        installed.finish(client, runs)
-        assert installed.release_of_new_task(client) == "first"
         # The server's own children use the copy too.
         assert httpx.get(f"{node.url}/api/v1/openapi.json", timeout=60, trust_env=False).is_success
+        # A Python that a task starts needs only this file of whichever release comes next.
+        installed.package.mkdir()
+        shutil.copy(grampus.__file__, installed.package)
+        installed.finish(client, runs)
+        assert installed.release_of_new_task(client) == "first"
 
 
 def test_an_old_copy_lasts_as_long_as_its_warden(installed):

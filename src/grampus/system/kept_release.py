@@ -42,14 +42,9 @@ def kept(path: str) -> str:
     return path
 
 
-def variables(*, may_set_path: bool) -> dict[str, str]:
-    """Returns the variables that make a program use the copy. Without PYTHONPATH, it has to find
-    some installed release first, which then hands over."""
-    if not _folder:
-        return {}
-    if not may_set_path:
-        return {VARIABLE: _folder}
-    return {VARIABLE: _folder, "PYTHONPATH": f"{import_root()}/grampus/tasks/startup/child"}
+def variables() -> dict[str, str]:
+    """Returns the variables that make an installed release hand over to the copy."""
+    return {VARIABLE: _folder} if _folder else {}
 
 
 def with_own_release(env: Mapping[str, str]) -> dict[str, str]:

@@ -1,4 +1,4 @@
-# Every Python that an attempt starts finds this file through PYTHONPATH. The worker's own Python
+# The programs that a node starts find this file through PYTHONPATH. The worker's own Python
 # then imports Grampus from the copy that contains this file, even if the installation is gone. Any
 # other Python is left as it was. It may be of any age, so the syntax here has to be old.
 import os

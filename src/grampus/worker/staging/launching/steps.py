@@ -196,10 +196,7 @@ class LaunchSteps:
         return paths if self.authority is None else paths | {self.authority}
 
     def _add_release(self, attempt: _Attempt, process: Process) -> Process:
-        used = attempt.staged.dependencies or NONE
-        has_own_python = used.environment or used.image or attempt.task.python
-        has_path = "PYTHONPATH" in process.env or "PYTHONPATH" in attempt.task.env
-        process.env.update(kept_release.variables(may_set_path=not (has_own_python or has_path)))
+        process.env.update(kept_release.variables())
         return process
 
     def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:
