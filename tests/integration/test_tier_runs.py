@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.tiers import manifest, rotation, selection
+from tests.tiers import manifest, rotation, scaling, selection
 from tests.tiers.manifest import Cost
 from tests.tiers.results import Result, fingerprint
 
@@ -232,3 +232,23 @@ def test_recording_counts_child_processes_and_forgets_deleted_files(checkout):
         "moody": "slow",
     }
     assert "Not recorded: tests/test_broken.py" in checkout.output
+
+
+def test_recording_runs_the_reference_files_and_scales_by_them(checkout):
+    reference = checkout.root / scaling.REFERENCES[0]
+    reference.parent.mkdir()
+    work = "sum(range(5_000_000))"
+    reference.write_text(f"{HEAD}def test_fixed(): assert {work} and 'MOOD' not in os.environ")
+    checkout.write("alike", f"def test_alike(): {work}")
+    before = COSTS | {scaling.REFERENCES[0]: Cost(9_000, 9_000, 1)}
+    checkout.manifest.write_text(manifest.render(before))
+    options = ("--tier", "all", "--only", "alike", "--record")
+
+    checkout.run(*options, exit_code=1, MOOD="bad")
+    assert "Nothing is recorded" in checkout.output
+    assert manifest.read(checkout.manifest) == before
+
+    assert sorted(checkout.run(*options)) == ["alike", "fixed"]
+    costs = manifest.read(checkout.manifest)
+    assert costs.pop("tests/test_alike.py").cpu > 90
+    assert costs == before

@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 import pytest
 
 from tests.requirements import REQUIREMENTS
-from tests.tiers import manifest, rotation, selection
+from tests.tiers import manifest, rotation, scaling, selection
 from tests.tiers.cpu_time import CpuTime
 from tests.tiers.results import Result, Results, fingerprint
 
@@ -70,6 +70,8 @@ def _plan(config):
             f"no test of this tier has {option.only!r} in its path or its name;"
             " tests/tiers/manifest.txt lists the files"
         )
+    if option.record and files:
+        files += [file for file in scaling.REFERENCES if file in costs]
     tree, passed = fingerprint(root), []
     if tree:
         # Passing with one choice of variants says nothing about another that you ask for.
@@ -161,7 +163,8 @@ class TierRun:
 
     def _is_wanted(self, item):
         tier = self._option.tier
-        if self._option.only not in item.nodeid:
+        is_reference = self._option.record and self._file_of(item) in scaling.REFERENCES
+        if self._option.only not in item.nodeid and not is_reference:
             return False
         if item.get_closest_marker("peers"):
             return tier in ("peers", "all") and not self._option.record
@@ -227,19 +230,21 @@ class TierRun:
     def _record(self):
         path, existing = _manifest_of(self._config), set(manifest.files_of_tests(self._root))
         costs = {file: cost for file, cost in manifest.read(path).items() if file in existing}
-        recorded = set()
+        measured = {}
         for result in self._this_run():
             # If cases were skipped, the cost is too low, but it is better than none.
             is_first = result.outcome == "incomplete" and result.file not in costs
             is_outside_ci = result.outcome == "incomplete" and result.cost.cases == 0
             if result.outcome == "passed" or is_outside_ci or is_first:
-                costs[result.file] = result.cost
-                recorded.add(result.file)
-        path.write_text(manifest.render(costs))
-        for file in sorted(set(self._plan["files"]) - recorded):
-            self._config.get_terminal_writer().line(
-                f"\nNot recorded: {file}. All its tests have to run and pass.", yellow=True
-            )
+                measured[result.file] = result.cost
+        path.write_text(manifest.render(costs | scaling.scaled(measured, costs)))
+        write = self._config.get_terminal_writer().line
+        if factor := scaling.factor_for(measured, costs):
+            write(f"\nBy the reference files, a second here counts as {factor:.2f} s.")
+        elif measured:
+            write("\nNothing is recorded: every reference file has failed or changed.", red=True)
+        for file in sorted(set(self._plan["files"]) - set(measured)):
+            write(f"\nNot recorded: {file}. All its tests have to run and pass.", yellow=True)
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self):

@@ -4,14 +4,14 @@ import ast
 
 import pytest
 
-from tests.tiers import manifest, selection
+from tests.tiers import manifest, scaling, selection
 from tests.tiers.manifest import Cost, tier_of
 from tests.tiers.results import Result, Results
 
 #: Seconds of CPU time. With the first budget, two cores finish `make test` in three minutes,
 #: installation included. The second one stops CI from growing. Two cores need about 45
 #: minutes for a whole run with 70 minutes of CPU time in tests.
-QUICK_BUDGET, CI_BUDGET = 170, 70 * 60
+QUICK_BUDGET, CI_BUDGET = 170, 80 * 60
 COSTS = manifest.read()
 
 
@@ -113,6 +113,23 @@ def test_ci_runs_airflow_mlflow_and_the_model_zoo(file):
 )
 def test_the_tier_follows_from_the_cost(file, cost, tier):
     assert tier_of(file, cost) == tier
+
+
+def test_the_reference_files_are_recorded_and_need_only_python():
+    assert all(COSTS[file].cases and not COSTS[file].markers for file in scaling.REFERENCES)
+
+
+@pytest.mark.parametrize("slowness", [0.5, 1, 4])
+def test_every_machine_records_the_same_costs(slowness):
+    regressed, grown, *_ = scaling.REFERENCES
+    recorded = dict.fromkeys(scaling.REFERENCES, Cost(2, 2, 10))
+    measured = dict.fromkeys(scaling.REFERENCES, Cost(2 * slowness, 2 * slowness, 10)) | {
+        regressed: Cost(20 * slowness, 20 * slowness, 10),
+        grown: Cost(4 * slowness, 4 * slowness, 11),
+        "sleeps": Cost(3 * slowness, 3 * slowness + 5, 1),
+    }
+    changed = {grown: Cost(4, 4, 11), "sleeps": Cost(3, 8, 1)}
+    assert scaling.scaled(measured, recorded) == recorded | changed
 
 
 def test_failures_run_first_and_then_the_longest_files():

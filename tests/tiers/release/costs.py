@@ -3,7 +3,7 @@
 import math
 import subprocess
 
-from tests.tiers import manifest, rotation
+from tests.tiers import manifest, rotation, scaling
 from tests.tiers.plugin import RECORDED_MARKERS
 from tests.tiers.release.suites import INAPPLICABLE
 
@@ -66,6 +66,7 @@ def refresh(root, jobs, records):
     """Writes down the costs of the jobs that have passed. A skipped case would make one too low."""
     costs, markers = manifest.read(root / MANIFEST), records.markers_by_file()
     durations = _parse_durations((root / DURATIONS).read_text())
+    measured = {}
     for job in jobs:
         record = records.get(job.name)
         if record is None or not record.has_passed(INAPPLICABLE):
@@ -75,12 +76,13 @@ def refresh(root, jobs, records):
         elif job.file in markers:
             cases = record.cases.values()
             durations[job.name] = sum(case.cpu for case in cases) * _SECONDS_PER_CPU_SECOND
-            costs[job.file] = manifest.Cost(
+            measured[job.file] = manifest.Cost(
                 cpu=sum(case.share * case.cpu for case in cases),
                 wall=sum(case.share * case.wall for case in cases),
                 cases=round(sum(case.share for case in cases)),
                 markers=tuple(sorted(markers[job.file] & RECORDED_MARKERS)),
             )
+    costs |= scaling.scaled(measured, costs)
     existing = {file: cost for file, cost in costs.items() if (root / file).exists()}
     (root / MANIFEST).write_text(manifest.render(existing))
     names = sorted(job.name for job in jobs if job.name in durations)
