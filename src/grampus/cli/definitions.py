@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from grampus.cli.output import note, stdout_to_stderr
 from grampus.errors import InvalidInput, Problem, UsageError
+from grampus.sdk.notices import labeled
 from grampus.system.project_root import is_project
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ def load_all(files: list[str], *, projects: bool = False, format_2: bool = False
         raise InvalidInput(problems)
     for each in loaded:
         for notice in each.notes:
-            note(f"note: {notice}")
+            note(labeled(notice))
     return loaded
 
 
@@ -68,7 +69,7 @@ def _load_project(folder: Path, format_2: bool) -> list[Loaded]:
         loaded = load_project(project)
         notices = [*project.notes, *project.skipped]
     for notice in notices:
-        note(f"note: {notice}")
+        note(labeled(notice))
     return loaded
 
 

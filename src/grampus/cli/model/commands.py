@@ -26,6 +26,7 @@ from grampus.cli.output import (
 )
 from grampus.domain.definition.canonical_forms import KEEP_ORDER
 from grampus.errors import ConditionFailed, NotFound, Refused, UsageError
+from grampus.sdk.notices import labeled
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ModelInfo, ModelService, ModelVersion
@@ -195,7 +196,7 @@ def add(
     if if_version is not None and alias is None:
         note("note: --if-version is about an alias, and has no effect without --alias")
     for text in added.notes:
-        note(f"note: {escape(text)}")
+        note(labeled(escape(text)))
     if output is Format.text and alias is None:
         note(f"  give it an alias:  grampus model alias {escape(name)} ALIAS {added.version}")
 

@@ -14,6 +14,7 @@ from grampus.cli.output import escape, note, print_json, stdout_to_stderr
 from grampus.cli.service.options import DEFAULT_TIMEOUT, Timeout
 from grampus.cli.times import parse_timeout
 from grampus.errors import Refused
+from grampus.sdk.notices import labeled
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import Deployment
@@ -124,7 +125,7 @@ def deploy(
                 on_joining=_ask if not yes and sys.stdin.isatty() and sys.stderr.isatty() else None,
             )
     for text in result.notes:
-        note(f"note: {escape(text)}")
+        note(labeled(escape(text)))
     if output is Format.json:
         print_json(result)
     else:

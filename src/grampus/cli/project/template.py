@@ -27,6 +27,7 @@ _PROJECT = """\
 # This folder is the root of a Grampus project. To publish it: grampus deploy
 project: %(name)s
 format: 2
+checks: 2
 
 # Grampus imports every Python file in these folders, and reads their YAML workflows.
 workflows: %(workflows)s

@@ -13,6 +13,7 @@ from grampus.cli.errors import INTERRUPTED, run_guarded
 from grampus.cli.options import Connect, Format, Output, find_run
 from grampus.cli.output import escape, note, print_data, print_json
 from grampus.errors import UsageError
+from grampus.sdk.notices import WarningNote, labeled
 
 #: Exit code for errors of Grampus, as in `docker run`. Lower ones belong to the job's command.
 OWN_ERROR = 125
@@ -215,8 +216,9 @@ def submit(
                 note(f"note: {name} is named after another folder, but {escape(sending)}")
         name = name or definition.job_name(client, root)
         loaded = definition.load_job(name, task, sent, description)
-        for remark in (*sent.remarks(command), *remarks, *(each.message for each in loaded.notes)):
-            note(f"note: {escape(remark)}")
+        remarks += [str(x) if isinstance(x, WarningNote) else x.message for x in loaded.notes]
+        for remark in (*sent.remarks(command), *remarks):
+            note(labeled(escape(remark)))
         if (
             gpu is None
             and not earlier

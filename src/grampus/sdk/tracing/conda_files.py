@@ -1,7 +1,7 @@
 """Translates the dependencies of a `conda.yaml` to requirements for pip and uv.
 
 Workers install from a Python package index, never from a conda channel. What has no equivalent
-there is refused, and what is left out or renamed gets a note.
+there is refused, and a note names what is translated, left out or renamed.
 """
 
 from __future__ import annotations
@@ -13,9 +13,11 @@ import yaml
 
 from grampus.system.yaml_limits import load_yaml
 
+#: Channels that mostly have programs. A file that uses one probably lists some, from any channel.
+_PROGRAM_CHANNELS = frozenset({"bioconda", "nvidia"})
 #: Channels whose Python packages have the same names on PyPI, except for those in `_RENAMED`.
-_PUBLIC_CHANNELS = frozenset(
-    "anaconda bioconda conda-forge defaults huggingface main nodefaults nvidia pkgs pytorch".split()
+_PUBLIC_CHANNELS = _PROGRAM_CHANNELS.union(
+    "anaconda conda-forge defaults huggingface main nodefaults pkgs pytorch".split()
 )
 _PUBLIC_HOST = re.compile(r"https?://(conda\.anaconda\.org|repo\.anaconda\.com)/")
 _RENAMED = {
@@ -53,9 +55,11 @@ _BRACKETS = re.compile(r"""\[\s*version\s*=\s*(["']?)([^"'\]]+)\1\s*\]""")
 _CLAUSE = re.compile(r"(==|!=|<=|>=|~=|<|>|=)?([0-9][\w.!+]*?)(\.?\*)?")
 
 
-def read_conda(text: str, note: Callable[[str], None]) -> tuple[list[str], list[str]]:
+def read_conda(
+    text: str, note: Callable[[str], None], warn: Callable[[str], None]
+) -> tuple[list[str], list[str]]:
     """Returns the lines for pip in a file of conda, and its problems. `note` gets what the user
-    should know about the translation."""
+    should know about the translation, and `warn` says that it may install the wrong packages."""
     try:
         document = load_yaml(text)
     except (yaml.YAMLError, RecursionError, ValueError) as error:
@@ -73,24 +77,37 @@ def read_conda(text: str, note: Callable[[str], None]) -> tuple[list[str], list[
             problems.append(f"dependency {number} is neither a package nor `pip:` with a list")
         elif problem := translation.add(each.strip()):
             problems.append(f"{each[:80]!r} {problem}")
-    channels = document.get("channels") if translation.lines else None
-    problems += [
-        f"the channel {_private_channel(channel)}"
-        for channel in (channels if isinstance(channels, list) else [channels])
-        if isinstance(channel, str) and _private_channel(channel)
-    ]
+    channels = _texts(document.get("channels")) if translation.lines else []
+    problems += [f"the channel {problem}" for problem in map(_private_channel, channels) if problem]
     if document.get("variables"):
         note("`variables` are not set: put them in `env` of the workflow")
-    if translation.lines or translation.changes:
-        changes = "".join(f"; {change}" for change in translation.changes)
-        note(f"packages are looked up by name on PyPI or your index, not in conda{changes}")
+    names, remarks = ", ".join(dict.fromkeys(translation.names)), translation.changes
+    used = map(_channel_name, [*channels, *translation.channels])
+    if with_programs := _PROGRAM_CHANNELS.intersection(used):
+        warn(
+            f"workers install from PyPI or your index, not from {min(with_programs)}, and these"
+            f" names may mean unrelated packages there: {names}. List Python packages under `pip:`."
+            " For programs, use `image`, or `micromamba run` in a shell task"
+        )
+    elif names:
+        remarks = [f"looked up by name on PyPI or your index, not in conda: {names}", *remarks]
+    if remarks:
+        note("; ".join(remarks))
     return [*translation.lines, *for_pip], problems
+
+
+def _texts(value: object) -> list[str]:
+    listed = value if isinstance(value, list) else [value]
+    return [each for each in listed if isinstance(each, str)]
 
 
 class _Translation:
     def __init__(self) -> None:
         self.lines: list[str] = []
         self.changes: list[str] = []
+        #: Conda's name of each line, and the channel before its `::`, or "".
+        self.names: list[str] = []
+        self.channels: list[str] = []
 
     def add(self, spec: str) -> str:
         """Translates one match specification. Returns what is wrong with it, or ""."""
@@ -116,13 +133,18 @@ class _Translation:
         if name in _RENAMED:
             self.changes.append(f"{name} is installed as {_RENAMED[name]}")
         self.lines.append(_RENAMED.get(name, name) + versions)
+        self.names.append(name)
+        self.channels.append(channel)
         return ""
+
+
+def _channel_name(channel: str) -> str:
+    return _PUBLIC_HOST.sub("", channel).partition("/")[0]
 
 
 def _private_channel(channel: str) -> str:
     """Returns the end of a sentence if the packages of a channel may not be those of PyPI."""
-    name = _PUBLIC_HOST.sub("", channel).partition("/")[0]
-    if name in _PUBLIC_CHANNELS:
+    if _channel_name(channel) in _PUBLIC_CHANNELS:
         return ""
     shown = re.sub(r"(?<=://)[^/@]*@|/t/[^/]+", "", channel)[:80]
     return (

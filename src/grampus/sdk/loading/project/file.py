@@ -19,7 +19,7 @@ from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
-_FIELDS = ("project", "format", "workflows", "exclude", "parts", "pools", "alerts")
+_FIELDS = ("project", "format", "checks", "workflows", "exclude", "parts", "pools", "alerts")
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
 #: the API.
 _RULE = {
@@ -105,6 +105,8 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
         yield Problem(text, field="format")
     elif number == 1 and "parts" in fields:
         yield Problem("needs the line `format: 2`", field="parts")
+    if type(level := fields.get("checks", 1)) is not int or level not in (1, 2):
+        yield Problem("is not a known level", field="checks", found=repr(level), allowed="1, 2")
     for field in ("workflows", "exclude", "parts"):
         for path in _listed(fields.get(field, [])):
             if not isinstance(path, str) or not path or "\0" in path:

@@ -1,0 +1,71 @@
+"""A program from conda doesn't become its namesake on PyPI unnoticed."""
+
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from grampus.cli.app import app
+from grampus.errors import InvalidInput
+
+WORKFLOWS = {
+    "w.yaml": "workflow: w\nrequires: env.yml\ntasks: {a: {shell: date}}",
+    "w.py": "import grampus\n@grampus.workflow(requires='env.yml')\ndef w(): grampus.shell('date')",
+}
+WITH_PROGRAMS = [
+    "channels: [conda-forge, bioconda]\ndependencies: [python=3.12, bwa, proj, pip: [six]]",
+    "channels: https://conda.anaconda.org/bioconda/label/main\ndependencies: [bwa=0.7, proj]",
+    "channels: [nvidia]\ndependencies: [bwa, conda-forge::proj]",
+    "dependencies: [bioconda/linux-64::bwa, proj]",
+]
+RELEASED_PROJECT = "project: p\nformat: 2\nworkflows: [.]\n"
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def grampus(*arguments):
+    result = CliRunner().invoke(app, arguments, catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def validate(environment, file="w.yaml"):
+    Path("env.yml").write_text(environment)
+    Path(file).write_text(WORKFLOWS[file])
+    return grampus("workflow", "validate", "--strict", file)
+
+
+@pytest.mark.parametrize("file", WORKFLOWS)
+@pytest.mark.parametrize("in_project", [False, True])
+@pytest.mark.parametrize("environment", WITH_PROGRAMS)
+def test_released_files_get_a_warning_even_with_strict(environment, in_project, file):
+    if in_project:
+        Path("grampus.yaml").write_text(RELEASED_PROJECT)
+    (warning,) = [line for line in validate(environment, file).splitlines() if "bwa" in line]
+    assert warning.startswith("warning: env.yml: ")
+    assert ": bwa, proj. List" in warning
+
+
+@pytest.mark.parametrize("environment", WITH_PROGRAMS)
+def test_a_new_project_has_to_use_pip(environment):
+    grampus("init")
+    with pytest.raises(InvalidInput, match=r"bwa, proj\. List Python packages under `pip:`"):
+        validate(environment)
+    assert "env.yml" not in validate("channels: [bioconda]\ndependencies: [pip, pip: [pysam]]")
+
+
+def test_with_other_channels_a_note_names_each_package():
+    grampus("init")
+    printed = validate("channels: [conda-forge]\ndependencies: [numpy=2, proj, pip: [six]]")
+    assert "not in conda: numpy, proj\n" in printed
+    assert "warning" not in printed
+
+
+@pytest.mark.parametrize("level", ["3", "true", "strict"])
+def test_an_unknown_level_of_checks_is_refused(level):
+    Path("grampus.yaml").write_text(f"{RELEASED_PROJECT}checks: {level}")
+    with pytest.raises(InvalidInput, match="checks: is not a known level"):
+        validate("dependencies: []")
