@@ -22,6 +22,7 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.versions import newest
 from grampus.scheduler.core.deadlines import GRACE_MS, decide
 from grampus.scheduler.core.starts.schedules import ScheduleCore, ScheduleLoaded, TickRefused
+from grampus.scheduler.starts.due_windows import with_due_windows
 from grampus.scheduler.starts.tick_calendar import TickCalendar
 from tests.world import World
 
@@ -37,13 +38,16 @@ def ms(text: str) -> int:
 
 
 class DeadlineWorld(World):
+    #: The apply version at the start; 0 is the newest.
+    first_version = 0
+
     def __init__(self, start: str = "2026-11-20 12:00", slots: int = 4) -> None:
         self.is_down = False
         self.answers: list[object] = []
         #: Commands about deadlines, with their answers.
         self.decided: list[tuple[Any, object]] = []
         super().__init__(slots)
-        self.propose(RaiseVersion(self.now, newest()))  # type: ignore[arg-type]
+        self.propose(RaiseVersion(self.now, self.first_version or newest()))  # type: ignore[arg-type]
         self.now = ms(start)
         self.lead()
 
@@ -80,7 +84,9 @@ class DeadlineWorld(World):
 
     def apply(self, flow: Workflow) -> None:
         (answer,) = self.propose(
-            ApplyWorkflow2(self.now, flow.name, newest(), pack_definition(flow.content()))
+            ApplyWorkflow2(
+                self.now, flow.name, self.first_version or newest(), pack_definition(flow.content())
+            )
         )
         assert not isinstance(answer, Refusal), answer
 
@@ -105,7 +111,8 @@ class DeadlineWorld(World):
         for _ in range(100):
             events, self.inputs = self.inputs, []
             found = self.triggers.step(self.now, events)
-            for command, answer in zip(found.commands, self._ask(*found.commands), strict=True):
+            commands = with_due_windows(self.queries(), found.commands)
+            for command, answer in zip(commands, self._ask(*commands), strict=True):
                 if isinstance(answer, Refusal):
                     self.inputs.append(TickRefused(command.workflow, answer))
             for name in found.schedules_to_reload:

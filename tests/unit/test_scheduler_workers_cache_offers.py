@@ -74,7 +74,8 @@ def test_the_arguments_of_a_call_are_in_the_key(key):
         ("{% if params.day %}x{% endif %}", {"params": b'{"day":0,"size":1}'}, {"tick": 0}),
         ("{{ tick.date }}", {"tick": 2 * DAY}, {"tick": DAY + HOUR}),
         ("{{ tick.date }}", {"tz": "America/New_York"}, {"tz": "Europe/Berlin"}),
-        ("{{ tick.start.date }}", {"tick_start": 0}, {"params": b"{}"}),
+        ("{{ tick.start.date }}", {"tick_start": 0}, {"params": b"{}", "tick_covered": 0}),
+        ("{{ tick.covered.date }}", {"tick_covered": 0}, {"params": b"{}"}),
         ("{{ tick }}", {"tick": DAY + 1}, {"version": 2}),
         ("{{ run.id }}", {"run": "other"}, {"version": 2}),
         ("{{ run.version }}", {"version": 2}, {"run": "other"}),
@@ -116,7 +117,7 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
     )
     # These count only if the task uses them. The worker checks that.
     in_record = "run workflow version task attempt fencing_token bundle gpus"
-    in_record += " result_is_read files_are_read pins later_uses"
+    in_record += " result_is_read files_are_read pins later_uses tick_covered"
     # These belong to tasks that can't be cached, or have no effect on a result.
     neither = "endpoint model api refusal seen memory members rank checkpoints holds_leftovers home"
     neither += " checkpoint_origin earlier_files lost_attempts cache passes_exception splits_files"

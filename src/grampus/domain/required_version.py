@@ -17,6 +17,8 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
+import msgspec
+
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.datasets.latest import latest_of
 from grampus.domain.datasets.options import DATASET_OPTIONS
@@ -37,7 +39,7 @@ from grampus.domain.strict_rules import has_conditions, reads_cleaned
 from grampus.domain.task_options import TASK_OPTIONS, is_set
 from grampus.domain.templates.expressions.date_filters import DATE_FILTERS
 from grampus.domain.templates.expressions.dolphinscheduler.values import DOLPHIN_FILTERS
-from grampus.domain.templates.references import ITEM, NEW_TICK_FIELDS, TemplateError
+from grampus.domain.templates.references import COVERED, ITEM, NEW_TICK_FIELDS, TemplateError
 from grampus.domain.templates.template import is_template, may_contain, references, texts_in
 from grampus.domain.templates.zip_lists import ZIP
 from grampus.domain.workflow import (
@@ -253,6 +255,11 @@ def _has_newer(value: object, words: re.Pattern[str]) -> bool:
     return False
 
 
+def uses_covered(workflow: Workflow) -> bool:
+    """Returns True if a template uses `tick.covered`."""
+    return COVERED.encode() in msgspec.json.encode(workflow.tasks) and _mentions(workflow, _COVERED)
+
+
 def _has_keys(workflow: Workflow) -> bool:
     return any(param.keys or param.json_schema for param in workflow.params)
 
@@ -302,6 +309,7 @@ def _uses_ends(workflow: Workflow) -> bool:
 _DATES = re.compile("|".join((*DATE_FILTERS, *NEW_TICK_FIELDS)))
 
 _DOLPHIN = re.compile("|".join(DOLPHIN_FILTERS))
+_COVERED = re.compile(COVERED)
 _ZIP = re.compile(rf"\b{ZIP}\b")
 _FILES = re.compile(r"\bfiles\b")
 _ITEM = re.compile(rf"\b{ITEM}\b")
@@ -388,6 +396,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         _task(name, "tasks with `map`", lambda task: task.map is not None, 5)
         for name in ("map", "max_parallel", "max_failed")
     ),
+    Feature(13, f"Template.tick={COVERED}", "`tick.covered`", uses_covered),
     Feature(5, f"Template.root={ITEM}", "tasks with `map`", _uses_item),
     _task("when", "conditions", lambda task: task.when is not None, 5),
     Feature(5, "Template.call=either", "templates that know how tasks have ended", _uses_ends),

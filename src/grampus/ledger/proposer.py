@@ -48,7 +48,7 @@ from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.topics.commands import DeliverEvent, TopicCommand
 from grampus.ledger.topics.packing import EVENT_COMMAND_LIMIT
 from grampus.ledger.vault.commands import VaultCommand
-from grampus.ledger.windows.commands import WithWindows
+from grampus.ledger.windows.commands import WindowCommand
 
 #: The commands of runs, workflows, services, notes, models, pools, secrets, alerts and topics.
 AnyCommand = (
@@ -96,7 +96,7 @@ AnyCommand = (
     | ServiceCommand
     | TopicCommand
     | VaultCommand
-    | WithWindows
+    | WindowCommand
 )
 _ENCODER = msgspec.msgpack.Encoder()
 

@@ -127,7 +127,7 @@ SUBJECTS: tuple[Subject, ...] = (
     airflow.AIRFLOW, LINKS,
     experiments.EXPERIMENTS,
     elastic.LEAVING,
-    RENAMES,
+    RENAMES, windows.TICK_WINDOWS,
     publishing.PUBLISHING,
     publishing.TRIAL_CALLEES, HOLDOUTS,
     deployments.DEPLOYMENTS,
@@ -231,7 +231,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     ),
     13: (
         ("grampus.ledger.datasets", "schema_13.sql"),
-        ("grampus.ledger.windows", "schema_13.sql"),
+        ("grampus.ledger.tick_windows", "schema_13.sql"),
         ("grampus.ledger.deployments", "schema_13.sql"),
     ),
 }

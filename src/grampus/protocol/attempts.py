@@ -141,6 +141,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     hide_data: bool | None = None
     #: True if isolation is on, so that teams must not reach its `secrets`.
     hides_secrets: bool = False
+    #: `tick.covered` in ms, if the workflow can read it.
+    tick_covered: int | None = None
 
     def members_of(self, task: str) -> dict[str, str]:
         """Returns the part of `member_files` that belongs to an upstream task."""

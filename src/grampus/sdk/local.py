@@ -334,6 +334,7 @@ class _Worker:
             tick=self.window.end,
             tz=self.window.tz,
             tick_start=self.window.start,
+            tick_covered=self.window.begin,
             bundle=None,
             inputs={},
             states=dict(self.local.states),
@@ -523,6 +524,7 @@ class _Worker:
             fencing_token=0,
             tick=at_tick(self.window.end, self.window.tz),
             tick_start=self.window.scope()["start"].when,
+            tick_covered=self.window.scope()["start"].when,
             params=dict(self.local.params),
             secrets=Secrets(secrets.secrets()),
         )

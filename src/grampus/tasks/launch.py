@@ -74,6 +74,8 @@ class InvocationFields(Protocol):
     @property
     def tick_start(self) -> int | None: ...
     @property
+    def tick_covered(self) -> int | None: ...
+    @property
     def seen(self) -> str: ...
     @property
     def outlined(self) -> bool: ...
@@ -336,6 +338,7 @@ def simple_scope(
         tick=invocation.tick if task_plan.needs_tick else None,
         tz=invocation.tz,
         tick_start=invocation.tick_start,
+        tick_covered=invocation.tick_covered,
         states=invocation.states,
         run=invocation.run,
         workflow=invocation.workflow,
@@ -440,6 +443,7 @@ def _with_runner(
         tick=invocation.tick,
         tz=invocation.tz,
         tick_start=invocation.tick_start,
+        tick_covered=invocation.tick_covered,
         states=invocation.states,
         seen=invocation.seen,
         outlined=invocation.outlined,

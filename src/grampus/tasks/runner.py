@@ -183,6 +183,7 @@ def _scope_with(host: Host, outputs: dict[str, Any]) -> dict[str, Any]:
         version=spec.version,
         secrets=host.secrets(),
         tick_start=spec.tick_start,
+        tick_covered=spec.tick_covered,
         states=spec.states,
     )
     scope[WARN] = host.warn

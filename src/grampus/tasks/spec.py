@@ -63,6 +63,7 @@ class Spec(Struct, frozen=True, kw_only=True):
     states: dict[str, str] = {}
     #: The tick before `tick`, in ms, if there is one.
     tick_start: int | None = None
+    tick_covered: int | None = None
     #: For a task with `poll` or `wait`: the text of the last attempt, which found nothing yet.
     seen: str = ""
     #: See `protocol.Invocation`.
@@ -123,6 +124,7 @@ def scope_of(
     version: int,
     secrets: SecretValues | None = None,
     tick_start: int | None = None,
+    tick_covered: int | None = None,
     states: Mapping[str, str] | None = None,
 ) -> dict[str, Any]:
     """Returns the values that templates can use. A task of `after` without an output is present,
@@ -141,7 +143,7 @@ def scope_of(
     return {
         "params": params,
         "tasks": tasks,
-        "tick": {} if tick is None else tick_scope(tick, tz, tick_start),
+        "tick": {} if tick is None else tick_scope(tick, tz, tick_start, tick_covered),
         "run": {"id": run, "workflow": workflow, "version": version},
         **item,
         **(secrets.scope() if secrets is not None else {}),

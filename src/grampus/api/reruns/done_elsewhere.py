@@ -7,6 +7,8 @@ from datetime import datetime
 from functools import cache, partial
 from itertools import islice
 
+from msgspec.structs import asdict
+
 from grampus.api.responses import local_text
 from grampus.api.schemas.runs.backfills import AcceptRequest, BackfillPreview, DateAnswer
 from grampus.domain.access.visible import Visible
@@ -18,8 +20,8 @@ from grampus.domain.schedules.periods import Span, clock_reading, time_of_readin
 from grampus.domain.schedules.schedule import FIRST_TICK, is_planned, next_tick
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_range import read_range, ticks_up_to
-from grampus.domain.schedules.window import TickSource, common_zone, tick_sources
-from grampus.domain.workflow import Wait
+from grampus.domain.schedules.window import TickSource, common_zone, own_window, tick_sources
+from grampus.domain.workflow import Wait, Workflow
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
@@ -34,6 +36,8 @@ from grampus.ledger.runs.story import listed
 from grampus.ledger.runs.views import WorkflowView
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS
 from grampus.ledger.succeeded_ticks.run_links import only_waits
+from grampus.ledger.tick_windows.queries import keeps_windows, read_tick_window
+from grampus.ledger.windows.commands import AcceptWindows
 from grampus.system.allowance import spend
 
 #: No clock is further ahead of UTC.
@@ -92,7 +96,14 @@ def plan_done_elsewhere(
         first=local_text(min(coming), tz), last=local_text(max(c.ticks[-1] for c in commands), tz),
         notes=[f"dates with an unfinished run are left out: {active:,}"] if active else [],
     )  # fmt: skip
-    return answer, commands
+    return answer, [_with_start(queries, view.definition, command) for command in commands]
+
+
+def _with_start(queries: RunQueries, workflow: Workflow, command: AcceptTicks) -> AcceptTicks:
+    if not keeps_windows(queries, workflow):
+        return command
+    usual = own_window(workflow, command.ticks[0], command.name, partial(newest_version, queries))
+    return AcceptWindows(**asdict(command), start=read_tick_window(queries, workflow, usual).start)
 
 
 def _ticks_by_schedule(sources: list[TickSource], first: int, last: int) -> dict[str, set[int]]:

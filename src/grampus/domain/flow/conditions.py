@@ -57,6 +57,7 @@ class Scope(Struct, frozen=True):
     tagged: tuple[str, ...] = ()
     #: The blobs of those `outputs` to which the large elements of a list should refer.
     blobs: dict[str, Reference] = {}
+    tick_covered: int | None = None
 
     def values(self, reader: OutlineReader | None = None) -> dict[str, Any]:
         """Raises TemplateError if an outline is invalid."""
@@ -78,7 +79,7 @@ class Scope(Struct, frozen=True):
             **item,
             "params": params,
             "tasks": tasks,
-            "tick": tick_scope(self.tick, self.tz, self.tick_start),
+            "tick": tick_scope(self.tick, self.tz, self.tick_start, self.tick_covered),
             "run": {"id": self.run, "workflow": self.workflow, "version": self.version},
             STRICT: "parts" if self.strict else None,
         }

@@ -39,6 +39,11 @@ class Window(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     #: "" if there is none.
     schedule: str = ""
 
+    @property
+    def begin(self) -> int:
+        """`tick.start`, in wall ms."""
+        return self.end if self.start is None else self.start
+
     def scope(self) -> dict[str, Any]:
         """Returns the fields of `tick` in templates. Raises InvalidInput if this machine does not
         know the time zone."""

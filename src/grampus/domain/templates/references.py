@@ -25,7 +25,12 @@ ROOTS = ("params", "tasks", "tick", "run", *SECRET_ROOTS, ITEM)
 TASK_FILES, FILES_INPUT = "tasks.files", ".files"
 #: `tick.end` is the tick itself, and `tick.start` is the previous tick of its schedule.
 NEW_TICK_FIELDS = ("start", "end")
-TICK_FIELDS = (*MOMENT_FIELDS, *NEW_TICK_FIELDS)
+#: `tick.covered` is where the unbroken successes before the tick end.
+COVERED = "covered"
+TICK_COVERED = f"tick.{COVERED}"
+COVERED_ADVICE = "`tick.covered` is only known once the run starts: use it in a task"
+_TICK_MOMENTS = (*NEW_TICK_FIELDS, COVERED)
+TICK_FIELDS = (*MOMENT_FIELDS, *_TICK_MOMENTS)
 RUN_FIELDS = ("id", "workflow", "version")
 #: Root name that only templates of a schedule for events can use.
 EVENT = "event"
@@ -152,7 +157,7 @@ class ReferenceSets:
                 self._needed.add(name)
             elif may_miss and path[2:] == ("output",):
                 self._replaced.add(name)
-        elif path[0] == "tick" and path[1] in NEW_TICK_FIELDS:
+        elif path[0] == "tick" and path[1] in _TICK_MOMENTS:
             self._newer.add(f"tick.{path[1]}")
 
     def add_newer(self, name: str) -> None:
@@ -251,7 +256,7 @@ def check_path(path: Path) -> None:
         name = str(rest[0]) if rest else ""
         hint = did_you_mean(name, fields)
         raise TemplateError(f"`{root}` has no `{name}`{hint}; it has {', '.join(fields)}")
-    elif rest[0] in NEW_TICK_FIELDS and rest[1:] and rest[1] not in MOMENT_FIELDS:
+    elif rest[0] in _TICK_MOMENTS and rest[1:] and rest[1] not in MOMENT_FIELDS:
         text = f"`tick.{rest[0]}` has no `{rest[1]}`{did_you_mean(str(rest[1]), MOMENT_FIELDS)}"
         raise TemplateError(f"{text}; it has {', '.join(MOMENT_FIELDS)}")
 

@@ -9,7 +9,7 @@ from jinja2 import nodes
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.templates.expressions import expression_checks
 from grampus.domain.templates.expressions.jinja import error_at, parse, path_of
-from grampus.domain.templates.references import TICK_FIELDS
+from grampus.domain.templates.references import COVERED, COVERED_ADVICE, TICK_FIELDS
 
 
 def check(text: str, known: frozenset[str]) -> None:
@@ -29,6 +29,8 @@ def check(text: str, known: frozenset[str]) -> None:
             raise error_at(text, name)
     for field in tree.find_all(nodes.Getattr):
         of_tick = isinstance(field.node, nodes.Name) and field.node.name == "tick"
+        if of_tick and field.attr == COVERED:
+            raise error_at(COVERED_ADVICE, field)
         if of_tick and field.attr not in TICK_FIELDS:
             hint = did_you_mean(field.attr, TICK_FIELDS)
             raise error_at(f"`tick` has no `{field.attr}`{hint}", field)

@@ -323,9 +323,11 @@ def escape(text: str) -> str:
     return _ESCAPED.sub(lambda m: '{{ "' + m[0].replace("\r", "\\r") + '" | raw }}', text)
 
 
-def tick_scope(ms: int, tz: str, start: int | None = None) -> dict[str, Any]:
+def tick_scope(
+    ms: int, tz: str, start: int | None = None, covered: int | None = None
+) -> dict[str, Any]:
     """Returns the fields of `tick` in templates, for the planned time `ms` in the time zone `tz`.
-    `start` is the previous tick in ms, or None.
+    `start` is the previous tick in ms, or None. Only a run that has started has `covered`.
 
     Raises InvalidInput if this machine does not know the time zone."""
     # Imported late, because most warm attempts do not need it.
@@ -336,4 +338,7 @@ def tick_scope(ms: int, tz: str, start: int | None = None) -> dict[str, Any]:
     begin = end
     if start is not None:
         begin = Moment.of(datetime.datetime.fromtimestamp(start / 1000, zone))
-    return {**end.fields(), "start": begin, "end": end}
+    fields = {**end.fields(), "start": begin, "end": end}
+    if covered is not None:
+        fields["covered"] = Moment.of(datetime.datetime.fromtimestamp(covered / 1000, zone))
+    return fields

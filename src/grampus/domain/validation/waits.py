@@ -9,7 +9,7 @@ from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.scalars.duration import UNITS, format_duration
 from grampus.domain.schedules.awaited_tick import ALL, check_move
 from grampus.domain.schedules.periods import reference_time, spans_of
-from grampus.domain.templates.references import TemplateError
+from grampus.domain.templates.references import TICK_COVERED, TemplateError
 from grampus.domain.templates.template import is_simple, is_template, references
 from grampus.domain.validation.requests import Fault
 from grampus.domain.workflow import Python, Retry, Shell, Task, Wait, Workflow
@@ -127,6 +127,8 @@ def _check_until(text: str) -> Iterator[Fault]:
                 "may use params, `tick` and `item` only, without filters: compute it in a param"
             )
             yield "wait.until", reason, repr(text)[:80], '"{{ params.at }}"'
+        elif TICK_COVERED in references(text).newer:
+            yield "wait.until", "cannot use `tick.covered`", repr(text)[:80], None
         elif "tick.start" in references(text).newer:
             reason = "cannot use `tick.start`: compute the time in a param"
             yield "wait.until", reason, repr(text)[:80], '"{{ params.at }}"'

@@ -22,7 +22,7 @@ from grampus.domain.params import PARAMS_LIMIT, default_value
 from grampus.domain.scalars.duration import MAX_DURATION_MS, format_duration
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.brace_checks import Names, check_braces, check_keys
-from grampus.domain.templates.references import TemplateError
+from grampus.domain.templates.references import COVERED_ADVICE, TICK_COVERED, TemplateError
 from grampus.domain.templates.template import is_simple, references_in, texts_in, tick_scope
 from grampus.domain.validation.airflow import check_airflow
 from grampus.domain.validation.approvals import check_approvals
@@ -160,6 +160,8 @@ def _check_default(param: Param, field: str) -> Iterator[Problem]:
         if references_in(param.default).has_names:
             yield Problem("a default may use `tick` only", field=field, found=shown)
             return
+        if TICK_COVERED in references_in(param.default).newer:
+            raise TemplateError(COVERED_ADVICE)
         check_braces(param.default, Names())
         check_keys(param.default, Names(), sent=False)
     except TemplateError as error:

@@ -16,6 +16,7 @@ from grampus.ledger.following.views import Plan, Progress, Step
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
 from grampus.ledger.runs.views import ScheduleView
+from grampus.ledger.tick_windows.queries import read_tick_window
 
 
 def waiting_followers(queries: RunQueries) -> list[str]:
@@ -67,7 +68,8 @@ def read_windows(queries: RunQueries, plan: Plan) -> dict[int, Window]:
         if has_passed_windows(queries, schedule) and (earlier := find_window(queries, step.after)):
             windows[step.revision] = followed_window(earlier, name, schedule)
         elif step.tick is not None:
-            windows[step.revision] = window_at(sources, step.tick)
+            usual = window_at(sources, step.tick)
+            windows[step.revision] = read_tick_window(queries, graph.workflow, usual)
     return windows
 
 

@@ -62,10 +62,11 @@ class Graph:
         needed_definitions: Callable[[Task, bool], int],
         version: int = 0,
         used_outputs: Callable[[Task], Iterable[str]] = lambda task: (),
+        uses_covered: Callable[[Workflow], bool] = lambda workflow: False,
     ) -> None:
         """`secret_names` is the function of `domain.secrets.secret_names`, and `needed_definitions`
         that of `domain.worker_task`. They read templates. They are arguments because pure modules
-        import this class and must not import template code. So is `used_outputs`."""
+        import this class and must not import template code. So are the last two."""
         self.workflow = workflow
         self.version = version
         #: Unlike in `workflow`, the names of their datasets have no `@latest`.
@@ -159,6 +160,7 @@ class Graph:
         self._needed_definitions = needed_definitions
         self._definitions: dict[int, int] = {}
         self._used_outputs = used_outputs
+        self._uses_covered = uses_covered
         self._inputs: dict[int, tuple[int, ...]] = {}
         self._has_data_options = any(t.cache or t.keep is not None for t in workflow.tasks)
         #: Names of the tasks whose workers must report partial outputs (`domain.strict_rules`).
@@ -190,6 +192,18 @@ class Graph:
         """The rules for all tasks. Plain graphs need them only after a user has changed the state
         of a task."""
         return FlowRules(self.tasks)
+
+    @cached_property
+    def uses_covered(self) -> bool:
+        """True if a template uses `tick.covered`."""
+        return self._uses_covered(self.workflow)
+
+    @cached_property
+    def can_read_covered(self) -> bool:
+        """Python code and sub-workflows can read that value without a template here."""
+        actions = (task.action for task in self.tasks if task.airflow is None)
+        has_code = any(isinstance(each, Python | Notebook | StartWorkflow) for each in actions)
+        return has_code or self.uses_covered
 
     def with_rules(self, rules: FlowRules) -> Graph:
         """Returns a copy with the edges of `rules`."""

@@ -7,6 +7,7 @@ from functools import lru_cache
 from weakref import WeakValueDictionary
 
 from grampus.domain.graph import references_of
+from grampus.domain.required_version import uses_covered
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Workflow, read_workflow
@@ -83,6 +84,7 @@ def _decode(content: bytes, version: int) -> Graph:
             needed_definitions,
             version,
             lambda task: references_of(task).outputs,
+            uses_covered,
         )
     return graph
 

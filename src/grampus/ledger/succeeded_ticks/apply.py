@@ -14,6 +14,7 @@ from msgspec import UNSET
 
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import (
+    COVERAGE_VERSION,
     DATASET_FLOW_VERSION,
     DATASET_VERSION,
     DATE_VERSION,
@@ -31,6 +32,7 @@ from grampus.ledger.runs.events import (
     RunStarted,
     RunSubmitted,
     TaskFinished,
+    TickDone,
     WorkflowApplied,
     WorkflowDeleted,
 )
@@ -44,6 +46,8 @@ from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
+from grampus.ledger.tick_windows import coverage
+from grampus.ledger.tick_windows.succession import continue_schedules
 from grampus.storage.sqlite import Database
 
 #: Maximum number of stored ticks of one name. The newest ones are kept.
@@ -58,7 +62,8 @@ SELECT dependents FROM backfill WHERE id = ? AND NOT EXISTS (
 )
 """
 _CHANGE_LINKS = (RunSubmitted, RunStarted, RunRetried, RunDeleted, WorkflowApplied)
-_OBSERVED = frozenset({*_CHANGE_LINKS, RunFinished, TaskFinished, WorkflowDeleted})
+_CHANGE_COVERAGE = frozenset({RunStarted, RunDeleted, TickDone, WorkflowApplied})
+_OBSERVED = frozenset({*_CHANGE_LINKS, RunFinished, TaskFinished, WorkflowDeleted, TickDone})
 _TICK = "SELECT workflow, tick, schedule, backfill FROM run_tick WHERE run = ?"
 _PRESENT_TICK = f"""
 SELECT iif(t.run IS NULL, '', {PRESENT_NAME}), t.tick, schedule, backfill,
@@ -88,6 +93,8 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
             continue
         if has_links and type(event) in _CHANGE_LINKS:
             _update_links(tx, event)
+        if type(event) in _CHANGE_COVERAGE and tx.version >= COVERAGE_VERSION:
+            _update_coverage(tx, event)
         if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
                 run, of_run = event.run, _read_tick(tx, event.run)
@@ -123,6 +130,18 @@ def _update_links(tx: RunTransaction, event: object) -> None:
             tick_links.forget_order_only(tx, event.workflow)
 
 
+def _update_coverage(tx: RunTransaction, event: object) -> None:
+    match event:
+        case RunStarted():
+            coverage.on_started(tx, event)
+        case TickDone():
+            coverage.on_tick_done(tx, event)
+        case RunDeleted():
+            tx.db.execute("DELETE FROM run_coverage WHERE run = ?", (event.run,))
+        case WorkflowApplied():
+            continue_schedules(tx, event.workflow)
+
+
 def _read_tick(tx: RunTransaction, run: str) -> RunTick | None:
     if (row := tx.db.one(_PRESENT_TICK if tx.version >= DATE_VERSION else _TICK, (run,))) is None:
         return None
@@ -140,6 +159,8 @@ def _keep_tick(tx: RunTransaction, event: RunSubmitted, tick: int) -> RunTick:
         "INSERT INTO run_tick (run, workflow, tick, schedule, backfill) VALUES (?, ?, ?, ?, ?)",
         (event.run, *of_run),
     )
+    if tx.version >= COVERAGE_VERSION:
+        coverage.on_tick_run(tx, event, tick)
     return of_run
 
 
@@ -163,6 +184,8 @@ def _on_change(
     if isinstance(event, RunFinished) and event.state == RunState.SUCCEEDED:
         if tx.version >= LINK_VERSION:
             tick_links.keep_links_of_run(tx, event.run, schedule, of_run.tick)
+        if tx.version >= COVERAGE_VERSION:
+            coverage.on_success(tx, event.run, schedule, of_run.tick)
         _record_published_tasks(tx, event, of_run)
         if of_run.schedule:
             name = name_in_data(of_run.schedule)

@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
-from grampus.ledger.apply_versions import DATE_VERSION, DELETION_VERSION, LINK_VERSION
+from grampus.ledger.apply_versions import (
+    COVERAGE_VERSION,
+    DATE_VERSION,
+    DELETION_VERSION,
+    LINK_VERSION,
+)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
+from grampus.ledger.tick_windows.succession import forget_windows
 
 
 def is_hidden(tx: RunTransaction, name: str) -> bool:
@@ -37,3 +43,5 @@ def forget_dates(tx: RunTransaction, name: str, version: int, at: int) -> None:
         db.execute("DELETE FROM former_name WHERE heir = ?", (name,))
         for table in ("accepted_time", "newest_date", "failing", "date_note"):
             db.execute(f"DELETE FROM {table} WHERE workflow = ?", (name,))
+    if tx.version >= COVERAGE_VERSION:
+        forget_windows(db, name)

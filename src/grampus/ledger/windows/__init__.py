@@ -1,1 +1,1 @@
-"""Windows that runs get from other runs: the tick before theirs, and the time zone."""
+"""The windows that are stored with runs: the tick before theirs, and the time zone."""

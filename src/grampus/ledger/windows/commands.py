@@ -1,12 +1,14 @@
-"""The command that gives windows to new runs. The rules of `ledger.runs.commands` apply."""
+"""The commands that give windows to new runs. The rules of `ledger.runs.commands` apply."""
 
 from __future__ import annotations
 
 from msgspec import Struct
 
 from grampus.domain.schedules.window import Window
+from grampus.ledger.backfills.commands import FireBackfill
+from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.commands import FireFollower
-from grampus.ledger.runs.commands import SubmitRun
+from grampus.ledger.runs.commands import FireTick, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, SubmitPart
 
 
@@ -31,6 +33,28 @@ class WithWindows(
     at: int
     command: SubmitRun | SubmitPart | FireFollower | DecideTasks
     windows: tuple[NewWindow, ...]
+
+
+class FireTickWindow(FireTick, frozen=True, tag="fire-tick-window"):
+    """Also stores the window of the run, since apply version 13."""
+
+    window: Window
+
+
+class FireBackfillWindow(FireBackfill, frozen=True, tag="fire-backfill-window"):
+    """Also stores the window of the run, since apply version 13."""
+
+    window: Window
+
+
+class AcceptWindows(AcceptTicks, frozen=True, tag="accept-windows"):
+    """Also counts the windows of the ticks as covered, since apply version 13."""
+
+    #: Where the window of the first tick begins.
+    start: int | None = None
+
+
+WindowCommand = WithWindows | FireTickWindow | FireBackfillWindow | AcceptWindows
 
 
 def with_window(command: SubmitRun | SubmitPart | FireFollower, window: Window) -> WithWindows:

@@ -1,18 +1,33 @@
-"""The handler of the command that stores the windows of runs."""
+"""The handlers of the commands that store the windows of runs."""
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import WINDOW_VERSION
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.apply_versions import COVERAGE_VERSION, WINDOW_VERSION
+from grampus.ledger.backfills.commands import FireBackfill
+from grampus.ledger.backfills.selection import LIVE
+from grampus.ledger.backfills.ticks import tick_results
+from grampus.ledger.commands import Refusal
+from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import FireTick
 from grampus.ledger.runs.events import RunSubmitted
 from grampus.ledger.subject import Handlers, Subject
-from grampus.ledger.windows.commands import WithWindows
+from grampus.ledger.tick_windows import rows
+from grampus.ledger.windows.commands import (
+    AcceptWindows,
+    FireBackfillWindow,
+    FireTickWindow,
+    WithWindows,
+)
 
 
 def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWindows) -> object:
     before = len(tx.batch.events)
+    tx.new_window = next((each.window for each in command.windows if each.index is None), None)
     answer = handlers[type(command.command)](tx, command.command)
+    tx.new_window = None
     windows = {(each.run, each.index): each.window for each in command.windows}
     for event in tx.batch.events[before:]:
         if not isinstance(event, RunSubmitted):
@@ -31,4 +46,41 @@ def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWind
     return answer
 
 
+def fire_with_window(
+    handlers: Handlers, tx: RunTransaction, command: FireTickWindow | FireBackfillWindow
+) -> object:
+    before, window = len(tx.batch.events), command.window
+    tx.new_window = window
+    answer = handlers[FireTick if isinstance(command, FireTick) else FireBackfill](tx, command)
+    tx.new_window = None
+    for event in tx.batch.events[before:]:
+        if isinstance(event, RunSubmitted) and event.tick == window.end:
+            tx.db.execute(  # A repair already has the window of the run that it continues.
+                "INSERT OR IGNORE INTO run_window (run, tz, start, schedule) VALUES (?, ?, ?, ?)",
+                (event.run, window.tz, window.start, window.schedule),
+            )
+    return answer
+
+
+def accept_windows(handlers: Handlers, tx: RunTransaction, command: AcceptWindows) -> object:
+    answer = handlers[AcceptTicks](tx, command)
+    if isinstance(answer, Refusal) or not command.ticks:
+        return answer
+    db, name, workflow = tx.db, command.name, workflow_of(command.name)
+    version = db.value("SELECT version FROM workflow WHERE name = ?", (workflow,))
+    results = tick_results(db, name, command.ticks[0], command.ticks[-1])
+    starts = zip(command.ticks, (command.start, *command.ticks), strict=False)
+    idle = {tick: start for tick, start in starts if results.get(tick) != LIVE}
+    rows.record_accepted(db, name, workflow, version, idle)
+    return answer
+
+
+TICK_WINDOWS = Subject(
+    COVERAGE_VERSION,
+    contains={
+        FireTickWindow: fire_with_window,
+        FireBackfillWindow: fire_with_window,
+        AcceptWindows: accept_windows,
+    },
+)
 WINDOWS = Subject(WINDOW_VERSION, contains={WithWindows: apply_with_windows})

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 
 import msgspec
 
 from grampus.domain.airflow.run_names import backfill_run_id
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.needs import ticks_of
-from grampus.domain.schedules.window import window_at
+from grampus.domain.schedules.window import Window, window_at
 from grampus.domain.workflow import Schedule
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.follower_inputs import read_inputs
@@ -28,11 +28,16 @@ from grampus.ledger.backfills.repairs import source_in
 from grampus.ledger.backfills.rows import RUNNING
 from grampus.ledger.backfills.selection import DONE, is_wanted
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import find_window
+from grampus.ledger.tick_windows.queries import WindowHistory, keeps_windows
+from grampus.ledger.windows.commands import FireBackfillWindow
 from grampus.scheduler.core.starts.backfills import repeat_tick, start_ticks
 from grampus.scheduler.starts.tick_calendar import has_time_zone, resolve_tick, resolve_window
 
 #: Maximum number of ticks that are considered in one step.
 STEP = 1_000
+#: Returns the window of a tick; None if its run computes that from the definition.
+_Windows = Callable[[int], Window | None]
 
 
 class BackfillPlanner:
@@ -57,9 +62,10 @@ class BackfillPlanner:
         if not has_time_zone(view.tz):
             return []
         plan, ticks = self._plan(queries, view)
-        params = partial(_params, queries, view, plan)
+        windows = cache(partial(_window, queries, view, plan))
+        params = partial(_params, queries, view, plan, windows)
         if view.again is not None:
-            return [repeat_tick(now, epoch, id, view.again, params)]
+            return [_with_window(repeat_tick(now, epoch, id, view.again, params), windows)]
         if view.next_tick is None:
             return []
         # The next tick is always included, because it was planned, even if the rules for its time
@@ -81,9 +87,10 @@ class BackfillPlanner:
             wanted = {tick for tick in some if is_wanted(selected, results.get(tick, 0))}
             count, results = _check_inputs(queries, plan.schedule, some, wanted, room)
             selected, some, more = "missing", some[:count], (*some, more)[count]
-        return (
-            start_ticks(now, epoch, id, selected, some, more, results, room, params) if some else []
-        )
+        if not some:
+            return []
+        commands = start_ticks(now, epoch, id, selected, some, more, results, room, params)
+        return [_with_window(command, windows) for command in commands]
 
     def _plan(self, queries: RunQueries, view: BackfillView) -> tuple[TickPlan, tuple[int, ...]]:
         if view.id not in self._plans:
@@ -112,8 +119,26 @@ def _check_inputs(
     return len(ticks), skipped
 
 
+def _window(queries: RunQueries, view: BackfillView, plan: TickPlan, tick: int) -> Window | None:
+    graph = queries.graph(view.workflow, view.version)
+    if graph is None or not keeps_windows(queries, graph.workflow):
+        return None
+    if source := view.tasks and source_in(queries.database, view.id, view.schedule, tick):
+        return find_window(queries, source)
+    history = WindowHistory(queries, graph.workflow, window_at(plan.sources, tick))
+    if view.is_listed or view.tasks:
+        return history.for_user()
+    return history.for_backfill(is_first=tick == view.first, repeats_all=view.selected == "all")
+
+
+def _with_window(command: FireBackfill, windows: _Windows) -> FireBackfill:
+    if command.tick is None or (window := windows(command.tick)) is None:
+        return command
+    return FireBackfillWindow(**msgspec.structs.asdict(command), window=window)
+
+
 def _params(
-    queries: RunQueries, view: BackfillView, plan: TickPlan, tick: int
+    queries: RunQueries, view: BackfillView, plan: TickPlan, windows: _Windows, tick: int
 ) -> tuple[bytes | None, str]:
     """Returns the params of a tick as JSON, or None and the reason why there are none."""
     if source := view.tasks and source_in(queries.database, view.id, view.schedule, tick):
@@ -122,8 +147,8 @@ def _params(
         except ValueError as error:
             return None, storable_reason(str(error))
         return msgspec.json.encode(values), ""
-    if plan.schedule.after:
-        window = window_at(plan.sources, tick)
+    if windows(tick) or plan.schedule.after:
+        window = windows(tick) or window_at(plan.sources, tick)
         return resolve_window(plan.params, plan.schedule, window, view.params)
     given = view.params
     if plan.airflow_rules and not given.get("run_id"):

@@ -13,6 +13,7 @@ import zoneinfo
 from collections.abc import Sequence
 
 from grampus.clock import Clock
+from grampus.ledger.apply_versions import COVERAGE_VERSION
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.following.queries import (
     has_passed_windows,
@@ -100,8 +101,12 @@ def next_commands(
     commands = follow(
         now, epoch, plan, lambda step: resolve_window(params, definition, windows[step.revision])
     )
-    is_passed = has_passed_windows(queries, definition)
-    return [with_window(each, windows[each.revision]) if is_passed else each for each in commands]
+    if not (has_passed_windows(queries, definition) or queries.has_version(COVERAGE_VERSION)):
+        return [*commands]
+    return [
+        with_window(each, windows[each.revision]) if each.revision in windows else each
+        for each in commands
+    ]
 
 
 @functools.lru_cache(maxsize=1024)

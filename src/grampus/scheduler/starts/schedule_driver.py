@@ -11,7 +11,7 @@ import logging
 from collections.abc import Sequence
 
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.commands import FireTick, Refusal
 from grampus.ledger.runs.events import (
     AnyEvent,
     SchedulePlanned,
@@ -23,6 +23,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.views import ScheduleView
 from grampus.scheduler.core.starts.schedules import (
+    ScheduleCommand,
     ScheduleCore,
     ScheduleDecisions,
     ScheduleLoaded,
@@ -30,6 +31,7 @@ from grampus.scheduler.core.starts.schedules import (
 )
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.proposing import LeadershipLost, propose_or_refuse
+from grampus.scheduler.starts.due_windows import with_due_windows
 from grampus.scheduler.starts.tick_calendar import TickCalendar, has_time_zone
 from grampus.scheduler.trusted_clock import TrustedClock
 from grampus.scheduler.wake_signal import WakeSignal
@@ -89,11 +91,14 @@ class ScheduleDriver:
             after = page[-1].workflow
 
     async def _execute(self, decisions: ScheduleDecisions) -> None:
-        if decisions.commands and not self._wake.stopped:
-            answers = await propose_or_refuse(self._proposer, decisions.commands, BUSY_RETRY_S)
+        commands: Sequence[ScheduleCommand] = decisions.commands
+        if any(isinstance(command, FireTick) for command in commands):
+            commands = await self._reads.query_with_retries(with_due_windows, commands)
+        if commands and not self._wake.stopped:
+            answers = await propose_or_refuse(self._proposer, commands, BUSY_RETRY_S)
             self._inbox.extend(
                 TickRefused(command.workflow, answer)
-                for command, answer in zip(decisions.commands, answers, strict=True)
+                for command, answer in zip(commands, answers, strict=True)
                 if isinstance(answer, Refusal)
             )
         for name in decisions.schedules_to_reload:

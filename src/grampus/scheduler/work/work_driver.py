@@ -370,7 +370,7 @@ class WorkDriver:
         return Scope(
             work.run, work.workflow, work.version, msgspec.Raw(work.params), work.tick, work.tz,
             work.states, outputs | tagged, work.tick_start, work.task.strict, outlined,
-            tuple(tagged),
+            tuple(tagged), tick_covered=work.tick_covered,
         )  # fmt: skip
 
     async def _outputs_of(self, work: OpenWork, limit: int) -> dict[str, msgspec.Raw]:

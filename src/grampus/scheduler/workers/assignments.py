@@ -54,7 +54,7 @@ from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.large_inputs import splits_files
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import read_window
+from grampus.ledger.runs.queries.windows import read_covered, read_window
 from grampus.ledger.runs.queries.work.arguments import passed_inputs, passed_names
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.looks import read_look
@@ -132,6 +132,7 @@ class RunContext(NamedTuple):
     is_trial: bool
     #: A bound call has started it.
     is_called: bool
+    covered: int | None
 
 
 class AssignmentBuilder:
@@ -275,6 +276,7 @@ class AssignmentBuilder:
                 secrets=secrets,
                 refusal=refusal,
                 tick_start=run.window.start,
+                tick_covered=run.covered,
                 states={run.graph.tasks[up].name: state for up, state in states.items()},
                 seen=seen,
                 outlined=self._is_outlined(run, task),
@@ -438,6 +440,7 @@ class AssignmentBuilder:
                 graph,
                 self._is_trial(workflow, version),
                 passed_names(self._queries, run) is not None,
+                read_covered(self._queries, run, graph, window),
             )
             if len(self._runs) > _MAX_CACHED:
                 self._runs.popitem(last=False)

@@ -19,7 +19,9 @@ from grampus.domain.cache.keys import (
 )
 from grampus.domain.datasets.formats import cache_key_of
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
+from grampus.domain.graph import references_of
 from grampus.domain.scalars.duration import format_duration
+from grampus.domain.templates.references import TICK_COVERED
 from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput
@@ -75,6 +77,8 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
     params = msgspec.json.decode(invocation.params, type=dict[str, msgspec.Raw])
     given: dict[str, object] = {"its definition": definition_of(task)}
     given |= referenced_values(task, {"params": params, "tick": tick, "run": run})
+    if invocation.tick_covered is not None and TICK_COVERED in references_of(task).newer:
+        given[TICK_COVERED] = invocation.tick_covered
     if task.dynamic:
         given["its arguments"] = invocation.inputs
     else:

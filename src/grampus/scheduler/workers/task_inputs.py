@@ -16,7 +16,7 @@ from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 #: All that leaves the server. Secrets and credentials don't.
 _FIELDS = (
     "run workflow version task attempt fencing_token spec params tick tz tick_start bundle inputs"
-    " states files member_files file_warnings"
+    " states files member_files file_warnings tick_covered"
 ).split()
 
 

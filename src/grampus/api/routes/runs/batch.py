@@ -27,7 +27,8 @@ from grampus.api.routes.runs.starts import find_taken, request_hash, taken
 from grampus.api.schemas.runs.runs import BATCH, BatchAccepted, BatchItem, BatchRequest, RunRequest
 from grampus.domain.params import resolve_params
 from grampus.domain.scalars.suggestions import few_suggestions
-from grampus.domain.schedules.window import TickSource, read_window_of, window_at
+from grampus.domain.schedules.window import TickSource, Window, read_window_of, window_at
+from grampus.domain.workflow import Workflow
 from grampus.errors import (
     GrampusError,
     InvalidInput,
@@ -42,6 +43,8 @@ from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.runs.commands import Refusal, SubmitRun
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import WorkflowView
+from grampus.ledger.tick_windows.queries import keeps_windows, read_tick_window
+from grampus.ledger.windows.commands import WithWindows, with_window
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
@@ -51,7 +54,8 @@ TASKS_LIMIT = 20_000
 TASKS_PER_SLICE = 500
 #: How often a later slice is proposed while the log is full, and the seconds in between.
 _TRIES, _PAUSE_S = 200, 0.05
-Prepared = SubmitRun | StartDagRun | GrampusError
+Start = SubmitRun | WithWindows | StartDagRun
+Prepared = Start | GrampusError
 Views = dict[tuple[str, int | None], WorkflowView | None]
 
 
@@ -113,12 +117,19 @@ async def submit_all(
         await read_params(backend, views[asked.workflow, asked.version], asked)
         for asked in asked_for
     ]
+    windows: dict[int, Window | None] = {}
+    for n, asked in enumerate(asked_for):
+        which = asked.workflow, asked.version
+        if asked.tick is not None and sources[which] and (view := views[which]):
+            windows[n] = await backend.reads.query(
+                _read_kept_window, view.definition, sources[which], asked.tick
+            )
     # On a thread, because rendering the params can take long.
     with few_suggestions():
         prepared = await asyncio.to_thread(
             lambda: [
-                prepare(views[which], sources[which], asked, params, id, at)
-                for asked, params, id in zip(asked_for, given, ids, strict=True)
+                prepare(views[which], sources[which], asked, params, id, at, windows.get(n))
+                for n, (asked, params, id) in enumerate(zip(asked_for, given, ids, strict=True))
                 for which in [(asked.workflow, asked.version)]
             ]
         )
@@ -126,7 +137,7 @@ async def submit_all(
         await reuse_existing(backend, each, asked, id)
         for each, asked, id in zip(prepared, asked_for, ids, strict=True)
     ]
-    slices: list[list[SubmitRun | StartDagRun]] = []
+    slices: list[list[Start]] = []
     room = 0
     for each, asked in zip(prepared, asked_for, strict=True):
         if not isinstance(each, GrampusError):
@@ -144,9 +155,7 @@ async def submit_all(
     ]
 
 
-async def _propose_slices(
-    backend: Backend, slices: list[list[SubmitRun | StartDagRun]]
-) -> list[object]:
+async def _propose_slices(backend: Backend, slices: list[list[Start]]) -> list[object]:
     """Only the first slice may fail with an error that says that nothing has happened."""
     answers = list(await backend.propose(*slices[0])) if slices else []
     for commands in slices[1:]:
@@ -160,9 +169,7 @@ async def _propose_slices(
     return answers
 
 
-async def _propose_patiently(
-    backend: Backend, commands: list[SubmitRun | StartDagRun]
-) -> list[object]:
+async def _propose_patiently(backend: Backend, commands: list[Start]) -> list[object]:
     for _ in range(_TRIES - 1):
         try:
             return await backend.propose(*commands)
@@ -201,6 +208,18 @@ async def read_params(
         return error
 
 
+def _read_kept_window(
+    queries: RunQueries, workflow: Workflow, sources: list[TickSource], tick: str
+) -> Window | None:
+    """Returns None if the definition alone decides, or if `prepare` is going to refuse the tick."""
+    if not keeps_windows(queries, workflow):
+        return None
+    try:
+        return read_tick_window(queries, workflow, read_window_of(workflow, sources, tick))
+    except InvalidInput:
+        return None
+
+
 def prepare(
     view: WorkflowView | None,
     sources: list[TickSource],
@@ -208,6 +227,7 @@ def prepare(
     given: dict[str, Any] | InvalidInput,
     id: str,
     at: int,
+    kept: Window | None,
 ) -> Prepared:
     """Returns the command that creates the run, or the error that prevents it. `given`: its
     params."""
@@ -218,7 +238,7 @@ def prepare(
     if isinstance(given, InvalidInput):
         return given
     try:
-        window = (
+        window = kept or (
             window_at(sources, at)
             if asked.tick is None
             else read_window_of(view.definition, sources, asked.tick)
@@ -238,7 +258,7 @@ def prepare(
         tick=tick,
     )
     try:
-        return with_claim(view.definition, submit)
+        return with_claim(view.definition, submit if kept is None else with_window(submit, kept))
     except InvalidInput as error:
         return error
 

@@ -59,6 +59,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.queries.work.arguments import passed_names
 from grampus.ledger.runs.views import RunView, WorkflowView
+from grampus.ledger.tick_windows.queries import keeps_windows, read_tick_window
 from grampus.ledger.windows.commands import WithWindows, with_window
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
@@ -170,6 +171,8 @@ async def submission(
             [Problem("needs `like`, with `from` or `unfinished`", field="dependents")]
         )
     is_own = window == own_window(workflow.definition, window.end)
+    if is_own and window.end != at and window.start is not None:
+        is_own = not await backend.reads.query(keeps_windows, workflow.definition)
     like = None if source is None else source.params
     if is_own or not await backend.reads.query(RunQueries.has_version, WINDOW_VERSION):
         return with_claim(workflow.definition, command, like)
@@ -206,6 +209,8 @@ async def window_and_params(
             if body.tick is None
             else read_window_of(workflow, sources, body.tick)
         )
+        if body.tick is not None and isinstance(body, StartRequest):
+            window = await backend.reads.query(read_tick_window, workflow, window)
         if like:
             window = passed_window(window, workflow)
     # Called even if the workflow has no params, because it refuses a time zone that this server

@@ -85,6 +85,7 @@ def save_case(
         tick=invocation.tick,
         tz=invocation.tz,
         tick_start=invocation.tick_start,
+        tick_covered=invocation.tick_covered,
         states=invocation.states,
         bundle=root,
         inputs=_save_inputs(client, invocation, folder / "inputs"),

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 import msgspec
 
+from grampus.domain.schedules.window import Window
 from grampus.domain.workflow import Workflow
 from grampus.ledger.actor import As
 from grampus.ledger.batch import Batch
@@ -47,6 +48,8 @@ class RunTransaction:
         #: Whether a wait with a `period` looks at a run. It is read with the run's tick, which
         #: saves `record_period_runs` a statement. That function clears it.
         self.has_periods: dict[str, bool] = {}
+        #: The window of the run that the current command creates, until that is stored.
+        self.new_window: Window | None = None
 
     @property
     def index(self) -> int:

@@ -15,7 +15,8 @@ from grampus.domain.schedules.window import (
     tick_sources,
 )
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import WINDOW_VERSION
+from grampus.ledger.apply_versions import COVERAGE_VERSION, WINDOW_VERSION
+from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import RunView
 
@@ -39,6 +40,15 @@ def read_window(queries: RunQueries, run: str, workflow: Workflow, tick: int) ->
     if workflow.schedules:
         name = db.value("SELECT schedule FROM origin WHERE run = ?", (run,)) or ""
     return own_window(workflow, tick, name, partial(newest_version, queries))
+
+
+def read_covered(queries: RunQueries, run: str, graph: Graph, window: Window) -> int | None:
+    """Returns `tick.covered` of a run that has started; None if it can't read that value."""
+    if not (graph.can_read_covered and queries.has_version(COVERAGE_VERSION)):
+        return None
+    sql = "SELECT covered FROM run_coverage WHERE run = ?"
+    covered: int | None = queries.database.value(sql, (run,))
+    return window.begin if covered is None else covered
 
 
 def find_window(queries: RunQueries, run: str) -> Window | None:

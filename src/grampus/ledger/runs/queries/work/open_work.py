@@ -16,7 +16,7 @@ from grampus.domain.workflow import Approve, StartWorkflow, Task
 from grampus.ledger.apply_versions import WORK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.sub_runs import has_sub_run
-from grampus.ledger.runs.queries.windows import read_started_workflow, read_window
+from grampus.ledger.runs.queries.windows import read_covered, read_started_workflow, read_window
 from grampus.ledger.runs.queries.work.arguments import passed_inputs, stored_arguments
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.task_inputs import input_value
@@ -52,6 +52,7 @@ class OpenWork(Struct, frozen=True):
     is_replaced: bool = False
     #: The arguments that a bound call can pass.
     arguments: dict[str, Value] = {}
+    tick_covered: int | None = None
 
 
 def open_work(queries: RunQueries, limit: int) -> list[tuple[str, int, int]]:
@@ -134,4 +135,5 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         bound,
         is_replaced,
         arguments,
+        read_covered(queries, run, graph, window),
     )

@@ -1,0 +1,1 @@
+"""The windows that the ticks of each schedule have had, and how far their successes reach."""

@@ -1,1 +1,0 @@
--- Windows and their coverage, version 13.

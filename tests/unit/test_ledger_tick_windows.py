@@ -1,0 +1,205 @@
+"""Windows meet across a change of schedule, and `tick.covered` stops at the first gap."""
+
+import pytest
+
+from grampus.domain.required_version import required_apply_version
+from grampus.domain.validation.workflow import finish
+from grampus.domain.worker_task import needed_definitions
+from grampus.domain.workflow import Param, Schedule, StartWorkflow, Task, Wait, Workflow
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
+from grampus.ledger.tick_windows import rows
+from tests.unit.coverage_world import CATCHING_UP, Loads
+from tests.unit.dates_world import tick
+from tests.unit.deadline_world import DAY
+from tests.unit.waiting_world import LOAD, at
+
+
+@pytest.fixture
+def world(monkeypatch):
+    made = Loads(monkeypatch)
+    made.plan_by(at(2))
+    return made
+
+
+def load(world, first, last=None, name="load", **more):
+    """Backfills dates, and returns the starts of their windows."""
+    before = len(world.of("load"))
+    world.backfill(name, first, last or first, **more)
+    world.finish()
+    return sorted(world.start_of(run.id) for run in world.of("load")[before:])
+
+
+def covered_at(world, day):
+    run = world.by_hand(f"2026-{day}")
+    world.fail(run)
+    return world.covered(run)
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+@pytest.mark.parametrize("hour", [1, 5])
+def test_a_backfill_continues_where_the_old_schedule_has_stopped(world, hour, reverse):
+    load(world, "11-01", "11-02")
+    world.plan_by(at(hour))
+    starts = [tick("11-02 02:00"), tick(f"11-03 0{hour}:00")]
+    assert load(world, "11-03", "11-04", reverse=reverse) == starts
+    assert load(world, "11-03", "11-04", selected="all") == starts
+    assert covered_at(world, "11-06") == tick(f"11-04 0{hour}:00")
+
+
+@pytest.mark.parametrize("day", ["11-02", "11-05"])
+def test_a_date_within_or_long_after_the_old_ones_has_its_usual_window(world, day):
+    load(world, "11-01", "11-03")
+    world.plan_by(at(5))
+    assert load(world, day) == [tick(f"{day} 05:00") - DAY]
+
+
+def test_repeating_all_dates_under_a_coarser_schedule_leaves_out_no_hour(world):
+    world.plan_by(Schedule("0 2,14 * * *", tz="Europe/Paris"))
+    load(world, "11-01", "11-03")
+    world.plan_by(at(2))
+    starts = load(world, "11-02", "11-03", selected="all")
+    assert starts == [tick("11-01 02:00"), tick("11-02 02:00")]
+
+
+def test_a_time_that_a_user_chose_is_no_previous_tick(world):
+    world.until("11-21 12:00")
+    world.by_hand("2026-11-21T09:30")
+    world.plan_by(None)
+    world.until("11-23 12:00")
+    world.plan_by({"late": at(5)})
+    world.until("11-24 12:00")
+    assert world.start_of(world.last()) == tick("11-21 02:00")
+
+
+def test_renamed_schedules_are_told_apart_by_their_params(world):
+    def plan(**hours):
+        schedules = {x: at(hour, params={"region": x[:2]}) for x, hour in hours.items()}
+        world.add("load", schedules, CATCHING_UP, params=(Param("region", default=""),))
+
+    plan(eu=2, us=8, jp=9)
+    world.until("11-21 12:00")
+    plan(eu2=8, us2=2)
+    plan(eu2=8, us2=2, br=10)
+    world.until("11-22 12:00")
+    starts = {run.params["region"]: world.start_of(run.id) for run in world.of("load")[3:]}
+    assert starts == {
+        region: tick(f"11-21 {hour:02}:00") for region, hour in {"eu": 2, "us": 8, "br": 10}.items()
+    }
+    assert world.start_of(world.by_hand("2026-11-21T08:00")) == tick("11-20 08:00")
+
+
+def test_a_queued_run_gets_its_value_when_it_starts(world):
+    world.plan_by(at(2, overlap="queue"))
+    world.until("11-22 12:00")
+    world.finish()
+    assert world.covered(world.last()) == tick("11-21 02:00")
+
+
+def test_repairs_keep_both_values(world):
+    load(world, "11-01")
+    load(world, "11-03")
+    load(world, "11-02")
+    world.plan_by(at(2, start="2026-11-03"))
+    world.repair("load", "11-03 02:00")
+    world.finish()
+    for run in (world.last(), world.by_hand(like=world.last(), **{"from": "load"})):
+        assert world.start_of(run) == tick("11-02 02:00")
+        assert world.covered(run) == tick("11-01 02:00")
+
+
+def test_accepted_dates_count_once_they_leave_no_gap(world):
+    load(world, "11-01")
+    world.accept("load", "2026-11-04", "2026-11-05")
+    assert covered_at(world, "11-08") == tick("11-01 02:00")
+    active = world.by_hand("2026-11-03")
+    world.accept("load", "2026-11-02", "2026-11-03")
+    assert covered_at(world, "11-08") == tick("11-02 02:00")
+    world.end_run(active)
+    assert covered_at(world, "11-08") == tick("11-05 02:00")
+
+
+def test_trials_and_backfills_of_earlier_dates_dont_move_it(world):
+    load(world, "11-10")
+    load(world, "11-01")
+    packed = pack_definition(Workflow("load", (CATCHING_UP,), schedule=at(2)).content())
+    world.do(SubmitTrial(world.now, "t", "load", 13, packed, b"{}", "t", 0, tick("11-12 02:00")))
+    world.finish()
+    assert world.covered("t") == covered_at(world, "11-14") == tick("11-10 02:00")
+
+
+def test_sub_runs_inherit_it_and_followers_have_their_own(world):
+    world.add("inner", None, CATCHING_UP)
+    world.add("next", Schedule(after=("load",), overlap="allow"), CATCHING_UP)
+    world.plan_by(at(2), Task("start", StartWorkflow("inner")))
+    world.on_attempt = lambda workflow, *_: workflow != "next"
+    for day in ("01", "03", "05"):
+        world.by_hand(f"2026-11-{day}")
+        world.finish()
+    assert world.covered(world.of("inner")[-1].id) == tick("11-03 02:00")
+    assert world.covered(world.of("next")[-1].id) == tick("10-31 02:00")
+
+
+def test_a_follower_that_is_started_by_hand_has_the_followed_window(world):
+    load(world, "11-01")
+    world.plan_by(at(5))
+    load(world, "11-02")
+    world.name = "next"
+    world.plan_by(Schedule(after=("load",), inherits_tz=True))
+    assert world.start_of(world.by_hand("2026-11-02")) == tick("11-01 02:00")
+
+
+def test_old_ticks_are_forgotten_but_not_the_gap(world, monkeypatch):
+    monkeypatch.setattr(rows, "MAX_TICKS", 2)
+    world.plan_by(at(2), LOAD)
+    load(world, "11-01", "11-02")
+    load(world, "11-04", "11-09")
+    world.plan_by(at(2))
+    assert covered_at(world, "11-10") == tick("11-02 02:00")
+    assert world.ledger.database.value("SELECT count(*) FROM tick_window") == 4
+
+
+def test_a_deleted_workflow_begins_anew(world):
+    load(world, "11-01")
+    world.do(DeleteWorkflow(world.now, "load"))
+    world.plan_by(at(5))
+    assert covered_at(world, "11-02") == tick("11-01 05:00")
+
+
+def test_an_upgraded_ledger_knows_its_last_tick_and_its_gaps(monkeypatch):
+    monkeypatch.setattr(Loads, "first_version", 12)
+    world = Loads(monkeypatch)
+    world.plan_by(at(2), LOAD)
+    world.until("11-25 12:00")
+    first, second, failed, fourth, active = (run.id for run in world.of("load"))
+    for run in (first, second, fourth):
+        world.end_run(run)
+    world.fail(failed)
+    world.do(RaiseVersion(world.now, 13))
+    world.plan_by(at(5))
+    world.until("11-26 12:00")
+    assert world.start_of(world.last()) == tick("11-25 02:00")
+    assert world.covered(world.last()) == tick("11-22 02:00")
+    world.end_run(active)
+    world.end_run(repair := world.by_hand("2026-11-23T02:00"))
+    assert world.start_of(repair) == tick("11-22 02:00")
+    assert covered_at(world, "11-26") == tick("11-25 02:00")
+
+
+def test_only_current_servers_and_workers_get_the_template():
+    assert required_apply_version(Workflow("w", (CATCHING_UP,))) == 13
+    assert needed_definitions(CATCHING_UP) == 13
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"params": (Param("p", default="{{ tick.covered }}"),)},
+        {"params": (Param("p", default=""),), "schedule": at(2, params={"p": "{{tick.covered}}"})},
+        {"tasks": (Task("t", Wait(until="{{ tick.covered }}")),)},
+        {"tasks": (Task("t", Wait(after="x", period="{{ tick.covered.date }}")),)},
+    ],
+)
+def test_it_is_refused_where_it_has_no_value(fields):
+    (problem,) = finish(Workflow("w", **{"tasks": (LOAD,)} | fields))[1]
+    assert "covered" in problem.message
