@@ -27,7 +27,7 @@ def client(ground):
 
 
 def test_no_reader_changes_what_another_sees(ground, client):
-    shop, copies = {"shop": "data"}, ground.data / "worker/datasets/copies"
+    shop, shared = {"shop": "data"}, {"shop@latest": {"folder": "data", "read_only": True}}
     look = "stat -c '%n %a %y %h' data data/[a-z]* data/sub/*; cat data/latest/x data/a data/b"
     fill = (
         "seq 300000 > data/rows; mkdir data/sub data/tree; echo 1 | tee data/a data/b data/sub/x"
@@ -35,23 +35,23 @@ def test_no_reader_changes_what_another_sees(ground, client):
         f" mkfifo data/.pipe; chmod 750 data; {look}"
     )
     vandal = (
-        "stat -f -c %T data; echo 2 >> data/a; rm -r data/sub; mkdir data/sub; chmod 700 data;"
-        f" mv data/b data/tree out; ls {copies}"
+        "echo 2 >> data/a; rm -r data/sub; mkdir data/sub; chmod 700 data; mv data/b data/tree out"
     )
     wait = 'touch "$TMPDIR/up"; until [ -e "$TMPDIR/go" ]; do sleep 0.02; done'
     deploy(ground, client, "fill", {"it": {"shell": fill, "writes": shop}})
-    deploy(ground, client, "watch", {"it": {"shell": f"{wait}; {look}", "reads": shop}})
+    deploy(ground, client, "watch", {"it": {"shell": f"{wait}; {look}", "reads": shared}})
     task = {"shell": vandal, "reads": shop, "writes": {"loot": "out"}}
     deploy(ground, client, "vandal", {"it": task})
     filled = succeed(client, "fill")
     assert "saved without data/.pipe" in warnings_of(client, filled)[0]
     watching = client.submit("watch")
     until((ground.tmp / "up").exists)
+    deploy(ground, client, "barred", {"it": {"shell": "rm data/a", "reads": shared}})
+    assert "Read-only file system" in client.wait(client.submit("barred"), 60).reason
+    assert sum("rows" in names for _, _, names in os.walk(ground.data / "worker")) == 1
     run = succeed(client, "vandal")
-    assert printed(client, run, "it") == "overlayfs\n"
     assert "changes to data/a, data/b, data/sub/x" in warnings_of(client, run)[0]
     assert [each.path for each in client.datasets.files("loot")] == ["b", "tree/y"]
-    assert sum("rows" in names for _, _, names in os.walk(ground.data / "worker")) == 1
     (ground.tmp / "go").touch()
     assert client.wait(watching, 60).state == "SUCCEEDED"
     assert printed(client, watching, "it") == printed(client, filled, "it")
@@ -61,13 +61,12 @@ def test_no_reader_changes_what_another_sees(ground, client):
 def test_a_reader_can_rename_a_directory(ground, client, tmp_path):
     client.datasets.put("tree", write(tmp_path, {"sub/rows": ROWS * 3}))
     rename = f"{sys.executable} -Sc \"import os; os.rename('data/sub', 'mine')\""
-    scripts = {"moves": f"{rename} || {{ echo 'error: no rows' >&2; exit 1; }}", "fails": "false"}
+    scripts = {"moves": rename, "fails": "echo Invalid cross-device link >&2; false"}
     tasks = {name: {"shell": text, "reads": {"tree": "data"}} for name, text in scripts.items()}
-    deploy(ground, client, "move", tasks | {"once": tasks["moves"] | {"max_lost": 0}})
-    for moves in (["LOST", "SUCCEEDED"], ["SUCCEEDED"]):
-        client.wait(run := client.submit("move"), 60)
-        states = [[x.state for x in client.task(run, name).attempts] for name in (*tasks, "once")]
-        assert states == [moves, ["FAILED"], ["SUCCEEDED"]]
+    deploy(ground, client, "move", tasks)
+    client.wait(run := client.submit("move"), 60)
+    states = [[x.state for x in client.task(run, name).attempts] for name in tasks]
+    assert states == [["SUCCEEDED"], ["FAILED"]]
 
 
 def test_make_sees_an_edit_and_the_cache_sees_no_touch(ground, client):

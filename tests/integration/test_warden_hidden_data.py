@@ -10,7 +10,7 @@ from warden_ground import Ground, play
 from warm_house import House, tell
 
 from grampus.worker.process.isolation.walls import HiddenPaths
-from grampus.worker.process.warden_messages import Launch, Layers
+from grampus.worker.process.warden_messages import Launch
 
 
 @pytest.fixture
@@ -72,21 +72,24 @@ def unmount(): return ctypes.CDLL(None).umount2(b"{data}", 2)
     tell(tmp_path / "worker", source, story)
 
 
-def test_an_attempt_changes_only_its_own_layer(tmp_path: Path, data: Path) -> None:
-    (own := tmp_path / "a,b:c").mkdir()
-    script = f"echo more >> input; ln input linked; rm key; cat *; ls {data}"
+def test_a_folder_is_read_only_at_both_paths_for_one_attempt(tmp_path: Path, data: Path) -> None:
+    (own := tmp_path / "own").joinpath("in").mkdir(parents=True)
+    script = f"echo more | tee -a in/input {data}/blobs/input new; rm in/key; cat in/* new"
     launch = Launch(
         1, ["sh", "-c", script], {"PATH": os.defpath}, str(own), None, 0, "run/task.1",
-        mounts=((str(own), str(own)),), layers=Layers((f"{data}/blobs",), str(data), str(data)),
+        mounts=((str(own), str(own)),), read_only=((f"{data}/blobs", f"{own}/in"),),
     )  # fmt: skip
 
     async def story(ground: Ground) -> None:
-        if not ground.client.takes_layers:
-            pytest.skip("overlays don't work here")
         ground.client.send(launch)
         await ground.ended(1)
-        assert ground.file(1, "out").read_text().split() == ["blobs/input", "more"] * 2
-        ground.launch(2, "sh", "-c", f"cat {data}/blobs/*")
+        assert ground.file(1, "out").read_text().split() == [
+            "more",
+            "blobs/input",
+            "blobs/key",
+            "more",
+        ]
+        ground.launch(2, "sh", "-c", f"ls {own}/in; touch {data}/blobs/key && cat {data}/blobs/*")
         await ground.ended(2)
         assert ground.file(2, "out").read_text().split() == ["blobs/input", "blobs/key"]
 

@@ -17,7 +17,7 @@ import pytest
 from grampus.domain.datasets.damage import find_damage
 from grampus.domain.datasets.versions import GivenDataset, unpack_hashes
 from grampus.domain.run import OUTPUT_NOT_KEPT
-from grampus.domain.workflow import Shell, Task
+from grampus.domain.workflow import DatasetRead, Shell, Task
 from grampus.errors import NotFound, Refused
 from grampus.protocol import Invocation
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
@@ -69,7 +69,8 @@ class Machine:
     def __init__(self, folder, stored, has_mounts=True):
         self.folder, self.now, self.count, self.bundle = folder, 0, 0, None
         self.transfer, self.has_mounts = Transfer(folder / "blobs", stored), has_mounts
-        self.since, self.has_overlays, self.unpacked = EVER, False, None
+        self.since, self.has_read_only, self.unpacked = EVER, True, None
+        self.said = []
         self.restart()
 
     def restart(self):
@@ -78,7 +79,7 @@ class Machine:
             self.transfer,
             lambda: self.now,
             lambda: self.has_mounts,
-            lambda: self.has_overlays,
+            lambda: self.has_read_only,
         )
 
     def deploy(self, files):
@@ -90,6 +91,8 @@ class Machine:
 
     async def start(self, content=None, option="writes", folder="data", trial="", names=("shop",)):
         folders = {name: folder if name == "shop" else name for name in names}
+        if option == "read_only":
+            option, folders = "reads", {name: DatasetRead(x, True) for name, x in folders.items()}
         given = tuple(GivenDataset(name, int(bool(content)), content, trial) for name in names)
         return await self.lend(Task("t", Shell("true"), **{option: folders}), given)
 
@@ -108,7 +111,7 @@ class Machine:
             shutil.copytree(self.bundle, work, dirs_exist_ok=True)
         needed = NeededBlobs(self.transfer, lambda n, what: None)
         await self.lending.lend(
-            staged, self.bundle, f"{work}.held", partial(needed.fetch_for, 0), lambda what: None
+            staged, self.bundle, f"{work}.held", partial(needed.fetch_for, 0), self.said.append
         )
         state = staged.datasets
         staged.folder_record = FolderRecord(state.work, shown=state.shown, datasets=state.folders)

@@ -21,7 +21,7 @@ import msgspec
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.datasets.latest import latest_of
-from grampus.domain.datasets.options import DATASET_OPTIONS
+from grampus.domain.datasets.options import DATASET_OPTIONS, has_read_options
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project
@@ -445,6 +445,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         _task(f"{option}=latest", "`@latest` for datasets", lambda task: bool(latest_of(task)), 12)
         for option in DATASET_OPTIONS
     ),
+    _task("reads=options", "`read_only` for datasets", has_read_options, 13),
     Feature(12, "Workflow.atomic", "`atomic`", lambda workflow: workflow.atomic),
     Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),
     _task("strict", "strict conditions", _has_strict_conditions, 8),

@@ -437,6 +437,14 @@ class Airflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
         return "sensor" in self.operator.lower()
 
 
+class DatasetRead(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """An entry of `Task.reads` with options. One without any is stored as its folder alone."""
+
+    folder: str
+    #: The task can't change the folder, so it can share one copy with other such readers.
+    read_only: bool = False
+
+
 class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """One node of the graph."""
 
@@ -540,7 +548,7 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     task_group: str = ""
     #: Datasets by name, each with the folder in the working directory at which the task sees it.
     #: Its success adds a version to those that it writes.
-    reads: dict[str, str] = field(default_factory=dict)
+    reads: dict[str, str | DatasetRead] = field(default_factory=dict)
     writes: dict[str, str] = field(default_factory=dict)
 
     @property

@@ -37,6 +37,7 @@ T = TypeVar("T")
 Duration = str | int | float | timedelta
 #: Datasets by name, each with its folder in the task's working directory.
 Folders = Mapping[str, str | os.PathLike[str]]
+Reads = Mapping[str, str | os.PathLike[str] | Mapping[str, object]]
 
 
 @dataclass(frozen=True)
@@ -223,7 +224,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         max_failed: int | None = None,
         pool: Mapping[str, int] | Sequence[str] | str | None = None,
         task_group: str | None = None,
-        reads: Folders | None = None,
+        reads: Reads | None = None,
         writes: Folders | None = None,
         description: str | None = None,
     ) -> TaskFunction[P, R]:
@@ -294,7 +295,7 @@ def task(
     optional: bool | None = None,
     pool: Mapping[str, int] | Sequence[str] | str | None = None,
     task_group: str | None = None,
-    reads: Folders | None = None,
+    reads: Reads | None = None,
     writes: Folders | None = None,
     description: str | None = None,
 ) -> Callable[[Callable[P, R]], TaskFunction[P, R]]: ...
@@ -336,7 +337,7 @@ def task(
     optional: bool | None = None,
     pool: Mapping[str, int] | Sequence[str] | str | None = None,
     task_group: str | None = None,
-    reads: Folders | None = None,
+    reads: Reads | None = None,
     writes: Folders | None = None,
     description: str | None = None,
 ) -> Any:
@@ -407,8 +408,9 @@ def task(
         folds the tasks of a group into one box, and `--from` selects them all. Default: none.
     `reads`: datasets to read, each with its folder in the working directory, such as
         {"shop": "data"}. The task gets a private copy of what the writers before it left, or of
-        the newest version with "shop@latest". Default: none.
-    `writes`: datasets to change, in the same form. Writers take turns. A success adds a version,
+        the newest version with "shop@latest". To share one copy that no reader can change, write
+        {"shop": {"folder": "data", "read_only": True}}. Default: none.
+    `writes`: datasets to change, with their folders. Writers take turns. A success adds a version,
         and a failed attempt changes nothing in the folder. Default: none.
     `description`: defaults to the first line of the docstring.
     """

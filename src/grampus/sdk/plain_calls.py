@@ -15,10 +15,10 @@ from typing import Any
 
 import msgspec
 
-from grampus.domain.datasets.options import DATASET_OPTIONS, uses_of
+from grampus.domain.datasets.options import DATASET_OPTIONS, in_full, uses_of
 from grampus.domain.workflow import Python, Task
 from grampus.errors import UsageError
-from grampus.sdk.tracing.resource_fields import dataset_folders
+from grampus.sdk.tracing.resource_fields import dataset_reads
 
 #: The task that `local()` runs in this process.
 LOCAL_TASK: ContextVar[Task | None] = ContextVar("grampus_local_task", default=None)
@@ -31,8 +31,8 @@ def check_plain_call(function: Callable[..., Any], options: Mapping[str, Any]) -
         return
     own = [(use.option, use.dataset, use.folder) for use in uses_of(running)]
     for option in DATASET_OPTIONS:
-        for name, given in dataset_folders(options.get(option, {})).items():
-            dataset, folder = name.partition("@")[0], posixpath.normpath(given)
+        for name, given in dataset_reads(options.get(option, {})).items():
+            dataset, folder = name.partition("@")[0], posixpath.normpath(in_full(given).folder)
             if (option, dataset, folder) in own or ("writes", dataset, folder) in own:
                 continue
             raise UsageError(

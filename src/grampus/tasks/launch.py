@@ -19,6 +19,7 @@ from typing import Any, Protocol
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.datasets.options import read_folders
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.run import Value
 from grampus.domain.secrets.secret_names import cell_items, secret_names
@@ -435,7 +436,7 @@ def _with_runner(
         workflow=invocation.workflow,
         version=invocation.version,
         task=task,
-        reads=task_plan.task.reads,
+        reads=read_folders(task_plan.task),
         writes=task_plan.task.writes,
         attempt=invocation.attempt,
         fencing_token=invocation.fencing_token,

@@ -87,7 +87,7 @@ class WardenClient(asyncio.Protocol):
         #: Whether it can extend leases.
         self.takes_grants = False
         #: Whether its attempts can see folders at other paths.
-        self.takes_mounts = self.takes_layers = False
+        self.takes_mounts = self.takes_read_only = False
         self.isolation = self.why_no_isolation = ""
         #: The copy of Grampus from which it runs, or "".
         self.release = ""
@@ -190,7 +190,7 @@ class WardenClient(asyncio.Protocol):
         self.limits, self.cgroup = ready.limits, ready.cgroup
         self.isolation, self.why_no_isolation = ready.isolation, ready.why_no_isolation
         self.takes_mounts, self.release = ready.takes_mounts, ready.release
-        self.takes_layers = ready.takes_layers
+        self.takes_read_only = ready.takes_read_only
         self._loop.call_soon(self._deliver_early)
 
     @property

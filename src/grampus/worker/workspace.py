@@ -36,6 +36,7 @@ from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses
 from grampus.worker.staging.bundles import Bundles
 from grampus.worker.staging.datasets.lending import DatasetLending
+from grampus.worker.staging.datasets.room import DiskRoom
 from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.installer_cache import repair_cache
@@ -68,7 +69,7 @@ class WorkerCalls(NamedTuple):
     secret_folder: Callable[[int], str]
     on_log_without_launch: Callable[[int, str, int], None]
     has_mounts: Callable[[], bool]
-    has_overlays: Callable[[], bool]
+    has_read_only: Callable[[], bool]
     isolation: Callable[[], str]
 
 
@@ -115,6 +116,7 @@ class Workspace:
             self._disks.append(CheckpointDirectory.open_shared(Path(offer.checkpoint_dir), cluster))
         self.checkpoint_folder = self._disks[-1].id
         self.transfer = BlobTransfer(blobs, calls.request)
+        self._room = DiskRoom(self.transfer)
         self.power_cuts = PowerCuts(folder, clock.now)
         self._ports, self._spark = Ports(), SparkServers(folder)
         self._booked = BookedProcesses(self.gpus.inventory, self.gpus.check)
@@ -175,7 +177,13 @@ class Workspace:
         history, homes = WriteHistory(top / "habits"), AirflowHomes(disks, calls.has_mounts)
         records = team.records / "datasets" if team else None
         datasets = DatasetLending(
-            own, transfer, self._clock.now, calls.has_mounts, calls.has_overlays, records
+            own,
+            transfer,
+            self._clock.now,
+            calls.has_mounts,
+            calls.has_read_only,
+            records,
+            self._room,
         )
         preparation = Preparation(
             self._folder,

@@ -139,6 +139,9 @@ def submit(
     reads: Annotated[
         Texts, _option("DATASET=PATH", "Put a copy of a dataset into this folder of the job.")
     ] = None,
+    read_only: Annotated[
+        Texts, _option("DATASET=PATH", "Like --reads, but jobs share one copy and can't change it.")
+    ] = None,
     writes: Annotated[
         Texts, _option("DATASET=PATH", "Like --reads, but a success saves the folder as a version.")
     ] = None,
@@ -188,7 +191,7 @@ def submit(
         "checkpoints": checkpoints or None, "timeout": timeout, "stall": stall, "grace": grace,
         "preemptible": True if preemptible in ("0", "true") else preemptible, "lease": lease,
         "max_lost": max_lost, "files": files, "mlflow": mlflow or None,
-        "reads": definition.datasets("--reads", reads or []) or None,
+        "reads": definition.reads(reads or [], read_only or []) or None,
         "writes": definition.datasets("--writes", writes or []) or None,
     }  # fmt: skip
     earlier = None

@@ -81,6 +81,16 @@ def datasets(flag: str, pairs: Sequence[str]) -> dict[str, str]:
     return found
 
 
+def reads(copied: Sequence[str], read_only: Sequence[str]) -> dict[str, object]:
+    """Returns `reads` as a workflow file has it."""
+    found = dict[str, object](datasets("--reads", copied))
+    for name, folder in datasets("--read-only", read_only).items():
+        if name in found:
+            raise UsageError(f"both --reads and --read-only name {name}: keep one")
+        found[name] = {"folder": folder, "read_only": True}
+    return found
+
+
 def job_task(
     command: Sequence[str],
     each: Sequence[str],

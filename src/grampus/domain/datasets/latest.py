@@ -24,8 +24,6 @@ def with_plain_names(task: Task) -> Task:
     """Removes `@latest`, which only matters for selecting a version."""
     if not latest_of(task):
         return task
-    reads, writes = (
-        {name.removesuffix(LATEST): folder for name, folder in given.items()}
-        for given in (task.reads, task.writes)
-    )
+    reads = {name.removesuffix(LATEST): entry for name, entry in task.reads.items()}
+    writes = {name.removesuffix(LATEST): folder for name, folder in task.writes.items()}
     return replace(task, reads=reads, writes=writes)

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST
-from grampus.domain.workflow import Task, Workflow
+from grampus.domain.workflow import DatasetRead, Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
 
@@ -20,6 +20,7 @@ class DatasetUse(NamedTuple):
     dataset: str
     #: Relative to the task's working directory.
     folder: str
+    is_read_only: bool = False
 
     @property
     def is_write(self) -> bool:
@@ -28,8 +29,30 @@ class DatasetUse(NamedTuple):
 
 def uses_of(task: Task) -> Iterator[DatasetUse]:
     for option in DATASET_OPTIONS:
-        for dataset, folder in getattr(task, option).items():
-            yield DatasetUse(option, dataset.removesuffix(LATEST), folder)
+        for dataset, entry in getattr(task, option).items():
+            full = in_full(entry)
+            yield DatasetUse(option, dataset.removesuffix(LATEST), full.folder, full.read_only)
+
+
+def in_full(entry: str | DatasetRead) -> DatasetRead:
+    return DatasetRead(entry) if isinstance(entry, str) else entry
+
+
+def read_folders(task: Task) -> dict[str, str]:
+    """Returns `task.reads` without the options."""
+    return {dataset: in_full(entry).folder for dataset, entry in task.reads.items()}
+
+
+def has_read_options(task: Task) -> bool:
+    return any(isinstance(entry, DatasetRead) for entry in task.reads.values())
+
+
+def describe_read_only(dataset: str, changed: str) -> str:
+    """Returns the error of a task that has changed files where no mount could prevent it."""
+    return (
+        f"it changed {changed}, but the dataset {dataset} is read-only for it. To give it a copy"
+        " that it can change, remove `read_only`"
+    )
 
 
 def has_datasets(workflow: Workflow) -> bool:
@@ -45,11 +68,18 @@ def with_normal_folders(task: Task) -> Task:
     """Turns `./data` and `data/` into `data`."""
     if not task.reads and not task.writes:
         return task
-    reads, writes = (
-        {dataset: folder and posixpath.normpath(folder) for dataset, folder in given.items()}
-        for given in (task.reads, task.writes)
-    )
+    reads = {dataset: _normal_read(in_full(entry)) for dataset, entry in task.reads.items()}
+    writes = {dataset: _normal_folder(folder) for dataset, folder in task.writes.items()}
     return replace(task, reads=reads, writes=writes)
+
+
+def _normal_read(entry: DatasetRead) -> str | DatasetRead:
+    folder = _normal_folder(entry.folder)
+    return folder if entry == DatasetRead(entry.folder) else replace(entry, folder=folder)
+
+
+def _normal_folder(folder: str) -> str:
+    return folder and posixpath.normpath(folder)
 
 
 def override(inherited: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:

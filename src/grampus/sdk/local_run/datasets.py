@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.options import describe_read_only, uses_of
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import StartWorkflow, Task, Workflow
 from grampus.sdk.checkout.local_output import RECORDS, LocalRecord
@@ -27,7 +28,7 @@ class _Stamp:
 @contextmanager
 def own_folders(task: Task, cwd: Path, warn: Callable[[str, str], None]) -> Iterator[None]:
     """Creates the folders that an attempt writes, and warns of changes that a worker would drop.
-    `warn` gets the kind and the text of a warning."""
+    `warn` gets the kind and the text of a warning. Raises OSError if a read-only one changes."""
     before, own = {}, {}
     for use in uses_of(task):
         folder = cwd / use.folder
@@ -43,7 +44,7 @@ def own_folders(task: Task, cwd: Path, warn: Callable[[str, str], None]) -> Iter
         before[use] = _stamps(folder)
         changed = {name: max(x.mtime_ns, x.ctime_ns) for name, x in before[use].items()}
         own[use] = LocalRecord(folder).find_own(changed)
-    has_failed = True
+    has_failed, refusal = True, ""
     try:
         yield
         has_failed = False
@@ -60,6 +61,9 @@ def own_folders(task: Task, cwd: Path, warn: Callable[[str, str], None]) -> Iter
             except OSError as error:
                 text = f"{RECORDS} can't be written ({error.strerror})"
                 warn(f"record {use.dataset}", f"{text}, so clean up {use.folder} before you deploy")
+            if use.is_read_only and not has_failed:
+                refusal = describe_read_only(use.dataset, use.folder)
+                continue
             if use.is_write and not has_failed:
                 continue
             text = (
@@ -70,6 +74,8 @@ def own_folders(task: Task, cwd: Path, warn: Callable[[str, str], None]) -> Iter
                 " would drop the changes: to keep them, use `writes`"
             )
             warn(f"changed {use.dataset}", text)
+        if refusal:
+            raise OSError(errno.EROFS, refusal)
 
 
 @contextmanager

@@ -34,6 +34,7 @@ from grampus.errors import MAX_PROBLEMS, Problem
 from grampus.sdk.tracing.foreign_names import our_name
 from grampus.sdk.tracing.resource_fields import (
     dataset_folders,
+    dataset_reads,
     gpus,
     labels,
     memory,
@@ -384,7 +385,7 @@ OPTIONS: dict[str, Convert] = {
     "max_parallel": integer,
     "max_failed": integer,
     "task_group": text,
-    "reads": dataset_folders,
+    "reads": dataset_reads,
     "writes": dataset_folders,
     "description": text,
 }

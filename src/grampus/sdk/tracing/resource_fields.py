@@ -13,6 +13,7 @@ from typing import Any
 from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.domain.scalars.duration import parse_duration
 from grampus.domain.scalars.size import SIZE_FORMATS, parse_size
+from grampus.domain.workflow import DatasetRead
 
 
 def memory(value: Any) -> int:
@@ -81,4 +82,25 @@ def dataset_folders(value: Any) -> dict[str, str]:
     ):
         name = value if isinstance(value, str) and value.isidentifier() else "shop"
         raise ValueError(f'each dataset with its folder, such as {{"{name}": "data"}}')
-    return {str(name): os.fsdecode(path).replace(os.sep, "/") for name, path in value.items()}
+    return {str(name): _with_slashes(path) for name, path in value.items()}
+
+
+def dataset_reads(value: Any) -> dict[str, str | DatasetRead]:
+    """Like `dataset_folders`, but a folder can come with options."""
+    if not isinstance(value, Mapping):
+        return dict(dataset_folders(value))
+    return {str(name): _dataset_read(str(name), entry) for name, entry in value.items()}
+
+
+def _dataset_read(name: str, entry: Any) -> str | DatasetRead:
+    if not isinstance(entry, Mapping):
+        return dataset_folders({name: entry})[name]
+    folder, read_only = entry.get("folder"), entry.get("read_only", False)
+    has_others = not set(entry).issubset(DatasetRead.__struct_fields__)
+    if has_others or not isinstance(folder, str | os.PathLike) or not isinstance(read_only, bool):
+        raise ValueError(f"for {name}, a `folder`, and optionally `read_only` as true or false")
+    return DatasetRead(_with_slashes(folder), read_only)
+
+
+def _with_slashes(path: str | os.PathLike[str]) -> str:
+    return os.fsdecode(path).replace(os.sep, "/")

@@ -184,8 +184,6 @@ class ResultRead(Struct, frozen=True):
     #: As in `Report`.
     parts: bytes = b""
     datasets: tuple[Change, ...] = ()
-    #: Why its failure isn't the task's fault, or "".
-    excuse: str = ""
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
         """Returns the result of an attempt that fails although its process has succeeded."""

@@ -183,8 +183,6 @@ class WardenState:
         error, attempt.gpu = read.error or error, read.gpu
         if read.gpu is not None and read.gpu.fault and state in _FAULTS_OF_THE_TASK:
             state, error = AttemptState.LOST, f"{read.gpu.fault} ({error})"
-        elif read.excuse:
-            state, error = AttemptState.LOST, f"{read.excuse} ({error})"
         self._attempts.finish(
             attempt,
             state,

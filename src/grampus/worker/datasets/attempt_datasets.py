@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from grampus.worker.datasets.copies import Copy
 from grampus.worker.datasets.versions import Opened
 from grampus.worker.datasets.work_paths import WORK_PATH
-from grampus.worker.process.warden_messages import Layers
 
 
 @dataclass
@@ -20,6 +19,8 @@ class AttemptDatasets:
     opened: dict[str, Opened] = field(default_factory=dict)
     #: The datasets whose copies are equal to their versions by now.
     filled: set[str] = field(default_factory=set)
+    #: By dataset: its entry in `Launch.read_only`.
+    read_only: dict[str, tuple[str, str]] = field(default_factory=dict)
     #: Those that are known before its start, in order.
     warnings: dict[str, None] = field(default_factory=dict)
 
@@ -27,14 +28,6 @@ class AttemptDatasets:
     def mounts(self) -> tuple[tuple[str, str], ...]:
         """As in `Launch`."""
         return ((self.work, self.shown),) if self.shown == WORK_PATH else ()
-
-    @property
-    def layers(self) -> Layers | None:
-        """As in `Launch`."""
-        lower = {copy.home: str(copy.base.lower) for copy in self.copies.values() if copy.base}
-        if (home := next(iter(lower), None)) is None:
-            return None
-        return Layers(tuple(lower.values()), str(home), str(home.parent))
 
     def as_shown(self, path: str) -> str:
         """Returns the path at which the attempt sees a file of the worker."""

@@ -4,7 +4,7 @@ A copy's files move into the attempt's working directory, and back afterward. No
 trusted: `restore` compares a copy with the wanted version before each use. The record of a copy
 only says which one is likely to be closest, and where its files are while it is lent.
 
-A shared copy stays where it is. Each of its readers has a *layer* on it, which is a copy
+A shared copy stays where it is. Each of its readers has a *view* of it, which is a copy
 without files.
 """
 
@@ -14,7 +14,7 @@ import asyncio
 import math
 import os
 import stat
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -54,6 +54,7 @@ class Loan(Struct, frozen=True):
     #: For a writer: the format of its version, and the `WorkerNotes.inputs` to store there.
     format: int = FIRST_FORMAT
     inputs: dict[str, str] = {}
+    is_read_only: bool = False
 
     def on_disk(self) -> str:
         work = self.work if os.path.lexists(self.work) else self.held
@@ -77,9 +78,7 @@ class CopyRecord(Struct, frozen=True):
     #: The record of `commit` or `restore`.
     scan: bytes = b""
     loan: Loan | None = None
-    #: While it is shared: the dataset's folder, relative to `Copy.lower`.
-    shared_as: str = ""
-    #: For a layer: the name of the shared copy's home.
+    #: For a view: the name of the shared copy's home.
     base: str = ""
 
 
@@ -94,7 +93,7 @@ class Copy:
     check_at: float = 0
     #: When all its bytes were last compared with a version, in monotonic time.
     hashed_at: float = -math.inf
-    #: For a layer: the shared copy.
+    #: For a view: the shared copy.
     base: Copy | None = None
     #: Set while further readers may share it.
     share: Share | None = None
@@ -109,16 +108,15 @@ class Copy:
     @property
     def files(self) -> Path:
         """Where its files are unless it is lent."""
-        return self.lower / self.record.shared_as if self.record.shared_as else self.home / "files"
-
-    @property
-    def lower(self) -> Path:
-        """The folder that shows through the working directories of those who share it."""
-        return self.home / "lower"
+        return self.home / "files"
 
     @property
     def is_free(self) -> bool:
         return not (self.is_taken or self.threads)
+
+    def locate(self) -> str | None:
+        """Returns where its files are now, as `Loan.locate` does."""
+        return str(self.files) if self.record.loan is None else self.record.loan.locate()
 
     def saved_ns(self) -> int:
         """Returns the disk's time of the last `save`, with which a loan begins. Raises OSError."""
@@ -138,6 +136,8 @@ class Copies:
         self._folder, self._now, self._records = folder, now, records
         self._copies: list[Copy] = []
         self._unreadable: list[Path] = []
+        #: The removals of files that are under way.
+        self.removals: set[asyncio.Future[None]] = set()
         for name in {x.name for top in {folder, records or folder} for x in top.glob("*")}:
             home, private = folder / name, (records or folder) / name
             try:
@@ -148,7 +148,8 @@ class Copies:
         by_name = {copy.home.name: copy for copy in self._copies}
         for copy in self._copies:
             copy.base = by_name.get(copy.record.base)
-            copy.is_taken |= bool(copy.record.shared_as)
+            if copy.base is not None:
+                copy.base.is_taken = True
 
     def lent_to(self, stem: str) -> list[Copy]:
         return [c for c in self._copies if c.record.loan is not None and c.record.loan.stem == stem]
@@ -157,15 +158,22 @@ class Copies:
         """Takes back what an earlier process has lent to attempts that are over. `adopted` has the
         stems of the others."""
         while self._unreadable:
-            _remove_later(self._unreadable.pop())
+            self._remove_later(self._unreadable.pop())
         for copy in list(self._copies):
             if copy.record.loan is not None and copy.record.loan.stem not in adopted:
                 self.give_back(copy)
         for copy in list(self._copies):
-            self._end_sharing(copy)
+            if copy.is_free and not copy.files.exists():
+                self.discard(copy)
 
     def take(self, given: GivenDataset) -> Copy:
         """Returns the free copy that is closest to a version, or an empty one. Raises OSError."""
+        copy = self.find_free(given) or self._add(CopyRecord(given.dataset))
+        copy.home.mkdir(mode=0o700, parents=True, exist_ok=True)
+        copy.is_taken = True
+        return copy
+
+    def find_free(self, given: GivenDataset) -> Copy | None:
         hash = "" if given.content is None else given.content.hash
 
         def closeness(copy: Copy) -> tuple[bool, bool, int]:
@@ -173,10 +181,7 @@ class Copies:
             return record.hash == hash, record.trial == given.trial, record.used_at
 
         free = [copy for copy in self._of(given.dataset) if copy.is_free]
-        copy = max(free, key=closeness, default=None) or self._add(CopyRecord(given.dataset))
-        copy.home.mkdir(mode=0o700, parents=True, exist_ok=True)
-        copy.is_taken = True
-        return copy
+        return max(free, key=closeness, default=None)
 
     def _add(self, record: CopyRecord) -> Copy:
         copy = Copy(self._folder / os.urandom(8).hex(), record, records=self._records)
@@ -185,32 +190,24 @@ class Copies:
         self._copies.append(copy)
         return copy
 
-    def add_layer(self, base: Copy, folder: str) -> Copy:
-        """Shares a taken copy until its last layer is given back. Raises OSError."""
-        if not base.record.shared_as:
-            move_folder(base.files, base.lower / folder)
-            base.record = replace(base.record, shared_as=folder)
-            base.save()
-        layer = self._add(CopyRecord(base.record.dataset, base=base.home.name))
-        layer.base, layer.is_taken = base, True
-        return layer
+    def add_view(self, base: Copy) -> Copy:
+        """Shares a taken copy until its last view is given back. Raises OSError."""
+        view = self._add(CopyRecord(base.record.dataset, base=base.home.name))
+        view.base, view.is_taken = base, True
+        return view
 
     def find_shared(self, key: object) -> Copy | None:
         return next((copy for copy in self._copies if copy.share and copy.share.key == key), None)
 
     def _end_sharing(self, base: Copy) -> None:
-        if base.record.shared_as and not any(copy.base is base for copy in self._copies):
-            self.give_back(base)
+        if not any(copy.base is base for copy in self._copies):
+            # Release 0.5.0 had a shared copy's files in another place.
+            (self.give_back if base.files.exists() else self.discard)(base)
 
-    def find_lent(self, dataset: str) -> str | None:
-        """Returns the folder of a copy that an attempt is using."""
-        for copy in self._of(dataset):
-            record = copy.record
-            if record.shared_as:
-                return str(copy.files)
-            if record.loan is not None and not record.base and (folder := record.loan.locate()):
-                return folder
-        return None
+    def find_taken(self, dataset: str, hash: str) -> Copy | None:
+        """Returns a filled copy that an attempt has, with this version if there is one."""
+        filled = [copy for copy in self._of(dataset) if copy.is_taken and copy.record.hash]
+        return max(filled, key=lambda copy: copy.record.hash == hash, default=None)
 
     def _of(self, dataset: str) -> list[Copy]:
         return [copy for copy in self._copies if copy.record.dataset == dataset]
@@ -220,13 +217,10 @@ class Copies:
         if copy.record.base:
             self.discard(copy)
             return
-        loan, files = copy.record.loan, copy.files
-        copy.record = replace(copy.record, loan=None, shared_as="", used_at=self._now())
+        loan = copy.record.loan
+        copy.record = replace(copy.record, loan=None, used_at=self._now())
         copy.is_taken, copy.share = False, None
         try:
-            if files != copy.files:
-                move_folder(files, copy.files)
-                remove(str(copy.lower))
             if loan is not None and not copy.files.exists():
                 if (folder := loan.locate()) is None:
                     raise FileNotFoundError
@@ -244,20 +238,29 @@ class Copies:
         with suppress(OSError):
             (copy.private / _RECORD).unlink()
         for folder in {copy.home, copy.private}:
-            _remove_later(folder)
+            self._remove_later(folder)
         if copy.base is not None:
             self._end_sharing(copy.base)
 
-    def evict(self, lacking: int = 0) -> None:
+    def evict(self, lacking: int = 0, spared: Collection[Copy] = ()) -> None:
         """Removes the copies that aren't worth keeping, and further ones to free `lacking` bytes.
         The longest unused go first."""
-        free = sorted((c for c in self._copies if c.is_free), key=lambda c: c.record.used_at)
+        free = [copy for copy in self._copies if copy.is_free and copy not in spared]
+        free.sort(key=lambda copy: copy.record.used_at)
         newest = {copy.record.dataset: copy for copy in free}
         for left, copy in zip(range(len(free), 0, -1), free, strict=True):
             keep = KEEP_MS if newest[copy.record.dataset] is copy else KEEP_SPARE_MS
             if lacking > 0 or left > MAX_UNUSED or self._now() - copy.record.used_at > keep:
                 lacking -= copy.record.size
                 self.discard(copy)
+
+    def _remove_later(self, folder: Path) -> None:
+        removal = asyncio.get_running_loop().run_in_executor(None, remove, str(folder))
+        self.removals.add(removal)
+        removal.add_done_callback(self.removals.discard)
+
+    def __iter__(self) -> Iterator[Copy]:
+        return iter(self._copies)
 
     def __len__(self) -> int:
         return len(self._copies)
@@ -271,7 +274,3 @@ def move_folder(source: Path, target: Path) -> None:
     source.rename(target)
     target.chmod(stat.S_IMODE(before.st_mode))
     os.utime(target, ns=(before.st_atime_ns, before.st_mtime_ns))
-
-
-def _remove_later(folder: Path) -> None:
-    asyncio.get_running_loop().run_in_executor(None, remove, str(folder))

@@ -14,9 +14,6 @@ from grampus.domain.workflow import Task
 from grampus.errors import TooLarge, UsageError
 from grampus.worker.datasets.versions import Opened
 
-#: A smaller version isn't worth a mount. Each file counts as `_BLOCK_BYTES` more.
-MIN_SHARED_BYTES, _BLOCK_BYTES = 1024**2, 4096
-
 
 class Share(NamedTuple):
     #: Equal for all readers that have to see the same.
@@ -53,19 +50,9 @@ def list_copy(folder: Path, progress: Progress) -> list[Found] | None:
         return None
 
 
-def can_share(task: Task, attempt: int, folder: str, opened: Opened) -> bool:
-    """`folder` is that of a dataset which the task only reads."""
-    if opened.index is None:
-        return False
-    # An overlay can't rename its directories. A task that fails for that runs again without one.
-    if attempt > 1 or not task.max_lost or task.airflow is not None:
-        return False
-    if any(entry.same_as for entry in opened.files):  # A write would split a hard link.
-        return False
-    content = opened.index.content
-    if content.size + _BLOCK_BYTES * content.files < MIN_SHARED_BYTES:
-        return False
-    # The worker collects `files` after the overlay is gone.
+def can_share(task: Task, folder: str) -> bool:
+    """`folder` is that of a read-only dataset. The worker collects `files` outside the attempt's
+    mounts, so it only finds them in a copy that is in the working directory."""
     return not any(_may_reach(os.path.join(task.cwd or "", each), folder) for each in task.files)
 
 

@@ -49,7 +49,7 @@ def _may_have_written(state: AttemptDatasets) -> bool:
             folder, opened = loan.locate(), state.opened.get(name)
             if folder is None or opened is None:
                 return True
-            if find_changes(folder, opened, copy.saved_ns(), lambda *_: None).names:
+            if find_changes(folder, opened, copy.saved_ns(), lambda *_: None):
                 return True
     return False
 

@@ -122,9 +122,6 @@ class Results:
             return io.BytesIO(ended.small)
         return open(self._path(stem), "rb")
 
-    def last_words(self, stem: str) -> str:
-        return "".join(self._logs.tail(stem, x, _TAIL_BYTES).text for x in ("stdout", "stderr"))
-
     def _failed(self, stem: str, ended: Ended, found: object) -> ResultRead:
         error = describe_exit(ended.exit)
         if not isinstance(found, ReportedError):

@@ -36,7 +36,6 @@ from grampus.worker.process.isolation.walls import HiddenPaths, Walls
 from grampus.worker.process.pids.pid_numbers import PidNumbers
 from grampus.worker.process.process_tree import descendants
 from grampus.worker.process.shown_folders import ShownFolders
-from grampus.worker.process.warden_messages import Layers
 
 _CLONE3 = 435
 _NEWNS, _NEWUSER, _NEWPID = 0x0002_0000, 0x1000_0000, 0x2000_0000
@@ -74,7 +73,9 @@ class Containment(Protocol):
         """Called in the shim. Unmounts the file system of `hide_folder`, with all of its files."""
         ...
 
-    def mount_folders(self, folders: Sequence[tuple[str, str]], layers: Layers | None) -> None:
+    def mount_folders(
+        self, folders: Sequence[tuple[str, str]], read_only: Sequence[tuple[str, str]]
+    ) -> None:
         """Called in the shim. Makes each folder appear at a second path, until `unmount_folders`.
         Raises OSError."""
         ...
@@ -170,8 +171,11 @@ class PidNamespace:
         if _libc.umount2(os.fsencode(path), _MNT_DETACH) != 0:
             raise _last_error(f"umount {path}")
 
-    def mount_folders(self, folders: Sequence[tuple[str, str]], layers: Layers | None) -> None:
-        self._shown.show(folders, layers)
+    def mount_folders(
+        self, folders: Sequence[tuple[str, str]], read_only: Sequence[tuple[str, str]]
+    ) -> None:
+        self._shown.show(folders)
+        self._shown.show_read_only(read_only)
 
     def unmount_folders(self) -> None:
         self._shown.remove()
@@ -201,7 +205,9 @@ class SharedMounts:
     def show_folder(self, path: str) -> None:
         """Does nothing."""
 
-    def mount_folders(self, folders: Sequence[tuple[str, str]], layers: Layers | None) -> None:
+    def mount_folders(
+        self, folders: Sequence[tuple[str, str]], read_only: Sequence[tuple[str, str]]
+    ) -> None:
         raise OSError("its containment has no mounts of its own")
 
     def unmount_folders(self) -> None:

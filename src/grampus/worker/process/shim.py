@@ -325,7 +325,7 @@ class Shim:
             return
         try:
             if launch.mounts:
-                self._containment.mount_folders(launch.mounts, launch.layers)
+                self._containment.mount_folders(launch.mounts, launch.read_only)
         except OSError as error:
             self._refuse(launch, f"cannot mount its folder: {_reason(error)}", ours=True)
             return

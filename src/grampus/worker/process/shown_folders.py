@@ -14,12 +14,10 @@ from contextlib import ExitStack, suppress
 
 from grampus.worker.process.hidden_data import bring_back
 from grampus.worker.process.isolation.walls import Mount
-from grampus.worker.process.warden_messages import Layers
 
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
-#: With `userxattr`, whatever a task changes or moves ends up whole in its own folder, where the
-#: worker reads it. Without `volatile`, unmounting would sync the entire disk.
-_OVERLAY_OPTIONS = "userxattr,index=off,volatile"
+#: In a user namespace, a remount has to repeat these.
+_LOCKED_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC
 
 
 class ShownFolders:
@@ -30,35 +28,22 @@ class ShownFolders:
         self._mount, self._unmount = mount, unmount
         self._mounted: list[str] = []
 
-    def show(self, folders: Iterable[tuple[str, str]], layers: Layers | None = None) -> None:
+    def show(self, folders: Iterable[tuple[str, str]]) -> None:
         """Takes each folder with its new path. Raises OSError; call `remove` then, too."""
         for source, path in folders:
             if not os.path.isdir(path):
                 self._make_mount_point(os.path.realpath(path))
-            if layers is not None:
-                self._overlay(source, path, layers)
-                layers = None
-                continue
             self._mount(os.fsencode(source), os.fsencode(path), None, _MS_BIND | _MS_REC, None)
             self._mounted.append(path)
 
-    def _overlay(self, source: str, path: str, layers: Layers) -> None:
-        scratch = f"{layers.scratch}/{os.urandom(8).hex()}"  # A volatile one can't be used again.
-        os.mkdir(scratch, 0o700)
-        with ExitStack() as stack:
-            names = []
-            for folder in (source, scratch, *layers.lower):  # They may contain commas and colons.
-                fd = os.open(folder, os.O_PATH | os.O_DIRECTORY)
-                stack.callback(os.close, fd)
-                names.append(f"/proc/self/fd/{fd}")
-            upper, work, *lower = names
-            options = (
-                f"upperdir={upper},workdir={work},lowerdir={':'.join(lower)},{_OVERLAY_OPTIONS}"
-            )
-            self._mount(b"grampus", os.fsencode(path), b"overlay", 0, options.encode())
-        self._mounted.append(path)
-        self._mount(b"grampus", os.fsencode(layers.root), b"tmpfs", _MS_RDONLY, b"mode=0755")
-        self._mounted.append(layers.root)
+    def show_read_only(self, folders: Iterable[tuple[str, str]]) -> None:
+        """Like `show`, for paths that exist. A folder becomes read-only at its own path too."""
+        for source, path in folders:
+            flags = _MS_REMOUNT | _MS_BIND | _MS_RDONLY | os.statvfs(source).f_flag & _LOCKED_FLAGS
+            for point in (path, source):
+                self._mount(os.fsencode(source), os.fsencode(point), None, _MS_BIND, None)
+                self._mounted.append(point)
+                self._mount(b"none", os.fsencode(point), None, flags, None)
 
     def remove(self) -> None:
         while self._mounted:

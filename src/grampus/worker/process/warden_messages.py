@@ -111,16 +111,6 @@ class Limits(Struct, frozen=True, array_like=True):
     defers_stall: bool = False
 
 
-class Layers(Struct, frozen=True, array_like=True):
-    """Folders whose files show through an attempt's own, which takes all its changes."""
-
-    lower: tuple[str, ...]
-    #: A folder for the kernel's own use, on the same disk.
-    scratch: str
-    #: The folder that contains them all. The attempt can't look into it.
-    root: str
-
-
 class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     """Starts attempt `n` when all earlier launches have started and enough slots are free.
 
@@ -173,12 +163,15 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     mounts: tuple[tuple[str, str], ...] = ()
     #: Whether its background processes get time to finish, because their files are committed.
     writes_dataset: bool = False
-    #: For the first of `mounts`. Sent only to wardens whose `Ready.takes_layers` is set.
-    layers: Layers | None = None
+    #: Release 0.5.0 has `layers` here.
+    unused_layers: None = None
     #: Those of its team. Sent only to wardens whose `Ready.isolation` is set.
     walls: Walls | None = None
     #: What `hide_data` hides from an attempt without a team.
     hidden: HiddenPaths | None = None
+    #: Like `mounts`, at paths inside those. The attempt can't change these folders. Sent only to
+    #: wardens whose `Ready.takes_read_only` is set.
+    read_only: tuple[tuple[str, str], ...] = ()
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.
@@ -285,11 +278,13 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     takes_mounts: bool = False
     #: The copy of Grampus from which it runs; "" if it runs from the installation.
     release: str = ""
-    #: Whether it knows `Launch.layers`, and overlays work on the worker's disk.
-    takes_layers: bool = False
+    #: Release 0.5.0 has `takes_layers` here.
+    unused: bool = False
     #: How it isolates teams (`isolation.walls`), or else why it can't.
     isolation: str = ""
     why_no_isolation: str = OLD_WARDEN
+    #: Whether it knows `Launch.read_only`.
+    takes_read_only: bool = False
 
 
 class KeptSecrets(Struct, frozen=True, array_like=True, tag="secrets"):

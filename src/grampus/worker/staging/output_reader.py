@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
@@ -33,8 +32,6 @@ from grampus.worker.teams.refusals import with_fix
 from grampus.worker.teams.view import TeamView
 
 log = logging.getLogger("grampus.worker")
-
-_EXDEV = re.compile("[Cc]ross-device link|EXDEV")
 
 
 class OutputReader:
@@ -158,19 +155,7 @@ class OutputReader:
             )
             committer.note_killed(ended)
             read = await committer.finish(read)
-        elif staged.datasets and staged.datasets.layers and ended.cause == "exit":
-            read = await self._excuse_rename(staged, read)
         return read
-
-    async def _excuse_rename(self, staged: StagedAttempt, read: ResultRead) -> ResultRead:
-        """Repeats an attempt that may have failed only because of its overlay."""
-        printed = await asyncio.to_thread(self._results.last_words, staged.stem)
-        if not _EXDEV.search(read.error + printed):
-            return read
-        if self._datasets is not None and (invocation := staged.invocation) is not None:
-            for given in invocation.datasets:
-                self._datasets.stop_sharing(invocation, given.dataset)
-        return replace(read, excuse="it needs its own copy of a dataset to rename a directory")
 
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""

@@ -252,7 +252,7 @@ class StagedAttempts:
             hidden=None if staged.team else self._areas.hidden,
             writes_dataset=bool(task.writes),
             mounts=shown.mounts if (shown := staged.datasets or staged.home) else (),
-            layers=staged.datasets.layers if staged.datasets else None,
+            read_only=tuple(staged.datasets.read_only.values()) if staged.datasets else (),
         )
 
     def read(self, n: int, ended: Ended) -> None:

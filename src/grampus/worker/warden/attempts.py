@@ -67,7 +67,7 @@ from grampus.worker.warden.launch_queue import RETRY_INTERVAL_MS, LaunchQueue, Q
 from grampus.worker.warden.lease_fence import LeaseFence
 from grampus.worker.warden.memory_guard import MemoryGuard
 from grampus.worker.warden.notice_delay import end_delay, start_delay
-from grampus.worker.warden.probe import check_shims, find_isolation, has_overlays
+from grampus.worker.warden.probe import check_shims, find_isolation
 from grampus.worker.warden.shim_health import CHECK_INTERVAL_MS, ShimHealth
 from grampus.worker.warden.slot_table import FIRST_ENDPOINT_NUMBER, EndpointSlot, SlotTable
 from grampus.worker.warden.worker_connection import WardenServer
@@ -127,9 +127,6 @@ class WardenAttempts:
         self._make_probe_slot = partial(Slot, attempts=attempts, cap=cap, mark=instance)
         probe_slot = self._make_probe_slot(FIRST_ENDPOINT_NUMBER - 1)  # No attempt has its files.
         self._shim_health = ShimHealth(lambda: check_shims(containment, probe_slot, lock))
-        self._takes_layers = isinstance(containment, PidNamespace) and has_overlays(
-            containment, probe_slot, lock, folder
-        )
         self._is_checking_shims = False
         self._reported_trouble = ""
         self._seen_numbers = IntervalSet()
@@ -208,7 +205,7 @@ class WardenAttempts:
             takes_secrets=True, definitions=DEFINITIONS_VERSION, takes_grants=True,
             limits=self._homes.kind, cgroup=self._homes.setting,
             takes_mounts=isinstance(self._containment, PidNamespace), release=kept_release.folder(),
-            takes_layers=self._takes_layers,
+            takes_read_only=True,
             isolation=self._isolation, why_no_isolation=self._why_no_isolation,
         )  # fmt: skip
         return [ready, Trouble(self._reported_trouble)] if self._reported_trouble else [ready]

@@ -14,7 +14,7 @@ from grampus.worker.process.containment import Containment, PidNamespace
 from grampus.worker.process.isolation.walls import LANDLOCK, MOUNTS, Walls
 from grampus.worker.process.shim import is_resource_error
 from grampus.worker.process.slot import Slot
-from grampus.worker.process.warden_messages import Ended, Launch, Layers
+from grampus.worker.process.warden_messages import Ended, Launch
 
 #: How long the test of a kind of containment may take, in seconds.
 PROBE_TIMEOUT_S = 5.0
@@ -51,36 +51,6 @@ def check_shims(containment: Containment, slot: Slot, lock: int) -> str:
             return ""
         return f"it can't start a process to supervise tasks: {error.strerror or error}"
     return "" if end else "the processes that supervise its tasks die (see worker/warden.log)"
-
-
-def has_overlays(containment: Containment, slot: Slot, lock: int, folder: str) -> bool:
-    """Returns True if an attempt can use an overlay on the disk of the worker's folder. Replacing
-    a directory is what fails on disks that only seem to support one."""
-    top = os.path.abspath(f"{folder}/.overlay-test")
-    own, root = f"{top}/own", f"{top}/layers"
-    launch = Launch(
-        0, ["/bin/sh", "-c", "rm -r a && mkdir a && test ! -e a/b"], {"PATH": os.defpath}, own,
-        None, 0, "probe", mounts=((own, own),), layers=Layers((f"{root}/lower",), root, root),
-    )  # fmt: skip
-    try:
-        _remove_folders(top)
-        os.makedirs(own)
-        os.makedirs(f"{root}/lower/a/b")
-        end = _run(launch, containment, slot, lock, PROBE_TIMEOUT_S)
-        return end is not None and end.exit == 0
-    except OSError:
-        return False
-    finally:
-        _remove_folders(top)
-
-
-def _remove_folders(top: str) -> None:
-    """The warden doesn't import `shutil`, whose memory each of its forks would have to map."""
-    with suppress(OSError):
-        os.chmod(top, 0o700)
-        for entry in list(os.scandir(top)):
-            (_remove_folders if entry.is_dir(follow_symlinks=False) else os.unlink)(entry.path)
-        os.rmdir(top)
 
 
 def find_isolation(containment: Containment, slot: Slot, lock: int, folder: str) -> tuple[str, str]:

@@ -23,6 +23,7 @@ _SCALAR = ("string", "number", "boolean")
 _TYPES: dict[Convert, tuple[str, ...]] = {
     field_reader.text: _SCALAR,
     resource_fields.dataset_folders: ("object",),
+    resource_fields.dataset_reads: ("object",),
     field_reader.upper: ("string",),
     field_reader.condition: ("string",),
     field_reader.integer: ("integer",),

@@ -16,6 +16,7 @@ from grampus.datasets.commit import Committed, commit
 from grampus.datasets.entries import REPLACED_FILE, show_path
 from grampus.datasets.index import Index
 from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.options import describe_read_only
 from grampus.domain.datasets.versions import MAX_BLOBS, Change, unpack_hashes, version_name
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.errors import GrampusError, TooLarge, UsageError
@@ -108,7 +109,7 @@ class DatasetCommitter:
             assert loan is not None
             if loan.writes:
                 changes[loan.given.dataset] = await self._commit(copy, loan)
-            else:
+            elif not copy.record.base:
                 await self._check_reader(copy, loan)
         if any(change.content for change in changes.values()):
             # Otherwise the others would make the inputs look new again next time.
@@ -237,27 +238,21 @@ class DatasetCommitter:
 
     async def _check_reader(self, copy: Copy, loan: Loan) -> None:
         thread, changed = CopyThread(copy, self._set_waiting), [f"{loan.folder}/"]
-        is_layer, invocation = bool(copy.record.base), self._staged.invocation
-        if is_layer and not await asyncio.to_thread(os.path.lexists, loan.on_disk()):
-            return
         if (folder := loan.locate()) is not None:
             try:
-                names, size = await thread.run(
+                names = await thread.run(
                     lambda: find_changes(
-                        folder,
-                        self._open(loan, thread),
-                        copy.saved_ns(),
-                        thread.progress,
-                        is_layer=is_layer,
+                        folder, self._open(loan, thread), copy.saved_ns(), thread.progress
                     )
                 )
                 changed = [f"{loan.folder}/{name}" for name in names]
-                if invocation and copy.base and 2 * size > copy.base.record.size:
-                    self._lending.stop_sharing(invocation, loan.given.dataset)
             except (UsageError, TooLarge):
                 pass  # It has added something that no version can have.
             except (Damaged, GrampusError, OSError):
                 return  # Its result is good, whatever has become of the version since.
+        if changed and loan.is_read_only:
+            files = name_files(changed, self._mask)
+            raise TaskFailure(describe_read_only(loan.given.dataset, files))
         if changed:
             self._warnings.append(
                 f"its changes to {name_files(changed, self._mask)} were dropped, because it only"

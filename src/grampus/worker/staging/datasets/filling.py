@@ -1,4 +1,4 @@
-"""Gets an attempt a copy of its version: one of its own, or a layer on a shared one."""
+"""Gets an attempt a copy of its version: one of its own, or a view of a shared one."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import math
 import os
 import threading
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -26,17 +26,19 @@ from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.errors import Refused
 from grampus.storage.damage_notes import record_damage
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
+from grampus.worker.datasets.cloning import clone, shares_blocks
 from grampus.worker.datasets.copies import Copies, Copy, CopyRecord
 from grampus.worker.datasets.copy_thread import REPORT_INTERVAL_S, CopyThread
 from grampus.worker.datasets.deployed_files import set_time
 from grampus.worker.datasets.dlt_state import forget_other_folders
 from grampus.worker.datasets.records import write_records
 from grampus.worker.datasets.shares import Share, list_copy
-from grampus.worker.datasets.versions import Opened, clone, open_version
+from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.datasets.work_paths import (
     WORK_PATH,
 )
 from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.datasets.room import DiskRoom, Need
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
@@ -58,6 +60,23 @@ class Part:
     #: The paths in it that get another time, and the notes for a writer's version.
     times: tuple[tuple[str, int], ...] = ()
     inputs: dict[str, str] | None = None
+    is_read_only: bool = False
+    is_shared: bool = False
+
+    @property
+    def hash(self) -> str:
+        return "" if self.given.content is None else self.given.content.hash
+
+    @property
+    def size(self) -> int:
+        return 0 if self.given.content is None else self.given.content.size
+
+    @property
+    def share_key(self) -> object:
+        """As in `Share`."""
+        deployed = self.opened.deployed
+        source = self.deployed if deployed.shown or deployed.folders else ""
+        return self.given.dataset, self.hash, source, self.times
 
     @property
     def copy(self) -> Copy:
@@ -75,10 +94,16 @@ class Part:
 class CopyFiller:
     """Use it on the event loop. Its methods raise BlobLost, OSError and what `Part.fetch` does."""
 
-    def __init__(self, copies: Copies, transfer: BlobTransfer, now: Callable[[], int]) -> None:
+    def __init__(
+        self, copies: Copies, transfer: BlobTransfer, now: Callable[[], int], room: DiskRoom
+    ) -> None:
         self._copies, self._transfer, self._now = copies, transfer, now
         self._one_at_a_time = threading.Lock()
-        #: By `Share.key`.
+        self._room = room
+        #: The keys of the shared copies whose room is booked.
+        self._booked_shares: list[object] = []
+        self._shares_blocks: bool | None = None
+        #: By `Share.key`, or by the hash of a version that is being cloned.
         self._locks = WeakValueDictionary[object, asyncio.Lock]()
 
     async def open(self, part: Part) -> Opened:
@@ -87,12 +112,46 @@ class CopyFiller:
         with _reporting_damage(part.given):
             return await thread.run(partial(open_version, part.given, part.deployed, open_blob))
 
+    @asynccontextmanager
+    async def booking(
+        self, parts: Sequence[Part], on_progress: Callable[[str], None]
+    ) -> AsyncIterator[None]:
+        """Waits for room, and takes the copies that the block fills. Raises CannotStartHere."""
+        async with self._room.booking(partial(self._measure, parts), on_progress):
+            for part in filter(self._needs_copy, parts):
+                self._take(part)
+            keys = [part.share_key for part in parts if part.is_shared]
+            self._booked_shares += keys
+            try:
+                yield
+            finally:
+                for key in keys:
+                    self._booked_shares.remove(key)
+
+    def _needs_copy(self, part: Part) -> bool:
+        if not part.is_shared:
+            return True
+        key = part.share_key
+        return key not in self._booked_shares and self._copies.find_shared(key) is None
+
+    def _measure(self, parts: Sequence[Part]) -> Need:
+        copies, size = [], 0
+        for part in filter(self._needs_copy, parts):
+            copy = part.state.copies.get(part.given.dataset) or self._copies.find_free(part.given)
+            if copy is None:
+                size += part.size
+            else:
+                copies.append(copy.base or copy)
+                size += max(part.size - copies[-1].record.size, 0)
+        return Need(copies, size)
+
+    def _take(self, part: Part) -> None:
+        if part.given.dataset not in part.state.copies:
+            part.state.copies[part.given.dataset] = self._copies.take(part.given)
+
     async def share(self, part: Part) -> None:
-        """Gives a reader a layer. Of those that start together, only one fills or checks a copy."""
-        given, deployed = part.given, part.opened.deployed
-        assert given.content is not None
-        source = part.deployed if deployed.shown or deployed.folders else ""
-        key = given.dataset, given.content.hash, part.folder, source, part.times
+        """Gives a reader a view. Of those that start together, only one fills or checks a copy."""
+        given, key = part.given, part.share_key
         async with self._turn(key, part):
             if (base := self._copies.find_shared(key)) and await self._join(part, base):
                 return
@@ -100,7 +159,8 @@ class CopyFiller:
             base, thread = part.copy, part.thread()
             listing = await thread.run(partial(list_copy, base.files, thread.progress))
             if listing is not None:  # Deployed files can take it over a limit.
-                part.state.copies[given.dataset] = self._copies.add_layer(base, part.folder)
+                base.save()
+                part.state.copies[given.dataset] = self._copies.add_view(base)
                 base.share = Share(key, part.opened, listing)
 
     @asynccontextmanager
@@ -123,9 +183,9 @@ class CopyFiller:
         """Returns False if the copy is wrong. Others still use it, so it can't be patched."""
         name, share, copies = part.given.dataset, base.share, part.state.copies
         assert share is not None
-        if name in copies:  # An earlier try found the disk full.
+        if name in copies:  # Another reader was faster.
             self._copies.give_back(copies.pop(name))
-        copies[name] = self._copies.add_layer(base, part.folder)
+        copies[name] = self._copies.add_view(base)
         if base.hashed_at < part.staged.since.data:
             thread = part.thread()
             if not await thread.run(partial(share.is_intact, base.files, thread.progress)):
@@ -138,13 +198,36 @@ class CopyFiller:
 
     async def fill(self, part: Part) -> None:
         """Makes a copy of its own equal to the version, plus the deployed files."""
+        self._take(part)
+        if self._shares_blocks is None:
+            self._shares_blocks = shares_blocks(part.copy.private)
+        if self._shares_blocks:
+            # Of those that start together, the first one fills its copy, and the others clone it.
+            async with self._turn(part.hash, part):
+                neighbor = self._copies.find_taken(part.given.dataset, part.hash)
+                if neighbor is None or neighbor.record.hash != part.hash:
+                    await self._restore(part)
+                    return
+        await self._restore(part)
+
+    def _clone(self, part: Part, neighbor: Copy, index: Index, thread: CopyThread) -> None:
+        """Called in `thread`. The neighbor's folder can move at any time."""
+
+        async def open_folder() -> int:
+            return os.open(neighbor.locate() or "", os.O_RDONLY | os.O_DIRECTORY)
+
+        with suppress(OSError):
+            source = thread.call(open_folder())
+            try:
+                clone(source, part.copy.files, index, thread.progress)
+            finally:
+                os.close(source)
+
+    async def _restore(self, part: Part) -> None:
         staged, given, opened = part.staged, part.given, part.opened
-        if given.dataset not in part.state.copies:
-            part.state.copies[given.dataset] = self._copies.take(given)
-        copy, index = part.copy, opened.index
-        hash, size = (given.content.hash, given.content.size) if given.content else ("", 0)
+        copy, index, hash, size = part.copy, opened.index, part.hash, part.size
         await self._make_room(size - copy.record.size)
-        thread, neighbor = part.thread(), self._copies.find_lent(given.dataset)
+        thread, neighbor = part.thread(), self._copies.find_taken(given.dataset, hash)
         open_blob = partial(self.open_blob, staged, given, thread, part.fetch)
 
         def work() -> bytes:
@@ -153,8 +236,9 @@ class CopyFiller:
                     given, copy, partial(self._open_once, open_blob), thread.progress, self._now()
                 )
                 return b""
-            if neighbor and index and not copy.files.exists() and self._lacks_packs(index):
-                clone(neighbor, copy.files, index, thread.progress)
+            if neighbor and index and not copy.files.exists():
+                if self._shares_blocks or neighbor.record.hash == hash or self._lacks_packs(index):
+                    self._clone(part, neighbor, index, thread)
             # A writer would commit damage as its own work, so it never shares a check.
             shares_check = not part.writes and copy.hashed_at >= staged.since.data
             on_damage = None if shares_check else partial(record_damage, is_repaired=True)

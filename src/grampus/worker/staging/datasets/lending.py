@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections import deque
 from collections.abc import Callable, Collection
 from functools import partial
 from pathlib import Path
@@ -12,9 +11,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from grampus.datasets.absolute_paths import find_mention
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.scalars.size import describe_size
-from grampus.protocol import Invocation
 from grampus.system.disk_space import FULL_DISK
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import plan
@@ -37,11 +36,11 @@ from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.checks.contents import Contents
 from grampus.worker.staging.datasets.dating import date_inputs
 from grampus.worker.staging.datasets.filling import CopyFiller, FetchBlob, Part
+from grampus.worker.staging.datasets.room import DiskRoom
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 #: How long an attempt waits for a fixed folder before it is returned, and how often it looks.
 FOLDER_TIMEOUT_S, _FOLDER_POLL_S = 60.0, 0.1
-_MAX_REMEMBERED = 1024
 
 
 class DatasetLending:
@@ -53,18 +52,19 @@ class DatasetLending:
         transfer: BlobTransfer,
         now: Callable[[], int],
         has_mounts: Callable[[], bool],
-        has_overlays: Callable[[], bool] = bool,
+        has_read_only: Callable[[], bool] = bool,
         records: Path | None = None,
+        room: DiskRoom | None = None,
     ) -> None:
         """All copies are below `folder`, and only the attempts of this object share any. The
-        callables say whether the warden can show folders, and put layers under them."""
+        callables say whether the warden can show folders, and make them read-only."""
         self.copies = Copies(folder.absolute() / "datasets" / "copies", now, records)
         self._fixed = folder.resolve() / FIXED_FOLDERS
         self._transfer, self._has_mounts, self._now = transfer, has_mounts, now
-        self._has_overlays = has_overlays
-        self.filler = CopyFiller(self.copies, transfer, now)
-        #: The readers that are better off with a copy of their own.
-        self._unshared = deque[tuple[str, str, str]](maxlen=_MAX_REMEMBERED)
+        self._has_read_only = has_read_only
+        self._room = room or DiskRoom(transfer)
+        self._room.stores.add(self.copies)
+        self.filler = CopyFiller(self.copies, transfer, now, self._room)
         #: The fixed folders that attempts have.
         self._occupied: set[str] = set()
 
@@ -87,7 +87,7 @@ class DatasetLending:
         state.warnings |= dict.fromkeys(invocation.dataset_warnings)
         if not state.shown and self._has_mounts():
             state.shown = WORK_PATH
-        parts = []
+        parts, read_only = [], {use.dataset for use in uses_of(task) if use.is_read_only}
         for name, folder in folders_of(task).items():
             if name not in given:
                 raise TaskFailure(f"the server has sent no version of the dataset {name}")
@@ -95,30 +95,31 @@ class DatasetLending:
             part = Part(staged, state, given[name], folder, writes, deployed, fetch, on_progress)
             if name not in state.opened:
                 state.opened[name] = await self.filler.open(part)
+            part.is_read_only = name in read_only
+            if self._is_protected(part) and part.opened.index is not None:
+                part.is_shared = can_share(task, folder)
             parts.append(part)
         contents = Contents() if staged.unpacked is None else staged.unpacked.contents
         date = partial(date_inputs, invocation.workflow, contents, state.work, parts, self._now())
         await parts[0].thread().run(date)
-        for part in parts:
-            if part.given.dataset not in state.filled:
-                await self._fill(invocation, part)
+        async with self.filler.booking(parts, on_progress):
+            for part in parts:
+                if part.given.dataset not in state.filled:
+                    await self._fill(part)
         if not state.shown:
             await self._choose_path(state, parts, on_progress)
         for part in parts:
             if part.copy.base is not None or part.copy.files.exists():
                 await self._move_in(part, held, invocation.dataset_format)
 
-    async def _fill(self, invocation: Invocation, part: Part) -> None:
+    def _is_protected(self, part: Part) -> bool:
+        """Returns True if it gets a read-only mount."""
+        return part.is_read_only and part.state.shown == WORK_PATH and self._has_read_only()
+
+    async def _fill(self, part: Part) -> None:
         name, state = part.given.dataset, part.state
-        is_shared = (
-            not part.writes
-            and state.shown == WORK_PATH
-            and self._has_overlays()
-            and _reader_key(invocation, name) not in self._unshared
-            and can_share(plan(invocation.spec).task, invocation.attempt, part.folder, part.opened)
-        )
         try:
-            await (self.filler.share(part) if is_shared else self.filler.fill(part))
+            await (self.filler.share(part) if part.is_shared else self.filler.fill(part))
         except OSError as error:
             if error.errno in FULL_DISK:
                 error.strerror = _describe_no_room(part.given)
@@ -126,12 +127,6 @@ class DatasetLending:
                 self.copies.discard(state.copies.pop(name))
             raise
         state.filled.add(name)
-
-    def stop_sharing(self, invocation: Invocation, dataset: str) -> None:
-        """For a reader that opens a database for writing, as most do by default. An overlay would
-        copy that file for each attempt, whereas a copy of its own is made once. Also for one that
-        renames directories."""
-        self._unshared.append(_reader_key(invocation, dataset))
 
     async def _choose_path(
         self, state: AttemptDatasets, parts: list[Part], on_progress: Callable[[str], None]
@@ -180,12 +175,17 @@ class DatasetLending:
         os.makedirs(os.path.dirname(target), exist_ok=True)
         loan = Loan(
             part.staged.stem, given, part.writes, state.work, held, part.folder, path,
-            part.deployed, format, part.inputs or {},
+            part.deployed, format, part.inputs or {}, part.is_read_only,
         )  # fmt: skip
         copy.record = replace(copy.record, loan=loan)
         copy.save()
         if copy.base is None:
             move_folder(copy.files, Path(target))
+        else:
+            os.makedirs(target, exist_ok=True)
+        if self._is_protected(part):
+            source = target if copy.base is None else str(copy.base.files)
+            state.read_only[given.dataset] = source, path
 
     def adopt(self, staged: StagedAttempt) -> None:
         """Continues the loans of an attempt that an earlier process has launched."""
@@ -210,6 +210,7 @@ class DatasetLending:
         for copy in state.copies.values():
             # Nobody has reported the end of an attempt with a slot, so it may still be writing.
             (self.copies.give_back if staged.slot is None else self.copies.discard)(copy)
+        self._room.wake()
         if state.work in self._occupied:
             self._occupied.remove(state.work)
             self._clear(state.work)
@@ -239,10 +240,6 @@ def _find_deployed(bundle: str | None, dataset: str, folder: str) -> str:
             )
     deployed = os.path.abspath(os.path.join(bundle, folder))
     return deployed if os.path.isdir(deployed) else ""
-
-
-def _reader_key(invocation: Invocation, dataset: str) -> tuple[str, str, str]:
-    return invocation.workflow, plan(invocation.spec).task.name, dataset
 
 
 async def _find_mention(part: Part, path: str) -> str | None:

@@ -170,7 +170,7 @@ class LaunchSteps:
                 )
             for text in attempt.task.mounts:
                 self.view.require_open(read_mount(text).path, "mounts")
-        # The shim has mounted them already, perhaps with layers.
+        # The shim has mounted them already, with the read-only folders inside.
         moved = tuple((path, path) for _, path in staged.datasets.mounts) if staged.datasets else ()
         paths = self._used_paths(staged)
         process = prepare_in_image(

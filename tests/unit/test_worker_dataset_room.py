@@ -1,0 +1,84 @@
+"""Attempts take turns if their datasets don't fit on the disk together."""
+
+import asyncio
+import os
+import random
+
+import pytest
+
+from grampus.storage.blob_store import DiskFull
+from grampus.worker.staging.booked.process import CannotStartHere
+from grampus.worker.staging.datasets import lending, room
+from tests.unit.test_worker_datasets import BIG, Machine, in_loop
+from tests.waiting import PATIENCE
+from tests.waiting_async import until
+
+
+def count_copies(machine):
+    return sum("big" in names for _, _, names in os.walk(machine.folder))
+
+
+async def small_disk(folder, copies):
+    """Returns a machine with room for so many copies of a version, and that version."""
+    machine = Machine(folder / "small", {})
+    content = (await Machine(folder / "large", machine.transfer.stored).write(big=BIG)).content
+    machine.transfer.blobs.spare_bytes = lambda: (copies - count_copies(machine)) * len(BIG)
+    return machine, content
+
+
+@pytest.fixture(autouse=True)
+def no_polling(monkeypatch):
+    monkeypatch.setattr(room, "_POLL_S", 2 * PATIENCE)
+
+
+@pytest.mark.parametrize("seed", range(6))
+@in_loop
+async def test_all_readers_get_their_turn_and_the_disk_never_overflows(tmp_path, seed):
+    dice, (machine, content) = random.Random(seed), await small_disk(tmp_path, 3)
+
+    async def read(option, names):
+        reader = await machine.start(content, option, names=names)
+        assert count_copies(machine) <= 3
+        await machine.finish(reader)
+
+    readers = [
+        read(dice.choice(["reads", "read_only"]), dice.sample("abcd", dice.randint(1, 3)))
+        for _ in range(8)
+    ]
+    await asyncio.wait_for(asyncio.gather(*readers), PATIENCE)
+
+
+@in_loop
+async def test_a_reader_says_why_it_waits_and_holds_up_none_that_fit(tmp_path):
+    machine, content = await small_disk(tmp_path, 1)
+    sharing = await asyncio.gather(*(machine.start(content, "read_only") for _ in range(2)))
+    waiting = asyncio.create_task(machine.start(content, "reads"))
+    await until(lambda: any("no room until other tasks end" in text for text in machine.said))
+    for reader in (*sharing, await machine.start(content, "read_only")):
+        assert not waiting.done()
+        await machine.finish(reader)
+    await asyncio.wait_for(waiting, PATIENCE)
+
+
+@in_loop
+async def test_a_wait_has_a_deadline_and_a_hopeless_one_never_begins(tmp_path, monkeypatch):
+    machine, content = await small_disk(tmp_path, 1)
+    await machine.start(content, "reads")
+    monkeypatch.setattr(room, "TURN_TIMEOUT_S", 0)
+    with pytest.raises(CannotStartHere, match="no room until"):
+        await machine.start(content, "reads")
+    with pytest.raises(DiskFull, match="larger disks"):
+        await machine.start(content, "reads", names="ab")
+
+
+@in_loop
+async def test_the_unused_copy_of_another_team_makes_way(tmp_path):
+    machine, content = await small_disk(tmp_path, 1)
+    shared = room.DiskRoom(machine.transfer)
+    teams = [
+        lending.DatasetLending(machine.folder / team, machine.transfer, int, bool, room=shared)
+        for team in "ab"
+    ]
+    for machine.lending in teams:
+        await machine.finish(await machine.start(content, "reads"))
+    assert [len(team.copies) for team in teams] == [0, 1]
