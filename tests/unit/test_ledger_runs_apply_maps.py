@@ -9,7 +9,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import commands as c
-from grampus.ledger.runs.flow_commands import Decision
+from grampus.ledger.runs.flow_commands import CollectMap, Decision
 from grampus.ledger.runs.queries.work.looks import look_times
 from grampus.ledger.runs.queries.work.waits import wait_times
 from grampus.ledger.versions import newest
@@ -110,3 +110,24 @@ def test_each_element_waits_until_its_own_time():
     decide()
     assert world.states("element") == ["SUCCEEDED", "TIMED_OUT"]
     assert world.states("task_run") == ["FAILED"]
+
+
+def collect(world):
+    """Ends the map, and returns the warnings of its run."""
+    ((*key,),) = world.rows("SELECT run, idx, opened FROM work")
+    world.propose(CollectMap(world.now, world.scheduler.epoch, *key, None, ""))
+    assert world.rows("SELECT state FROM run") == [("SUCCEEDED",)]
+    return [text for (text,) in world.rows("SELECT text FROM run_warning")]
+
+
+def test_tolerated_failures_warn_until_they_are_repaired():
+    world = Lists(Task("each", Shell("x"), map=[1, 2, 3], max_failed=2))
+    for number, exit in enumerate([1, 0, 1]):
+        world.end(number, exit)
+    text = "as `max_failed` allows, {} of 3 elements failed, and left null in its result: {}"
+    assert collect(world) == [text.format(2, "each.0, each.2")]
+    for number, left in [(0, [text.format(1, "each.2")]), (2, [])]:
+        world.propose(c.RetryRun(world.now, "r", f"each.{number}", "ann"))
+        world.turn()
+        world.end(number, 0)
+        assert collect(world) == left

@@ -9,6 +9,8 @@ from msgspec import Meta
 
 #: Maximum length of a warning, in characters.
 MAX_WARNING_LENGTH = 1_500
+#: How the warning about the failed elements of a map begins, and how many of them it names.
+TOLERATED, NAMED_ELEMENTS = "as `max_failed` allows,", 5
 #: How many different warnings are kept. All attempts and elements of a task share its limit.
 MAX_TASK_WARNINGS, MAX_RUN_WARNINGS = 10, 100
 #: Takes the place of the warnings beyond a limit.
@@ -30,3 +32,12 @@ def within_limits(texts: Iterable[str]) -> WarningTexts:
 
 def _shortened(text: str) -> str:
     return text if len(text) <= MAX_WARNING_LENGTH else text[: MAX_WARNING_LENGTH - 1] + "…"
+
+
+def describe_tolerated(names: list[str], failed: int, total: int) -> str:
+    """Returns the warning of a map with failed elements. `names` has at least the first ones."""
+    more = f" and {failed - NAMED_ELEMENTS:,} more" if failed > NAMED_ELEMENTS else ""
+    return (
+        f"{TOLERATED} {failed:,} of {total:,} elements failed, and left null in its result:"
+        f" {', '.join(names[:NAMED_ELEMENTS])}{more}"
+    )

@@ -7,6 +7,8 @@ from grampus.domain.run_warnings import MAX_RUN_WARNINGS, MAX_TASK_WARNINGS, TOO
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 _WHOLE_RUN = -1
+_PARENT = "SELECT owner, idx FROM origin WHERE run = ? AND owner != ''"
+_OF_SUB_RUN = "its sub-run has warnings: grampus run show {}"
 
 
 def add_warning(
@@ -35,7 +37,7 @@ def add_warning(
     if (task, text) not in known:
         tx.db.execute(
             "INSERT INTO run_warning VALUES (?, ?, ?, ?, ?, ?, 1)",
-            (run, len(known), task, label, attempt, text),
+            (run, max(known.values(), default=-1) + 1, task, label, attempt, text),
         )
     elif counts:
         sql = "UPDATE run_warning SET count = count + 1 WHERE run = ? AND number = ?"
@@ -46,10 +48,20 @@ def add_warning(
 
 def _tell_parent(tx: RunTransaction, run: str) -> None:
     """The texts stay with the sub-run, because viewers of the parent may have no role on it."""
-    parent = tx.db.one("SELECT owner, idx FROM origin WHERE run = ? AND owner != ''", (run,))
-    if parent is not None:
-        text = f"its sub-run has warnings: grampus run show {run}"
-        add_warning(tx, parent[0], text, index=parent[1])
+    if (parent := tx.db.one(_PARENT, (run,))) is not None:
+        add_warning(tx, parent[0], _OF_SUB_RUN.format(run), index=parent[1])
+
+
+def withdraw_warning(tx: RunTransaction, run: str, index: int, beginning: str) -> None:
+    """Removes those warnings of a task that begin with a text, because they no longer hold."""
+    removed = tx.db.query(
+        "DELETE FROM run_warning WHERE run = ? AND task = ? AND instr(text, ?) = 1 RETURNING 1",
+        (run, task_index(index), beginning),
+    )
+    if removed and not tx.db.one("SELECT 1 FROM run_warning WHERE run = ?", (run,)):
+        owner, task = tx.db.one(_PARENT, (run,)) or ("", None)
+        if task is not None:
+            withdraw_warning(tx, owner, task, _OF_SUB_RUN.format(run))
 
 
 def copy_warnings(tx: RunTransaction, source: tuple[str, int], run: str, index: int) -> None:

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+from grampus.domain.flow.elements import element_index
 from grampus.domain.run import FINAL_RUN, TaskState
+from grampus.domain.run_warnings import NAMED_ELEMENTS, TOLERATED, describe_tolerated
+from grampus.ledger.apply_versions import FAILED_ELEMENT_VERSION
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.maps import fill_map, outcome_of_map, read_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
 from grampus.ledger.runs.apply.rows.booking_rows import delete_of_elements
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials, store_partial
 from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_warning
 from grampus.ledger.runs.apply.rows.work_rows import close_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import ElementsDeleted
 from grampus.ledger.runs.flow_commands import AddItems, CollectMap, FillMap, TrimRun
+from grampus.ledger.runs.graph import Graph
 
 
 def add_items(tx: RunTransaction, command: AddItems) -> bool | Refusal:
@@ -75,9 +80,24 @@ def collect(tx: RunTransaction, command: CollectMap) -> bool | Refusal:
             (run, index, value.encoding, value.data, value.blob, value.size),
         )
     graph = tx.graph(row.workflow, row.version)
+    if tx.version >= FAILED_ELEMENT_VERSION and state == TaskState.SUCCEEDED:
+        _warn_of_failed(tx, run, graph, index)
     end = (index, TaskState.RUNNING, state)
     end_task(tx, command.at, row, graph, end, command.reason or reason)
     return True
+
+
+def _warn_of_failed(tx: RunTransaction, run: str, graph: Graph, index: int) -> None:
+    """Replaces an earlier warning, because its elements may have been repaired since."""
+    withdraw_warning(tx, run, index, TOLERATED)
+    if graph.tasks[index].max_failed and (found := read_map(tx, run, index)).failed:
+        failed = tx.db.query(
+            "SELECT idx FROM element WHERE run = ? AND idx >= ? AND idx < ?"
+            " AND state NOT IN ('SUCCEEDED', 'SKIPPED') ORDER BY idx LIMIT ?",
+            (run, element_index(index, 0), element_index(index + 1, 0), NAMED_ELEMENTS),
+        )
+        names = [graph.label(element) for (element,) in failed]
+        add_warning(tx, run, describe_tolerated(names, found.failed, found.total), index=index)
 
 
 def _collect_partial(tx: RunTransaction, command: CollectMap) -> bool:
