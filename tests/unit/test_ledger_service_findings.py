@@ -10,9 +10,15 @@ from grampus.domain.required_version import required_apply_version
 from grampus.domain.service import confirmation_advice
 from grampus.domain.workflow import Service, StepwiseUpdate
 from grampus.errors import InvalidInput
+from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.models.commands import RollBackModelAlias
 from grampus.ledger.models.queries import read_version
-from grampus.ledger.services.commands import RecordFindings, RollBackService, StopService
+from grampus.ledger.services.commands import (
+    RecordFindings,
+    RestartService,
+    RollBackService,
+    StopService,
+)
 from grampus.ledger.services.queries.findings import list_unscored, read_findings
 from grampus.ledger.services.queries.story import read_service_story
 from grampus.sdk.loading.load import to_yaml
@@ -140,3 +146,43 @@ def test_each_gate_is_one_line(tmp_path, gates, expected):
 def test_a_gate_without_effect_is_refused(tmp_path, gates, program):
     with pytest.raises(InvalidInput, match=r"update\.gates"):
         load(tmp_path, gates, program)
+
+
+def alerts_after(book, findings, action="admit"):
+    """Rolls out a version, and returns a function that gives the texts of all alerts."""
+    book.do(AddAlertRule(book.at, ("warning",), "*", "team", "ann"))
+    book.set(2)
+    book.settle()
+    book.do(RecordFindings(book.at, "web", 2, book.verdict("").since, findings, ()))
+    book.do(book.verdict(action))
+    book.settle()
+    return lambda: [text for (text,) in book.queries.database.query("SELECT text FROM alert")]
+
+
+@pytest.mark.parametrize("steps", [None, StepwiseUpdate(steps=(10, 100))])
+def test_a_version_that_goes_live_with_warnings_raises_one_alert(steps):
+    book = Book(steps)
+    alerts = alerts_after(book, "a note; warning: far; off; warning: worse")
+    if steps:
+        assert alerts() == []
+        book.by_hand("continue")
+        book.settle()
+    for command in (RestartService, RollBackService):
+        book.do(command(book.at, "web", "ann"))
+        book.settle()
+    assert alerts() == [
+        "revision 2 (m@2) went live with a warning: far; off; worse."
+        " To go back: grampus service rollback web"
+    ]
+    assert "revision 2 (m@2) goes live with a warning" in history(book)
+
+
+def test_a_long_warning_leaves_room_for_the_command():
+    (text,) = alerts_after(Book(), "warning: " + "x" * 900)()
+    assert text.endswith("x…. To go back: grampus service rollback web")
+
+
+def test_notes_rejections_and_earlier_rules_raise_no_warning():
+    assert alerts_after(Book(), "a note")() == []
+    assert alerts_after(Book(), "warning: far", "reject")() == []
+    assert alerts_after(Book(version=12), "warning: far")() == []

@@ -15,6 +15,8 @@ ENDPOINT_TASK = "main"
 #: Maximum duration of a step of an update, as a multiple of `each`. It applies if there are few
 #: requests.
 MAX_STEP_TIMES = 10
+#: The change of a service whose revision went live with warnings, and how such a finding begins.
+WARNED, WARNING_PREFIX = "warned", "warning: "
 #: Stands for the version in the counts of requests that have reached no replica.
 NO_VERSION = 0
 #: Prefixes of the keys with the addresses of endpoints. Only `apply` writes below them.

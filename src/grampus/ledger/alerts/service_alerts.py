@@ -7,15 +7,16 @@ so on. So a service that answers for a moment after each start does not alternat
 and recovery all day.
 
 An update whose version was rejected raises an alert, unless a user has rejected it. The previous
-version keeps answering. So does a version that fails its probation.
+version keeps answering. So does a version that fails its probation. One that goes live with a
+warning raises `warning`.
 
 A service has also failed while its callers get errors, however well its replicas run.
 """
 
 from __future__ import annotations
 
-from grampus.domain.service import revision_text
-from grampus.ledger.alerts.raising import is_muted, raise_alert
+from grampus.domain.service import WARNED, revision_text
+from grampus.ledger.alerts.raising import MAX_TEXT, is_muted, raise_alert
 from grampus.ledger.alerts.subjects import SERVICE, UPDATE
 from grampus.ledger.apply_versions import ERRORS_VERSION
 from grampus.ledger.runs.apply.endpoints import STEADY_MS
@@ -142,6 +143,8 @@ def report_change(tx: RunTransaction, event: ServiceChanged) -> None:
     failures of a service that a user has changed, so that a stopped service can fail anew after its
     next start."""
     _report_requests(tx, event)
+    if event.change == WARNED:
+        _report_warning(tx, event)
     if event.change == "stopped" or (event.replicas == 0 and not _has_errors(tx, event.service)):
         tx.db.execute("DELETE FROM failing WHERE workflow = ?", (event.service,))
         forget_service(tx, event.service)
@@ -155,6 +158,16 @@ def report_change(tx: RunTransaction, event: ServiceChanged) -> None:
         new, old = (_revision(tx, event.service, each) for each in (event.version, live))
         text = f"{new} was rejected, and {old} stays: {event.reason}"
     raise_alert(tx, event.at, "failed", workflow=event.service, text=text, subject=UPDATE)
+
+
+def _report_warning(tx: RunTransaction, event: ServiceChanged) -> None:
+    """Long findings are cut, so that the command always fits."""
+    service = event.service
+    text = f"{_revision(tx, service, event.version)} went live with a warning: {event.reason}"
+    advice = f". To go back: grampus service rollback {service}"
+    if len(text) > (room := MAX_TEXT - len(advice)):
+        text = text[: room - 1] + "…"
+    raise_alert(tx, event.at, "warning", workflow=service, text=text + advice, subject=UPDATE)
 
 
 def _revision(tx: RunTransaction, service: str, version: int) -> str:

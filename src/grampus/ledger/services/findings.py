@@ -4,8 +4,15 @@ from __future__ import annotations
 
 import msgspec
 
-from grampus.domain.service import CHECKED, PENDING, why_unchecked
-from grampus.ledger.apply_versions import FINDINGS_VERSION
+from grampus.domain.service import (
+    CHECKED,
+    FINDINGS_SEPARATOR,
+    PENDING,
+    WARNED,
+    WARNING_PREFIX,
+    why_unchecked,
+)
+from grampus.ledger.apply_versions import FINDINGS_VERSION, LIVE_WARNING_VERSION
 from grampus.ledger.models.apply import add_score
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -59,3 +66,17 @@ def note_unchecked(tx: RunTransaction, at: int, name: str, live: int, version: i
     if tx.version >= FINDINGS_VERSION and after.tasks[0].served is not None:
         why = why_unchecked(before, after) or "the service was stopped"
         record_change(tx, at, name, CHECKED, reason=f"it wasn't tried, because {why}")
+
+
+def note_live_warnings(tx: RunTransaction, at: int, name: str, version: int) -> None:
+    """Call it when a revision goes live."""
+    if tx.version < LIVE_WARNING_VERSION:
+        return
+    since = tx.db.value("SELECT step_since FROM service WHERE name = ?", (name,))
+    warnings = [
+        warning
+        for text in list_findings(tx.db, name, version, since)
+        for warning in (FINDINGS_SEPARATOR + text).split(FINDINGS_SEPARATOR + WARNING_PREFIX)[1:]
+    ]
+    if warnings:
+        record_change(tx, at, name, WARNED, reason=FINDINGS_SEPARATOR.join(warnings))

@@ -24,6 +24,7 @@ from grampus.ledger.runs.apply.runs import cancel_run, create_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import CancelRun, Refusal, ReportAttempt, SubmitRun
 from grampus.ledger.services.errors import end_errors, forget_errors
+from grampus.ledger.services.findings import note_live_warnings
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.plan import (
     Replica,
@@ -126,6 +127,8 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
             "UPDATE service SET live = ?, failing = ?, updating = ? WHERE name = ?",
             (target.live, int(target.failing), int(updating and not is_updated), name),
         )
+    if live not in (0, target.live):
+        note_live_warnings(tx, at, name, version)
     if is_updated and step:
         tx.db.execute("UPDATE service SET step = 0 WHERE name = ?", (name,))
     if is_updated:

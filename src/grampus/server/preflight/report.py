@@ -6,7 +6,12 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from grampus.datasets.records.listing import Difference
-from grampus.domain.service import FINDINGS_SEPARATOR, HOLDOUT_METRIC, confirmation_advice
+from grampus.domain.service import (
+    FINDINGS_SEPARATOR,
+    HOLDOUT_METRIC,
+    WARNING_PREFIX,
+    confirmation_advice,
+)
 from grampus.ledger.services.queries.preflights import Preflight
 from grampus.server.preflight.comparison.contract import (
     ENOUGH_ROWS,
@@ -53,7 +58,7 @@ class Evidence(NamedTuple):
 
 
 def describe(findings: Sequence[Finding]) -> str:
-    warnings = [f"warning: {text}" for text in texts_of(findings, Weight.WARNING)]
+    warnings = [WARNING_PREFIX + text for text in texts_of(findings, Weight.WARNING)]
     return FINDINGS_SEPARATOR.join(texts_of(findings, Weight.NOTE) + warnings)
 
 

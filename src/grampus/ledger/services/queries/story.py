@@ -137,6 +137,8 @@ def _describe_change(queries: RunQueries, change: ServiceChanged) -> str:
             return with_reason(f"{text}, by {change.by}" if change.by else text, reason)
         case "checked":
             return f"{revision}: {reason}"
+        case "warned":
+            return f"{revision} goes live with a warning"
         case "admitted":
             return with_reason(f"{revision} is admitted", reason)
         case "spread":
