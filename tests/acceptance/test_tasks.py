@@ -348,3 +348,30 @@ def test_a_run_for_another_day_waits_for_what_is_not_there(ground: Ground, clien
     found = by_name(client, run.id)["flag"]
     assert (found.tries, len(found.attempts)) == (1, 1), "looks use up no retry, and leave no rows"
     assert "".join(piece.text for piece in client.logs(run, "years")) == "2025-2027\n"
+
+
+INCREMENTAL = """
+from grampus import context, cron, shell, task, workflow
+
+@task(cache=True)
+def since():
+    return f"{context().tick_covered:%Y %H}"
+
+@workflow(schedule=cron("0 HOUR 1 1 *"))
+def incremental():
+    since()
+    shell(
+        "echo {{ tick.start.hour }} {{ tick.covered.year }}; test {{ tick.year }} != 2022",
+        name="load",
+        when="{{ tick.covered.ms < tick.ms }}",
+    )
+"""
+
+
+def test_a_load_catches_up_across_a_change_of_schedule(ground: Ground, client: Client) -> None:
+    for year, hour in [(2021, "2"), (2022, "2"), (2023, "5")]:
+        file = ground.write("incremental.py", INCREMENTAL.replace("HOUR", hour))
+        assert ground.cli("workflow", "apply", str(file)).returncode == 0
+        run = client.wait(client.start("incremental", tick=f"{year}-01-01"), 60)
+    assert ground.cli("run", "logs", run.id, "load").stdout.strip() == "2 2021"
+    assert client.result(run, "since") == "2021 02"

@@ -29,8 +29,11 @@ class Lists(World):
         packed = c.pack_definition(Workflow("w", tasks).content())
         self.propose(c.ApplyWorkflow2(self.now, "w", newest(), packed))
         self.propose(c.SubmitRun(self.now, "r", "w", 1, b"{}", "x", 0, self.now))
+        self.list_items(tasks[0].map)
+
+    def list_items(self, items):
         ((*key,),) = self.rows("SELECT run, idx, opened FROM work")
-        epoch, items = self.scheduler.epoch, tasks[0].map
+        epoch = self.scheduler.epoch
         pieces = ((len(items), json.dumps(items).encode()),)
         self.propose(c.AddItems(self.now, epoch, *key, 0, pieces))
         self.propose(c.DecideTasks(self.now, epoch, (Decision(*key, "go", total=len(items)),)))
@@ -128,6 +131,8 @@ def test_tolerated_failures_warn_until_they_are_repaired():
     assert collect(world) == [text.format(2, "each.0, each.2")]
     for number, left in [(0, [text.format(1, "each.2")]), (2, [])]:
         world.propose(c.RetryRun(world.now, "r", f"each.{number}", "ann"))
-        world.turn()
+        world.list_items([1, 2, 3])
         world.end(number, 0)
+        if left:
+            world.end(2, 1)
         assert collect(world) == left

@@ -2,6 +2,7 @@
 
 import pytest
 
+from grampus import context, cron, shell, task, workflow
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.workflow import finish
 from grampus.domain.worker_task import needed_definitions
@@ -203,3 +204,19 @@ def test_only_current_servers_and_workers_get_the_template():
 def test_it_is_refused_where_it_has_no_value(fields):
     (problem,) = finish(Workflow("w", **{"tasks": (LOAD,)} | fields))[1]
     assert "covered" in problem.message
+
+
+@task
+def since():
+    return context().tick_covered.day
+
+
+@workflow(schedule=cron("0 2 * * *"))
+def nightly():
+    since()
+    shell("test {{ tick.covered.day }} = 4", name="check", when="{{ tick.covered.day == 4 }}")
+
+
+def test_a_local_run_is_covered_up_to_its_window():
+    run = nightly.local(tick="2026-11-05")
+    assert (run.outputs["since"], run.states["check"]) == (4, "SUCCEEDED")
