@@ -264,7 +264,7 @@ def test_a_redundant_or_is_converted(tmp_path, outer, inner):
     groups = [{"relation": inner, "dependItemList": items} for items in ([a], [b, a])]
     ready = task("ready", "DEPENDENT", dependence={"relation": outer, "dependTaskList": groups})
     (wait,) = workflow_of(tmp_path, export("w", ready, cron="0 0 6 ? * WED"), UP).tasks
-    assert wait.action.period == "yesterday"
+    assert (wait.action.period, wait.action.newest) == ("yesterday", True)
 
 
 def test_a_dependent_task_becomes_waits(tmp_path):

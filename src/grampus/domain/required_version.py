@@ -417,6 +417,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "tasks that wait",
         later=(
             "allow_missing",
+            "newest",
             "order_only",
             "period",
             "strict",
@@ -455,6 +456,8 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _wait("allow_missing", "waits with `allow_missing`", lambda wait: wait.allow_missing),
     _wait("order_only", "`order_only`", lambda wait: wait.order_only, 11),
     _wait("period", "waits with a `period`", lambda wait: wait.period is not None, 12),
+    _wait("newest", "waits with `newest`", lambda wait: wait.newest, 13),
+    _wait("period=all", "periods with `tick: all`", lambda w: bool(w.period) and w.tick == ALL, 13),
     _wait("tick=all", "waits with `tick: all`", lambda wait: wait.tick == ALL, 11),
     _schedule("Schedule.order_only", "`order_only`", lambda each: each.order_only, 11),
     _schedule("Schedule.inherits_tz", "inherited time zones", lambda each: each.inherits_tz, 8),

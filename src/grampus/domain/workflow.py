@@ -264,7 +264,7 @@ class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, 
     #: run.
     after: str | None = None
     #: Moves the tick for `after`: a duration such as `-4h`, or `previous`. `all` stands for every
-    #: tick in the window of the run.
+    #: tick in the window of the run, or every run in the `period`.
     tick: str | None = None
     #: `file` and `after` follow the rules of apply version 8 (`strict_rules`).
     strict: bool = False
@@ -274,6 +274,8 @@ class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, 
     order_only: bool = False
     #: With `after`: it looks at the runs in this period instead of a tick (`schedules.periods`).
     period: str | None = None
+    #: With `period`: runs before the newest of each day or hour cause no warning.
+    newest: bool = False
 
 
 class Approve(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="approve"):

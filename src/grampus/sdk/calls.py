@@ -97,6 +97,7 @@ WAIT: dict[str, field_reader.Convert] = {
     "period": field_reader.text,
     "allow_missing": field_reader.boolean,
     "order_only": field_reader.boolean,
+    "newest": field_reader.boolean,
 }
 
 #: Fields of a `score` task in YAML. `make_score` converts their names to those of the struct.
@@ -370,6 +371,7 @@ def wait(
     period: str | None = None,
     allow_missing: bool = False,
     order_only: bool = False,
+    newest: bool = False,
     name: str | None = None,
     **options: Any,
 ) -> Any:
@@ -390,7 +392,9 @@ def wait(
     `tick`: shifts the tick that `after` waits for, for example "-4h" or "previous". With "all",
         it waits for every tick in this run's window, such as the 24 hours of a day.
     `period`: waits for the runs in a period instead, however they were started: "today",
-        "last_week", "last_3_hours" or a date. The newest run of each day or hour has to succeed.
+        "last_week", "last_3_hours" or a date. The newest run of each day or hour has to succeed,
+        and you get a warning if an earlier one hasn't. With `tick="all"`, all of them have to.
+    `newest`: only the newest runs of the `period` matter, so there is no such warning.
     `allow_missing`: continues if that tick has no run and will never get one, for example because
         it was skipped or predates the other workflow.
     `order_only`: this run uses none of that data, so a repair there never makes it outdated.
@@ -404,7 +408,7 @@ def wait(
     if after is not None and not (isinstance(after, str) and file is None and until is None):
         options["after"], after = after, None
     given = {"file": file, "until": until, "after": after, "tick": tick, "period": period}
-    given |= {"allow_missing": allow_missing, "order_only": order_only}
+    given |= {"allow_missing": allow_missing, "order_only": order_only, "newest": newest}
     trace = active_trace("wait")
     node = trace.claim_name(name or "wait", explicit=name is not None)
     made = _fields(trace, node, "wait", given, WAIT)

@@ -63,9 +63,9 @@ def spans_of(period: str, tick: int, tz: str, moved: str | None = None) -> list[
 
 def reference_time(tick: int, tz: str, moved: str | None) -> int:
     """Returns the time that a period is relative to. Raises TemplateError."""
-    if moved is None:
+    if moved is None or moved == ALL:
         return tick
-    if moved in (PREVIOUS, ALL):
+    if moved == PREVIOUS:
         raise TemplateError(f"`{moved}` can't move a `period`: write a shift such as -1d")
     if not is_template(moved):
         return move_tick(tick, tz, moved)

@@ -50,6 +50,8 @@ def _check_wait(wait: Wait) -> Iterator[Fault]:
     if len(given) != 1:
         found = " and ".join(given) or "neither"
         yield "wait", "waits for one thing", found, "`file`, `until` or `after`"
+    if wait.newest and (wait.period is None or wait.tick == ALL):
+        yield "wait.newest", "is for a wait with a `period`, and without `tick: all`", None, None
     if wait.after is not None:
         yield from _check_after(wait.after, wait.tick, wait.period)
     else:

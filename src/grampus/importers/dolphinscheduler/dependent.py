@@ -69,13 +69,13 @@ def convert_dependent(draft: Draft, task: TaskDefinition, catalog: Catalog) -> l
     return waits
 
 
-def _wait(draft: Draft, place: str, item: Item, catalog: Catalog) -> dict[str, str]:
+def _wait(draft: Draft, place: str, item: Item, catalog: Catalog) -> dict[str, object]:
     if item.date_value not in _PERIODS:
         raise Unconvertible(
             f"the period `{item.date_value}` is unknown: write a `wait` with a `period`"
         )
     other = catalog.awaited(item.project_code, item.definition_code)
-    wait = {"after": other.name, "period": _PERIODS[item.date_value]}
+    wait = {"after": other.name, "period": _PERIODS[item.date_value], "newest": True}
     if item.date_value == "last24Hours":
         # DolphinScheduler counts them back from the first hour of the day.
         wait["tick"] = "{{ tick.end | floor('d') | shift('1h') }}"

@@ -34,6 +34,8 @@ class Awaited(NamedTuple):
     backfill: str = ""
     #: The ticks that the task waits for; None if there are none.
     need: Need | None = None
+    #: For the waiting run, if the wait is done.
+    warning: str = ""
 
 
 def look_at_awaited(

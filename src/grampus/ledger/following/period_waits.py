@@ -1,21 +1,24 @@
-"""Decides a wait with a `period`. It reads one row for each day or hour, however many runs that
-has."""
+"""Decides a wait with a `period`. It reads one row for each day or hour, and looks at the other
+runs only once these newest ones have succeeded."""
 
 from __future__ import annotations
 
 from datetime import datetime
+from itertools import islice
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 from grampus.domain.run import RunState
-from grampus.domain.schedules.awaited_tick import newest_tick
+from grampus.domain.schedules.awaited_tick import ALL, newest_tick
 from grampus.domain.schedules.earlier_dates import name_dates
 from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading, spans_of
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.workflow import Workflow
 from grampus.ledger.dates.period_runs import ACTIVE, DONE, UNDONE
 from grampus.ledger.following.awaited import Awaited
+from grampus.ledger.following.period_gaps import PeriodGaps, PeriodRun
 from grampus.ledger.following.tick_history import TickHistory
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
@@ -23,6 +26,8 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.waits import OpenWait
 from grampus.storage.sqlite import Database
 
+#: A warning names at most so many runs.
+_MAX_NAMED = 3
 _NEWEST = f"""
 SELECT tick, run, state, revision FROM period_run
 WHERE name = ? AND quarter BETWEEN ? / {QUARTER} AND ? / {QUARTER} ORDER BY quarter DESC LIMIT 1
@@ -59,6 +64,8 @@ class PeriodWait:
         self._history = history = TickHistory(queries, workflow, task)
         self._spans = spans_of(wait.wait.period or "", wait.tick, wait.tz, wait.wait.tick)
         self._runs = {each: read_newest_run(self._db, history.target, each) for each in self._spans}
+        self.period = Span(self._spans[0].first, self._spans[-1].last, wait.tz)
+        self._gaps = PeriodGaps(queries, history, self.period)
 
     def look(self) -> Awaited:
         found = Awaited("done")
@@ -67,7 +74,39 @@ class PeriodWait:
             if one.outcome != "done":
                 return one._replace(need=self._need(is_done=False))
             found = found if found.reason else one
-        return found._replace(need=self._need(is_done=True))
+        if self._wait.wait.tick == ALL:
+            return (self._look_at_others() or found)._replace(need=self._need(is_done=False))
+        warning = "" if self._wait.wait.newest else self._warn_of_others()
+        return found._replace(need=self._need(is_done=True), warning=warning)
+
+    def _look_at_others(self) -> Awaited | None:
+        if run := next(self._gaps.runs(), None):
+            return Awaited("later", f"for {self._describe_run(run)}", run.id)
+        if caller := self._gaps.find_caller(self._wait.run):
+            return Awaited("later", f"for run {caller}, which may still start {self._name}", caller)
+        return None
+
+    def _warn_of_others(self) -> str:
+        runs = list(islice(self._gaps.runs(), _MAX_NAMED + 1))
+        if not runs:
+            return ""
+        named = "; ".join(map(self._describe_run, runs[:_MAX_NAMED]))
+        more = "; and others" if runs[_MAX_NAMED:] else ""
+        return (
+            f"it went on without {named}{more}. To wait for every run of the period, set"
+            " `tick: all`. If only the newest matters, set `newest: true`"
+        )
+
+    def _describe_run(self, run: PeriodRun) -> str:
+        what = describe_tick(self._history.target, run.tick, self._wait.tz)
+        if run.ended is None:
+            return f"{what}, whose run {run.id} is {run.state}"
+        command = self._start_command(run.tick)
+        if run.state == RunState.FAILED:
+            command = self._history.retry_command(run.id)
+        elif run.schedule is None:
+            command += f" --like {run.id}"
+        return f"{what}, which didn't succeed in run {run.id} (to run it again: {command})"
 
     def _need(self, *, is_done: bool) -> Need:
         """The rest of the run's own day wasn't used, so its later runs outdate nothing."""

@@ -54,10 +54,21 @@ def look_at_wait(queries: RunQueries, wait: OpenWait) -> Awaited:
         return Awaited("fail", f"there is no workflow {name}")
     try:
         if wait.wait.period is not None:
-            return PeriodWait(queries, wait, workflow, task).look()
+            return _look_at_period(queries, wait, workflow, task)
         return _StrictWait(queries, wait, workflow, task).look()
     except TemplateError as error:
         return Awaited("fail", error.message)
+
+
+def _look_at_period(queries: RunQueries, wait: OpenWait, workflow: Workflow, task: str) -> Awaited:
+    """With `tick: all`, the planned ticks that have no run count too."""
+    runs = PeriodWait(queries, wait, workflow, task)
+    found = runs.look()
+    if found.outcome != "done" or wait.wait.tick != ALL:
+        return found
+    strict = _StrictWait(queries, wait, workflow, task)
+    planned = strict.look_between(runs.period.first - 1, runs.period.last, "the period")
+    return planned if planned and planned.reason else found
 
 
 class _StrictWait:
@@ -112,9 +123,13 @@ class _StrictWait:
         if start is None:
             text = "`tick: all` needs a window, but this run has no previous tick"
             return Awaited("fail", f"{text}: give its workflow a schedule")
+        return self.look_between(start, end, "this run's window")
+
+    def look_between(self, start: int, end: int, where: str) -> Awaited | None:
+        """Looks at every tick after `start`, up to `end`. Returns None if there is none."""
         ticks = self._history.planned_between(start + 1, end, MAX_TICKS + 1)
         if len(ticks) > MAX_TICKS:
-            text = f"{self._name} has more than {MAX_TICKS:,} ticks in this run's window"
+            text = f"{self._name} has more than {MAX_TICKS:,} ticks in {where}"
             return Awaited("fail", f"{text}, which is the limit for `tick: all`")
         if not ticks:
             return None

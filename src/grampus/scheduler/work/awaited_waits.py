@@ -84,12 +84,12 @@ def _link(
     """A wait that has failed gets a link too, so that `--dependents` reruns it."""
     if (need := found.need) is None or wait.wait.order_only:
         return None
-    warning = ""
+    warning = found.warning
     if found.outcome == "done" and (tick := outdated(need)) is not None:
         warning = (
             f"{describe_tick(need.name, tick, wait.tz)} is outdated, so this run is too. To bring"
             f" both up to date: grampus backfill start {wait.workflow} --only outdated"
-        )
+        ) + (warning and f". Also, {warning}")
     return LinkWait(now, FoundLink(wait.run, wait.index, *need), wait.opened, warning, is_over)
 
 

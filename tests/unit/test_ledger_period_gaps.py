@@ -1,0 +1,146 @@
+"""A period warns about the runs that it passes over, and with `tick: all` it waits for them."""
+
+import pytest
+
+from grampus.domain.required_version import required_apply_version
+from grampus.domain.validation.workflow import finish
+from grampus.domain.workflow import Param, Schedule, Shell, StartWorkflow, Task, Workflow
+from grampus.ledger.runs.commands import CancelRun, DeleteRun
+from tests.unit.coverage_world import CATCHING_UP, Loads
+from tests.unit.waiting_world import LOAD, waiting
+
+TWICE = Schedule("0 6,18 * * *", tz="Europe/Paris", overlap="allow")
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return Loads(monkeypatch)
+
+
+def report(world, tick=None, after="load", day="11-03", **more):
+    world.add("report", None, *waiting(after, tick, period="yesterday", **more))
+    return world.run_for("report", f"{day} 07:00")
+
+
+def warning(world, **more):
+    run = report(world, **more)
+    assert world.ready(run)[0] == "SUCCEEDED"
+    return world.ledger.database.value("SELECT text FROM run_warning WHERE run = ?", (run,)) or ""
+
+
+def fail_morning(world, *tasks):
+    world.add("load", TWICE, *tasks)
+    world.fail(failed := world.by_hand("2026-11-02T06:00"))
+    world.end_run(world.by_hand("2026-11-02T18:00"))
+    return failed
+
+
+@pytest.mark.parametrize("after", ["load", "load/load"])
+@pytest.mark.parametrize("repair", ["retry", "again", "accept"])
+def test_a_failed_tick_counts_until_it_is_repaired(world, after, repair):
+    failed = fail_morning(world)
+    assert f"grampus run retry {failed}" in warning(world, after=after)
+    assert not warning(world, after=after, newest=True)
+    patient = report(world, "all", after)
+    assert failed in world.ready(patient)[1]
+    if repair == "retry":
+        world.retry(failed)
+        assert f"{failed} is RUNNING" in warning(world, after=after)
+    elif repair == "again":
+        world.by_hand("2026-11-02T06:00")
+    else:
+        world.accept("load", "2026-11-02", "2026-11-02")
+    world.finish()
+    assert world.state(patient) == "SUCCEEDED"
+    assert not warning(world, after=after)
+
+
+def test_a_failure_outlasts_its_run(world):
+    failed = fail_morning(world)
+    report(world)
+    world.do(DeleteRun(world.now, failed))
+    assert "run start load --tick 2026-11-02T05:00" in warning(world)
+
+
+def test_a_tick_that_has_caught_up_is_a_repair(world):
+    fail_morning(world, CATCHING_UP)
+    assert not warning(world)
+
+
+def test_only_the_awaited_task_counts(world):
+    world.add("load", TWICE, LOAD, Task("mail", Shell("x"), after=("load",)))
+    world.on_attempt = lambda workflow, tick, task: task != "mail"
+    world.run("load", "11-02 06:00", "11-02 18:00")
+    assert not warning(world, after="load/load")
+
+
+@pytest.mark.parametrize("by", ["ann", "overlap: x is newer"])
+def test_a_cancelled_run_counts_unless_overlap_has_replaced_it(world, by):
+    world.add("load", TWICE)
+    world.do(CancelRun(world.now, world.by_hand("2026-11-02T06:00"), by))
+    world.run("load", "11-02 18:00")
+    assert bool(warning(world)) == (by == "ann")
+
+
+def test_all_waits_for_a_planned_tick_without_a_run(world):
+    world.add("load", TWICE)
+    world.run("load", "11-02 18:00")
+    run = report(world, "all")
+    assert "06:00 Europe/Paris, which has no run" in world.ready(run)[1]
+    assert not warning(world, tick="all", allow_missing=True)
+    world.run("load", "11-02 06:00")
+    assert world.state(run) == "SUCCEEDED"
+
+
+@pytest.mark.parametrize("repair", ["retry", "again"])
+def test_one_call_of_a_sub_workflow_does_not_repair_another(world, repair):
+    world.add("load")
+    calls = (Task(name, StartWorkflow("load")) for name in ("eu", "us"))
+    world.add("parent", None, *calls, on_failure="continue")
+    parent = world.run_for("parent", "11-02 06:00")
+    eu, us = (run.id for run in world.of("load"))
+    world.fail(eu)
+    world.end_run(us)
+    world.run("parent", "11-02 18:00")
+    assert eu in warning(world)
+    patient = report(world, "all")
+    assert eu in world.ready(patient)[1]
+    if repair == "retry":
+        world.retry(parent)
+    else:
+        world.run_for("parent", "11-02 06:00")
+    world.finish()
+    assert world.state(patient) == "SUCCEEDED"
+    assert not warning(world)
+
+
+def test_all_waits_for_a_parent_between_two_calls(world):
+    world.add("load")
+    world.add("middle", None, Task("call", StartWorkflow("load")))
+    first, second = StartWorkflow("middle"), Task("us", StartWorkflow("middle"), after=("load",))
+    world.add("parent", None, Task("eu", first), LOAD, second)
+    parent = world.run_for("parent", "11-02 06:00")
+    world.end_run(world.last())
+    run = report(world, "all")
+    assert world.ready(run)[1].endswith(f"run {parent}, which may still start load")
+    world.finish()
+    assert world.state(run) == "SUCCEEDED"
+
+
+def test_a_run_without_a_tick_is_repaired_by_one_with_its_params(world):
+    world.add("load", params=(Param("region"),))
+    world.end_run(world.by_hand(params={"region": "eu"}))
+    world.fail(failed := world.by_hand(params={"region": "eu"}))
+    world.end_run(world.by_hand(params={"region": "us"}))
+    assert failed in warning(world, day="11-21")
+    world.end_run(world.by_hand(params={"region": "eu"}))
+    assert not warning(world, day="11-21")
+
+
+def test_both_options_need_a_current_cluster_and_exclude_each_other():
+    for option in ({"tick": "all"}, {"newest": True}):
+        flow = Workflow("w", waiting("load", period="today", **option))
+        assert (required_apply_version(flow), finish(flow)[1]) == (13, [])
+    for others in ({}, {"tick": "all", "period": "today"}):
+        (problem,) = finish(Workflow("w", waiting("load", newest=True, **others)))[1]
+        assert problem.field.endswith("wait.newest")
