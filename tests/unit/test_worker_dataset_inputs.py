@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import os
 import subprocess
 import time
 import zipfile
@@ -11,6 +12,7 @@ import pytest
 
 from grampus.domain.datasets.formats import cache_key_of
 from grampus.domain.datasets.versions import GivenDataset
+from grampus.domain.definition.file_dates import FileDates
 from grampus.domain.workflow import Shell, Task
 from grampus.worker.process.file_tree import mark_unmodified, written_files
 from grampus.worker.staging.checks.contents import Contents
@@ -25,7 +27,7 @@ class Project:
     def __init__(self, folder):
         stored = {}
         self.machines = [Machine(folder.resolve() / name, stored) for name in "ab"]
-        self.files, self.latest = {}, {}
+        self.files, self.latest, self.dates = {}, {}, None
 
     def rule(self, source):
         # The file is touched until its time is later, which a real build needn't wait for.
@@ -41,7 +43,9 @@ class Project:
                 archive.writestr(name, text)
             archive.extractall(machine.bundle)
         mark_unmodified(machine.bundle)
-        machine.unpacked = SimpleNamespace(contents=Contents(archive.infolist()))
+        machine.unpacked = SimpleNamespace(contents=Contents(archive.infolist(), self.dates))
+        for path, time_ns in machine.unpacked.contents.times.items():
+            os.utime(machine.bundle + path, ns=(time_ns, time_ns))
         task = Task("t", Shell(""), writes={x: x for x in writes}, reads={x: x for x in reads})
         given = tuple(GivenDataset(x, 1, self.latest.get(x)) for x in (*writes, *reads))
         staged = asyncio.run(machine.lend(task, given, workflow))
@@ -72,6 +76,15 @@ def test_edits_and_rollbacks_rebuild_once(project, source, writes):
     assert (project.run(writes=writes), project.latest) == ("", unchanged)
     project.latest["out"] = before
     assert [project.run(writes=writes), project.run(writes=writes)] == ["1", ""]
+
+
+@pytest.mark.parametrize("source", ["rates", "out/raw/rates"])
+def test_a_file_keeps_its_date_unless_that_would_hide_a_change(project, source):
+    project.rule(source)
+    look = f"stat -c %Y {source}; touch -d @9 out/* out/total out"
+    for text, date, seen in (("1", 5, 5), ("1", 7, 7), ("2", 8, 9), ("3", 20, 20), ("1", 5, 9)):
+        project.files[source], project.dates = text, FileDates(date * 1000)
+        assert project.run(f"echo {date} > out/total; {look}") == f"{seen}\n"
 
 
 def test_other_tasks_neither_hide_an_edit_nor_cause_a_rebuild(project):

@@ -13,8 +13,11 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from grampus.domain.definition.file_dates import FileDates, compare_files
+from grampus.worker.process import file_tree
 from grampus.worker.staging import bundles
-from grampus.worker.staging.bundles import BadBundle, Bundles
+from grampus.worker.staging.bundles import Archive, BadBundle, Bundles
+from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.sharing import EVER
 
 HASH = "a" * 64
@@ -28,7 +31,7 @@ def pack(path: Path, fill: Callable[[zipfile.ZipFile], None]) -> Path:
 
 
 async def take(store: Bundles, hash: str, archive: Path) -> str:
-    return (await store.unpack(hash, AsyncMock(return_value=archive), EVER)).path
+    return (await store.unpack(hash, AsyncMock(return_value=Archive(archive)), EVER)).path
 
 
 def unpack(folder: Path, archive: Path, hash: str = HASH) -> Path:
@@ -214,3 +217,29 @@ def test_folders_of_an_older_version_are_removed_beyond_the_limit(tmp_path: Path
 
     asyncio.run(story())
     assert [path.name[:2] for path in (tmp_path / "bundles").iterdir()] == ["11"]
+
+
+def unpack_dated(folder: Path) -> CheckedTree:
+    with zipfile.ZipFile(folder / "zip", "w") as file:
+        file.writestr("old", "1")
+        file.writestr("sub/new.py", "1")
+    dates = FileDates(5000).after(compare_files({}, {"/sub/new.py": 1}), 7000)
+    fetch = AsyncMock(return_value=Archive(folder / "zip", dates))
+    return asyncio.run(Bundles(folder / "bundles").unpack(HASH, fetch, EVER))
+
+
+def test_copies_and_repairs_keep_the_dates(tmp_path: Path) -> None:
+    bundle, work = unpack_dated(tmp_path), tmp_path / "work"
+    copy = CheckedTree(str(work), bundle.contents)
+    copy.copy_from(bundle)
+    os.utime(work / "sub/new.py", ns=(0, (work / "old").stat().st_mtime_ns))
+    assert copy.repair(bundle.path, frozenset({"/sub/new.py"})) == (False, True)
+    assert [int((work / x).stat().st_mtime) for x in ("old", "sub", "sub/new.py")] == [5, 7, 7]
+    assert file_tree.is_unmodified(str(work))
+
+
+def test_tasks_still_run_on_a_disk_that_rounds_times(tmp_path, monkeypatch, caplog) -> None:
+    utime = os.utime
+    monkeypatch.setattr(os, "utime", lambda path, ns: utime(path, (0, ns[1] // 10**9)))
+    assert file_tree.is_unmodified(unpack_dated(tmp_path).path)
+    assert "get no dates" in caplog.text

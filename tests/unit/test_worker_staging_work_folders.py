@@ -17,13 +17,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from grampus.domain.definition.file_dates import FileDates
 from grampus.worker.process.file_tree import (
     TreeModified,
     copy,
     is_unmodified,
     remove,
 )
-from grampus.worker.staging.bundles import Bundles
+from grampus.worker.staging.bundles import Archive, Bundles
 from grampus.worker.staging.checks import watch
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.sharing import EVER, Arrivals, Since
@@ -47,7 +48,11 @@ def archive(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def unpack(tmp_path: Path, archive: Path):
-    return partial(Bundles(tmp_path / "bundles").unpack, "a" * 64, AsyncMock(return_value=archive))
+    return partial(
+        Bundles(tmp_path / "bundles").unpack,
+        "a" * 64,
+        AsyncMock(return_value=Archive(archive, FileDates(5000))),
+    )
 
 
 @pytest.fixture

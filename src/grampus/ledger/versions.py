@@ -94,7 +94,7 @@ SUBJECTS: tuple[Subject, ...] = (
     approvals.APPROVALS,
     reservations.RESERVATIONS,
     services.SCOPES,
-    deployments.SOURCES, HOMES,
+    deployments.SOURCES, deployments.FILE_DATES, HOMES,
     run_warnings.WARNINGS, run_warnings.OF_TEMPLATES,
     outputs.OUTPUTS,
     experiments.CURVES,

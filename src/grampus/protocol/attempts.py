@@ -42,6 +42,14 @@ class ApiAccess(Struct, frozen=True, array_like=True):
     servers: tuple[str, ...]
 
 
+class GivenDates(Struct, frozen=True, array_like=True):
+    """An encoded `domain.definition.file_dates.FileDates`."""
+
+    hash: str
+    #: None if it has to be fetched as a blob.
+    data: bytes | None
+
+
 class Invocation(Struct, frozen=True, array_like=True):
     """Everything that a worker needs to run one attempt, except the bundle and the blobs, which it
     fetches."""
@@ -143,6 +151,15 @@ class Invocation(Struct, frozen=True, array_like=True):
     hides_secrets: bool = False
     #: `tick.covered` in ms, if the workflow can read it.
     tick_covered: int | None = None
+    #: The dates of the files in `bundle`.
+    file_dates: GivenDates | None = None
+
+    @property
+    def dated_bundle(self) -> str | None:
+        """The name under which a worker unpacks `bundle` with these dates."""
+        if self.file_dates is None:
+            return self.bundle
+        return f"{self.bundle}-{self.file_dates.hash[:12]}"
 
     def members_of(self, task: str) -> dict[str, str]:
         """Returns the part of `member_files` that belongs to an upstream task."""

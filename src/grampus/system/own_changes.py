@@ -8,12 +8,16 @@ import stat
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 
 _PIECE_BYTES = 1024 * 1024
-#: A deployed file that has to look newer gets a time which is this many ns past a millisecond.
+#: A deployed file has a time which is this many ns past a millisecond.
 _MARK_NS, _MS = 314_100, 1_000_000
 
 
+def deployed_time(ms: int) -> int:
+    return ms * _MS + _MARK_NS
+
+
 def deployed_time_after(time_ns: int) -> int:
-    return (time_ns // _MS + 2) * _MS + _MARK_NS
+    return deployed_time(time_ns // _MS + 2)
 
 
 def is_deployed_time(time_ns: int) -> bool:

@@ -7,6 +7,7 @@ from typing import Literal
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
+from grampus.domain.definition.file_dates import FileChanges
 from grampus.domain.definition.origin import Checkout
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
 from grampus.ledger.pools.commands import SetPool
@@ -117,7 +118,18 @@ class RollBackWorkflow(
     member: ApplyWorkflow | ApplyWorkflow2
 
 
-DeploymentCommand = Deploy | RecordOrigin | RollBackWorkflow
+class RecordFileChanges(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-file-changes"
+):
+    """Says how two bundles differ, for the dates of the next versions. Answer: "recorded"."""
+
+    at: int
+    old_bundle: str
+    new_bundle: str
+    changes: FileChanges
+
+
+DeploymentCommand = Deploy | RecordFileChanges | RecordOrigin | RollBackWorkflow
 
 
 def deploy_commands(

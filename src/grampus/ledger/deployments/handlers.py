@@ -19,6 +19,7 @@ from grampus.ledger.apply_versions import (
     ANCESTRY_VERSION,
     DATE_VERSION,
     DEPLOYMENT_VERSION,
+    FILE_DATE_VERSION,
     SOURCE_HISTORY_VERSION,
 )
 from grampus.ledger.commands import Refusal
@@ -30,6 +31,7 @@ from grampus.ledger.deployments.commands import (
     Deployment,
     Outcome,
     Published,
+    RecordFileChanges,
     RecordOrigin,
     RollBackWorkflow,
 )
@@ -41,6 +43,8 @@ from grampus.ledger.services.commands import ApplyService, DeleteService
 from grampus.ledger.subject import Handler, Handlers, Subject, after
 
 _DECODER = msgspec.msgpack.Decoder(Deployment)
+#: The versions that need a row of `file_changes` come with the same request.
+_CHANGES_LIFE_MS = 3600 * 1000
 _STATE = """
 SELECT w.version, m.source, m.paused, s.replicas FROM workflow w
 LEFT JOIN source_member m ON m.workflow = w.name LEFT JOIN service s ON s.name = w.name
@@ -331,6 +335,18 @@ def forget_pause(tx: RunTransaction, command: PauseWorkflow, answer: object) -> 
     tx.db.execute("UPDATE source_member SET paused = 0 WHERE workflow = ?", (command.name,))
 
 
+def record_file_changes(tx: RunTransaction, command: RecordFileChanges) -> str:
+    changes = command.changes
+    tx.db.execute("DELETE FROM file_changes WHERE at < ?", (command.at - _CHANGES_LIFE_MS,))
+    tx.db.execute(
+        "INSERT OR REPLACE INTO file_changes (old_bundle, new_bundle, at, changed, removed)"
+        " VALUES (?, ?, ?, ?, ?)",
+        (command.old_bundle, command.new_bundle, command.at, changes.changed, changes.removed),
+    )
+    return "recorded"
+
+
+FILE_DATES = Subject(FILE_DATE_VERSION, commands={RecordFileChanges: record_file_changes})
 SOURCES = Subject(
     DEPLOYMENT_VERSION,
     commands={RecordOrigin: origins.record_origin},

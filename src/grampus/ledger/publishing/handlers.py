@@ -11,7 +11,12 @@ from typing import Any
 
 import msgspec
 
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION, EDIT_LOOP_VERSION, PUBLISHING_VERSION
+from grampus.ledger.apply_versions import (
+    BOUND_CALL_VERSION,
+    EDIT_LOOP_VERSION,
+    FILE_DATE_VERSION,
+    PUBLISHING_VERSION,
+)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.publishing.commands import (
     Member,
@@ -25,6 +30,7 @@ from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH, check_starts, started_by
 from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
+from grampus.ledger.runs.file_dates import date_newcomers
 from grampus.ledger.subject import Handlers, Subject
 
 #: Time after which parts are deleted whose `PublishAll` never came, in ms.
@@ -94,6 +100,8 @@ def apply_members(handlers: Handlers, tx: RunTransaction, members: Sequence[Memb
             answers[index] = check_starts(tx, tx.definition(member.name, answer[0])) or answer
     if tx.version >= BOUND_CALL_VERSION and not any(isinstance(x, Refusal) for x in answers):
         bind_versions(tx, {m.name: a[0] for m, a in zip(members, answers, strict=True)}, starting)
+        if tx.version >= FILE_DATE_VERSION:
+            date_newcomers(tx.db, {m.name: a for m, a in zip(members, answers, strict=True)})
     return answers
 
 

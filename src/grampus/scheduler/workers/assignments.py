@@ -67,6 +67,7 @@ from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.given_datasets import read_datasets, read_warnings, with_format
+from grampus.scheduler.workers.given_dates import DatesReader
 from grampus.scheduler.workers.given_homes import GivenHomes
 from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
@@ -161,6 +162,7 @@ class AssignmentBuilder:
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks]]
         self._specs = OrderedDict()
         self._later_uses = LaterUses(queries)
+        self._dates = DatesReader(queries)
         self.homes = GivenHomes(queries)
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
         self._read: dict[tuple[str, int], tuple[frozenset[str], frozenset[str]]] = {}
@@ -260,6 +262,9 @@ class AssignmentBuilder:
         later_uses = b""
         if may_lose_changes(task, inputs.values()):
             later_uses = self._later_uses.find(order.run, run.version, run.graph, order.index)
+        file_dates = None
+        if workflow.bundle is not None:
+            file_dates = self._dates.read(run.workflow, run.version, self._now(), self._new_blobs)
         assign = Assign(
             order.session,
             order.n,
@@ -269,6 +274,7 @@ class AssignmentBuilder:
                 attempt=order.attempt, fencing_token=order.token, spec=spec, params=run.params,
                 tick=run.window.end, tz=run.window.tz,
                 bundle=workflow.bundle,
+                file_dates=file_dates,
                 inputs=inputs,
                 endpoint=context,
                 model=model,

@@ -95,7 +95,7 @@ class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     attempt: int
     #: Its output file is written by a shell command, not by the runner.
     shell: bool
-    #: Hash of the bundle that it uses.
+    #: Its `Invocation.dated_bundle`.
     bundle: str | None
     #: None for a task that is not an endpoint.
     endpoint: EndpointRecord | None = None

@@ -236,7 +236,7 @@ class WorkerCore:
             return
         work = assigned.invocation
         record = Launched(
-            n, assigned.slots, work.run, work.task, work.attempt, assigned.shell, work.bundle,
+            n, assigned.slots, work.run, work.task, work.attempt, assigned.shell, work.dated_bundle,
             assigned.endpoint, secrets=bool(work.secrets), booked=assigned.booked, team=work.team,
         )  # fmt: skip
         attempt = attempts.live[n] = Attempt(record, work, lease=assigned.lease)

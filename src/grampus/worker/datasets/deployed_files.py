@@ -82,7 +82,7 @@ class DeployedFiles:
             if self._entry(path) is None:
                 with _writable((folder / path).parent):
                     (folder / path).mkdir()
-                set_time(folder / path, UNMODIFIED_MTIME_NS)
+                set_time(folder / path, Path(self._source, path).stat().st_mtime_ns)
         for path in self.shown:
             with _writable((folder / path).parent):
                 shutil.copy2(os.path.join(self._source, path), folder / path)
@@ -92,7 +92,7 @@ class DeployedFiles:
         own = os.path.join(folder, path)
         try:
             is_file = stat.S_ISREG(os.lstat(own).st_mode)
-            # All deployed files have the same time, and a task may move one over another.
+            # Deployed files can have the same time, and a task may move one over another.
             return is_file and filecmp.cmp(own, os.path.join(self._source, path), shallow=False)
         except (FileNotFoundError, NotADirectoryError):
             return False

@@ -1,21 +1,20 @@
 """Dates an attempt's inputs, so that Make and similar tools rebuild exactly what is outdated.
 
-A writer notes in its versions which inputs it has seen, and with which times. An input that
-differs from that note must look newer than all the files of that version. So the times follow from
-the versions and the bundle, whichever worker runs the attempt and whatever was rolled back.
+A file's own date can hide a change: an old version may be run again, or the last run may have
+written its outputs after the deployment. So a writer notes in its versions which inputs it has
+seen, and an input that differs from its note must look newer than all the files of that version.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from itertools import islice
 from typing import NamedTuple
 
 from grampus.datasets.entries import Entry, parent_of
-from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.system.own_changes import deployed_time_after
 from grampus.worker.datasets.versions import Opened
 
@@ -51,6 +50,7 @@ class _Outputs(NamedTuple):
 def plan_times(
     workflow: str,
     deployed: Mapping[str, object],
+    date_of: Callable[[str], int],
     read: Mapping[str, Opened],
     written: Mapping[str, Opened],
     now_ns: int,
@@ -60,16 +60,16 @@ def plan_times(
     times, seen = InputTimes({}, {}, {}), dict[str, _Note]()
     source = _short("workflow", workflow)
     for path, value in deployed.items():
-        key, content, time = _short(path), _short(value), 0
+        key, content, time = _short(path), _short(value), date_of(path)
         for each in outputs.values():
             note = each.notes.get(key)
             if note is not None and note.content == content:
                 time = max(time, note.time_ns)
-            elif (note is not None or written) and each.newest_ns >= UNMODIFIED_MTIME_NS:
-                time = max(time, deployed_time_after(each.newest_ns))
-        seen[key] = _Note(source, content, time)
-        if time:
+            elif (note is not None or written) and each.newest_ns >= time:
+                time = deployed_time_after(each.newest_ns)
+        if time != date_of(path):
             times.deployed[path] = time
+        seen[key] = _Note(source, content, times.deployed.get(path, 0))
     if not written:
         return times
     for name, opened in read.items():

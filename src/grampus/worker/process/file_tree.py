@@ -1,8 +1,9 @@
 """Copies and repairs the tree of an unpacked bundle, and finds what an attempt has written there.
 
-All files and folders of a tree get the same modification time, `UNMODIFIED_MTIME_NS`. Another time
-shows a change, but this one proves nothing, because `cp -p` keeps it (see `staging/checks`). Files
-that Python compiles do not count as a change: `__pycache__` folders are created in advance.
+The top of a tree has the time `UNMODIFIED_MTIME_NS`, and all that is below has a deployed time (see
+`own_changes`). Another time shows a change, but such a one proves nothing, because `cp -p` keeps it
+(see `staging/checks`). Files that Python compiles do not count as a change: `__pycache__` folders
+are created in advance.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.system.own_changes import differs_from, is_deployed_time
 
 _CACHE = "__pycache__"
 #: Files by which a folder declares that it is a cache or a virtual environment.
@@ -41,7 +43,7 @@ def mark_unmodified(folder: str) -> None:
 def is_top_unmodified(folder: str) -> bool:
     """Returns False if the folder is missing, or if an entry was added to it or removed."""
     try:
-        return os.lstat(folder).st_mtime_ns == UNMODIFIED_MTIME_NS
+        return is_deployed_time(os.lstat(folder).st_mtime_ns)
     except OSError:
         return False
 
@@ -60,7 +62,7 @@ def is_unmodified(folder: str) -> bool:
 def _is_entry_unmodified(entry: os.DirEntry[str]) -> bool:
     if entry.is_dir(follow_symlinks=False):
         return entry.name == _CACHE or is_unmodified(entry.path)
-    return entry.stat(follow_symlinks=False).st_mtime_ns == UNMODIFIED_MTIME_NS
+    return is_deployed_time(entry.stat(follow_symlinks=False).st_mtime_ns)
 
 
 def written_files(
@@ -75,8 +77,6 @@ def written_files(
     the `skipped` folders, which are relative. With the tree's `source`, it also finds files that
     were moved, or copied with their time. If it is known which paths were `touched`, only those are
     compared with it; they start with "/"."""
-    from grampus.system.own_changes import differs_from  # Shims don't need it.
-
     places = ("",) if touched is None else tuple(f"{path}/" for path in touched)
     has_source = os.path.isdir(source)
     for parent, names, files in os.walk(folder):
@@ -102,7 +102,7 @@ def copy(source: str, target: str) -> None:
         changed = os.lstat(source).st_mtime_ns
     except FileNotFoundError:  # Somebody has removed it, to get room on the disk.
         raise TreeModified(source) from None
-    if changed != UNMODIFIED_MTIME_NS:
+    if not is_deployed_time(changed):
         raise TreeModified(source)
     os.mkdir(target, 0o700)
     with os.scandir(source) as entries:
@@ -114,12 +114,12 @@ def copy(source: str, target: str) -> None:
                 copy(entry.path, path)
             else:
                 _copy_file(entry.path, path)
-    os.utime(target, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
+    os.utime(target, ns=(changed, changed))
 
 
 def repair(source: str, target: str, paths: set[str]) -> None:
     """Restores these paths of a copy, which start with "/". Raises TreeModified, OSError."""
-    # All sources have the same time, so Python wouldn't notice a stale compiled file.
+    # Sources can have the same time, so Python might not notice a stale compiled file.
     compiled = {f"{path.rpartition('/')[0]}/{_CACHE}" for path in paths if path.endswith(".py")}
     compiled |= {path.rpartition("/")[0] for path in paths if f"/{_CACHE}/" in path}
     restored: list[str] = []
@@ -141,7 +141,8 @@ def repair(source: str, target: str, paths: set[str]) -> None:
                 copy(source + path, target + path)
         elif os.path.exists(source + path):
             _copy_file(source + path, target + path)
-        os.utime(target + parent, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
+        changed = os.lstat(source + parent).st_mtime_ns
+        os.utime(target + parent, ns=(changed, changed))
 
 
 def remove(folder: str) -> None:
@@ -177,7 +178,7 @@ def _copy_file(source: str, target: str) -> None:
             at = 0
             while at < found.st_size and (sent := os.sendfile(write, read, at, found.st_size - at)):
                 at += sent
-            os.utime(write, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
+            os.utime(write, ns=(found.st_mtime_ns, found.st_mtime_ns))
         finally:
             os.close(write)
     finally:

@@ -1,6 +1,6 @@
 """Unpacks bundles: each zip file from the blob store becomes a folder that all its attempts use.
 
-A folder gets its final name, `<hash>.tree`, only when it is complete. A power failure, a failing
+A folder gets its final name, `<name>.tree`, only when it is complete. A power failure, a failing
 disk or a warm attempt can change it later, so it is compared with the zip file before it is used.
 
 The zip file is checked before anything is written: no path leaves the folder, there are no links,
@@ -15,16 +15,19 @@ import logging
 import os
 import shutil
 import stat
+import tempfile
 import zipfile
 import zlib
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
-from typing import IO
+from typing import IO, NamedTuple
 from weakref import WeakValueDictionary
 
+from grampus.domain.definition.file_dates import FileDates
 from grampus.errors import GrampusError
 from grampus.system.disk_space import require_room
+from grampus.system.own_changes import deployed_time
 from grampus.worker.process.file_tree import TreeModified, mark_unmodified, remove
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.contents import Contents
@@ -48,8 +51,13 @@ class BadBundle(GrampusError):
     """The bundle cannot be unpacked. The text contains the reason."""
 
 
+class Archive(NamedTuple):
+    file: Path
+    dates: FileDates | None = None
+
+
 class Bundles:
-    """The unpacked bundles of a worker. Use it from one event loop."""
+    """The unpacked bundles of a worker, by `Invocation.dated_bundle`. Use it on the event loop."""
 
     def __init__(self, folder: Path, max_bundles: int = MAX_BUNDLES) -> None:
         self._folder, self._prefix = folder, f"{folder}/"
@@ -69,41 +77,43 @@ class Bundles:
             else:
                 shutil.rmtree(path, ignore_errors=True)
 
-    def acquire(self, hash: str, since: Since) -> CheckedTree | None:
+    def acquire(self, bundle: str, since: Since) -> CheckedTree | None:
         """Returns a bundle and adds a user; None if it has to be unpacked or read first."""
-        tree = self._trees.get(_name(hash))
-        return tree if tree is not None and tree.check_now(since) and self.add_user(hash) else None
+        tree = self._trees.get(_name(bundle))
+        return (
+            tree if tree is not None and tree.check_now(since) and self.add_user(bundle) else None
+        )
 
-    def add_user(self, hash: str) -> bool:
+    def add_user(self, bundle: str) -> bool:
         """Adds a user, for an attempt that an earlier process has launched. Returns False if there
         is no such folder."""
-        name = _name(hash)
+        name = _name(bundle)
         if name not in self._users:
             return False
         self._users[name] = self._users.pop(name) + 1
         return True
 
-    def folder(self, hash: str) -> str:
-        return f"{self._prefix}{hash}{_SUFFIX}"
+    def folder(self, bundle: str) -> str:
+        return f"{self._prefix}{bundle}{_SUFFIX}"
 
     async def unpack(
-        self, hash: str, fetch: Callable[[], Awaitable[Path]], since: Since
+        self, bundle: str, fetch: Callable[[], Awaitable[Archive]], since: Since
     ) -> CheckedTree:
         """Returns a bundle and adds a user. `fetch` returns the zip file. Raises what that raises,
         BadBundle and OSError."""
-        name = _name(hash)
+        name = _name(bundle)
         self._users.setdefault(name, 0)
-        self.add_user(hash)  # So it isn't removed meanwhile.
+        self.add_user(bundle)  # So it isn't removed meanwhile.
         try:
             tree = self._trees.get(name)
             if tree is None or not await asyncio.to_thread(tree.check, since):
                 tree = await self._replace(name, await fetch())
         except BaseException:
-            self.release(hash)
+            self.release(bundle)
             raise
         return tree
 
-    async def _replace(self, name: str, archive: Path) -> CheckedTree:
+    async def _replace(self, name: str, archive: Archive) -> CheckedTree:
         async with self._locks.setdefault(name, asyncio.Lock()):
             if (old := self._trees.get(name)) is not None:
                 if not old.difference:
@@ -115,9 +125,9 @@ class Bundles:
             await self._remove_old()
             return tree
 
-    def release(self, hash: str) -> None:
+    def release(self, bundle: str) -> None:
         """Removes a user."""
-        self._users[_name(hash)] -= 1
+        self._users[_name(bundle)] -= 1
 
     async def _remove_old(self) -> None:
         """Removes unused bundles beyond the limit. Each is renamed first, so that an incomplete
@@ -140,20 +150,35 @@ class Bundles:
         return self._folder / f"{name}.{self._count}.aside"
 
 
-def _name(hash: str) -> str:
-    return hash + _SUFFIX
+def _name(bundle: str) -> str:
+    return bundle + _SUFFIX
 
 
-def _open(archive: Path, aside: Path, final: Path, *, may_keep: bool) -> CheckedTree:
+def _open(archive: Archive, aside: Path, final: Path, *, may_keep: bool) -> CheckedTree:
     """Unpacks a bundle. With `may_keep`, a folder from an earlier process stays if it is right."""
-    with _refusing_damage(), zipfile.ZipFile(archive) as file:
-        contents = Contents(check(file, MAX_FILES, MAX_UNPACKED_BYTES))
+    dates = archive.dates if archive.dates and _keeps_dates(final.parent) else None
+    with _refusing_damage(), zipfile.ZipFile(archive.file) as file:
+        contents = Contents(check(file, MAX_FILES, MAX_UNPACKED_BYTES), dates)
     if may_keep and (tree := _if_right(final, contents)):
         return tree
-    unpack_archive(archive, aside, final)
+    unpack_archive(archive.file, aside, final)
+    for path, time_ns in contents.times.items():
+        os.utime(f"{final}{path}", ns=(time_ns, time_ns))
     if tree := _if_right(final, contents):
         return tree
     raise TreeModified(f"{final} has changed right after it was unpacked: check the disk")
+
+
+def _keeps_dates(folder: Path) -> bool:
+    """Returns False on a disk that rounds times, where every dated file would look written."""
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    time_ns = deployed_time(10**12)
+    with tempfile.TemporaryFile(dir=folder) as file:
+        os.utime(file.fileno(), ns=(time_ns, time_ns))
+        if os.fstat(file.fileno()).st_mtime_ns == time_ns:
+            return True
+    log.warning("the disk of %s rounds the times of files, so deployed files get no dates", folder)
+    return False
 
 
 def _if_right(folder: Path, contents: Contents) -> CheckedTree | None:

@@ -22,9 +22,10 @@ from functools import partial
 from pathlib import Path
 
 from grampus.clock import SystemClock
+from grampus.domain.definition.file_dates import FileDates
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.run import AttemptState
-from grampus.errors import GrampusError, InvalidInput
+from grampus.errors import GrampusError, InvalidInput, Refused
 from grampus.protocol import MakeEnvironment
 from grampus.system.side_work import contained, log_failure
 from grampus.tasks.launch import LaunchSettings, TaskFailure, TemplateError, plan
@@ -47,7 +48,7 @@ from grampus.worker.staging.booked.checkpoint_sync import (
 )
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses, CannotStartHere
-from grampus.worker.staging.bundles import BadBundle, Bundles
+from grampus.worker.staging.bundles import Archive, BadBundle, Bundles
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.checks.warnings import describe_changed_bundle
@@ -188,11 +189,11 @@ class Preparation:
             or has_home(invocation)
         ):
             return False  # A network disk must not hold up the event loop.
-        if invocation.bundle is not None and staged.bundle is None:
-            staged.unpacked = self._bundles.acquire(invocation.bundle, staged.since)
+        if staged.bundle is None and (bundle := invocation.dated_bundle):
+            staged.unpacked = self._bundles.acquire(bundle, staged.since)
             if staged.unpacked is None:
                 return False
-            staged.bundle = invocation.bundle
+            staged.bundle = bundle
         if staged.unpacked is not None and staged.folder is None:
             staged.folder = self._work_folders.take_now(staged.unpacked.path, staged.since)
             if staged.folder is None:
@@ -353,26 +354,45 @@ class Preparation:
         assert invocation is not None
         if not (staged.bundle and staged.folder and has_home(invocation)):
             return
-        hash = invocation.home.bundle if invocation.home else staged.bundle
-        deployed = await self._unpack(staged, hash)
+        bundle = staged.bundle
+        if invocation.home and invocation.home.bundle != invocation.bundle:
+            bundle = invocation.home.bundle
+        deployed = await self._unpack(staged, bundle)
         try:
             staged.home = await asyncio.to_thread(
                 self._homes.open, invocation, staged.folder, deployed.path
             )
         finally:
-            self._bundles.release(hash)
+            self._bundles.release(bundle)
 
-    async def _unpack(self, staged: StagedAttempt, hash: str) -> CheckedTree:
-        """Returns a bundle, which has one more user then."""
+    async def _unpack(self, staged: StagedAttempt, bundle: str) -> CheckedTree:
+        """Returns a bundle, which has one more user then. `bundle` is the attempt's
+        `dated_bundle`, or the hash of another."""
 
-        async def fetch() -> Path:
-            assert staged.invocation is not None
-            needed = needed_bundle(staged.invocation, hash)
+        async def fetch() -> Archive:
+            invocation, hash, dates = staged.invocation, bundle, None
+            assert invocation is not None
+            if invocation.bundle is not None and bundle == invocation.dated_bundle:
+                hash, dates = invocation.bundle, await self._fetch_dates(staged)
+            needed = needed_bundle(invocation, hash)
             await self._needed.fetch_for(staged.n, needed, staged.since.data)
-            return Path(self._transfer.path(hash))
+            return Archive(Path(self._transfer.path(hash)), dates)
 
-        ready = self._bundles.acquire(hash, staged.since)
-        return ready or await self._bundles.unpack(hash, fetch, staged.since)
+        ready = self._bundles.acquire(bundle, staged.since)
+        return ready or await self._bundles.unpack(bundle, fetch, staged.since)
+
+    async def _fetch_dates(self, staged: StagedAttempt) -> FileDates | None:
+        if staged.invocation is None or (given := staged.invocation.file_dates) is None:
+            return None
+        if given.data is not None:
+            return FileDates.decode(given.data)
+        needed = NeededBlob(given.hash, "the dates of its files", "")
+        try:
+            await self._needed.fetch_for(staged.n, needed, staged.since.data)
+        except BlobLost:  # The next leader stores them again.
+            raise Refused(f"the server no longer has {needed.what}") from None
+        file = Path(self._transfer.path(given.hash))
+        return FileDates.decode(await asyncio.to_thread(file.read_bytes))
 
     async def note_writes(self, staged: StagedAttempt, *, is_saved: bool) -> None:
         """Records beside an ended attempt's checkpoints whether they are ahead of its datasets."""
@@ -427,9 +447,9 @@ class Preparation:
     async def _fetch_code(self, staged: StagedAttempt) -> None:
         invocation = staged.invocation
         assert invocation is not None
-        if invocation.bundle is not None and staged.bundle is None:
-            staged.unpacked = await self._unpack(staged, invocation.bundle)
-            staged.bundle = invocation.bundle
+        if staged.bundle is None and (bundle := invocation.dated_bundle):
+            staged.unpacked = await self._unpack(staged, bundle)
+            staged.bundle = bundle
         if staged.bundle is None or staged.unpacked is None or staged.folder is not None:
             return
         try:
@@ -494,9 +514,9 @@ class Preparation:
         bundle = request.bundle if any(map(local_path, request.requires)) else None
         folder = None
 
-        async def fetch(hash: str) -> Path:
+        async def fetch(hash: str) -> Archive:
             await self._needed.fetch(hash)
-            return Path(self._transfer.path(hash))
+            return Archive(Path(self._transfer.path(hash)))
 
         try:
             if bundle is not None:

@@ -35,7 +35,7 @@ class StagedAttempt(Struct):
     shell: bool
     #: How recent the checks of its copies have to be.
     since: Since = EVER
-    #: Hash of the unpacked bundle that it uses, as soon as it does.
+    #: Name of the unpacked bundle that it uses, as soon as it does.
     bundle: str | None = None
     #: That bundle; None if an earlier process has launched the attempt.
     unpacked: CheckedTree | None = None

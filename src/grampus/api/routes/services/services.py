@@ -12,6 +12,7 @@ import msgspec
 from fastapi import Path, Query, Request, Response
 
 from grampus.api.definitions.admission import admit
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.gateway_url import is_starting, service_url_for
@@ -191,6 +192,7 @@ async def apply_service(
     if workflow.service is None:
         raise Refused(f"{workflow.name} is a workflow: POST it to /api/v1/workflows")
     needs = required_apply_version(workflow)
+    await record_file_changes(backend, [workflow])
     command = ApplyService(backend.clock.now(), workflow.name, needs, packed, body.replicas, author)
     what = f"{workflow.name} is a service"
     answer = await propose_newer(backend, command, lambda known: what)

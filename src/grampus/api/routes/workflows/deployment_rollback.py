@@ -9,6 +9,7 @@ from fastapi import Path
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import check_rights, packed_for_log
 from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.plans import Plan, describe_other
 from grampus.api.problems import WRITES, responses
@@ -84,6 +85,8 @@ async def roll_back_deployment(
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         barred=caller.barred,
     )  # fmt: skip
+    if not asked.dry_run:
+        await record_file_changes(backend, (workflow for workflow, _ in restored))
     outcome = await propose_deployment(backend, deployment, asked.dry_run)
     if refusals := [*outcome.refusals, *(x for x in outcome.members if isinstance(x, str))]:
         raise Refused("\n".join([*refusals, "nothing was rolled back"]))

@@ -17,6 +17,7 @@ from msgspec import Meta, Raw
 from pydantic import ValidationError
 
 from grampus.api.backend import Backend
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.datasets import list_datasets
 from grampus.api.deployments.plans import Plan, describe_other, spend_on_plan
@@ -163,6 +164,8 @@ async def _deploy(
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip
+    if not (dry_run or problems.found):
+        await record_file_changes(backend, workflows.values())
     # Even if the request is refused already, the ledger says what else is wrong.
     outcome = await propose_deployment(backend, deployment, dry_run or bool(problems.found))
     results = dict(zip(members, outcome.members, strict=False))

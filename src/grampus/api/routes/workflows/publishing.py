@@ -19,6 +19,7 @@ from msgspec import Meta, Raw, Struct
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import packed_for_log, receive_definition
 from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.old_names import check_renames
 from grampus.api.definitions.remarks import remarks_on
@@ -135,6 +136,8 @@ async def _publish(uploads: Uploads, author: str, request: Request, data: bytes)
     await require_version(backend, PUBLISHING_VERSION, "publishing several definitions at once")
     problems = Problems()
     workflows, members = await read_members(backend, uploads, batch.items, author, problems)
+    if not (batch.dry_run or problems.found):
+        await record_file_changes(backend, workflows.values())
     # Even if the request is refused already, the ledger says what else is wrong.
     answers = await _propose(backend, members, batch.dry_run or bool(problems.found))
     items = []

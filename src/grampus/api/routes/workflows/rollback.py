@@ -8,6 +8,7 @@ import msgspec
 from fastapi import Path
 
 from grampus.api.definitions.admission import check_rights, packed_for_log
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
@@ -63,6 +64,7 @@ async def roll_back(
         )
     await check_rights(backend, uploads, workflow)
     at, packed = backend.clock.now(), await packed_for_log(backend, workflow)
+    await record_file_changes(backend, [workflow])
     member = apply_workflow_command(at, name, required_apply_version(workflow), packed)
     command = RollBackWorkflow(at, name, view.version, member)
     answer = await propose_newer(backend, command, lambda _: "rollbacks need a newer version")

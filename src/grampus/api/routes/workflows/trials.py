@@ -14,6 +14,7 @@ from fastapi import Response
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import Purpose, admit
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
@@ -112,8 +113,11 @@ async def start_trial(
         needs = f"a trial that starts from a task needs apply version {EDIT_LOOP_VERSION}"
     if body.callees:
         purpose: Purpose = "publish" if workflow.is_job else "try"
-        answer = await _submit_with_callees(backend, uploads, command, body.callees, purpose)
+        answer = await _submit_with_callees(
+            backend, uploads, workflow, command, body.callees, purpose
+        )
     else:
+        await record_file_changes(backend, [workflow], is_trial=True)
         answer = await propose_newer(backend, command, lambda known: needs)
     if body.checkouts:
         await _record_origins(backend, id, body.checkouts)
@@ -141,21 +145,24 @@ async def _record_origins(
 async def _submit_with_callees(
     backend: Backend,
     uploads: Uploads,
+    caller: Workflow,
     trial: SubmitTrial,
     definitions: list[dict[str, Any]],
     purpose: Purpose,
 ) -> object:
     """Each callee runs under its own name, with its secrets, so it is checked like a trial."""
-    callees = []
+    callees, workflows = [], [caller]
     for definition in definitions:
         if isinstance(name := definition.get("name"), str):
             why = f'the trial would run your copy of {name}, which start("{name}") avoids'
             uploads.rights.require(name, Role.AUTHOR, why=why)
         workflow, packed = await admit(backend, uploads, definition, purpose)
         needs = max(required_apply_version(workflow), 2)
+        workflows.append(workflow)
         callees.append(
             StoreCallee(trial.at, trial.run, workflow.name, needs, packed, b"{}", "", 0, trial.tick)
         )
+    await record_file_changes(backend, workflows, is_trial=True)
     text = f"a trial that calls workflows needs apply version {BOUND_CALL_VERSION}"
     for command in trial_commands(backend.entropy(8).hex(), TrialGroup(trial, tuple(callees))):
         answer = await propose_newer(backend, command, lambda known: text)

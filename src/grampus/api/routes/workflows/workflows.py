@@ -10,6 +10,7 @@ from fastapi import Path, Query, Request, Response
 
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import (
@@ -90,6 +91,7 @@ async def apply_workflow(
     workflow, packed = await admit(backend, uploads, body.definition)
     if workflow.service is not None:
         raise Refused(f"{workflow.name} is a service: POST it to /api/v1/services")
+    await record_file_changes(backend, [workflow])
     command = apply_workflow_command(
         backend.clock.now(), workflow.name, required_apply_version(workflow), packed
     )

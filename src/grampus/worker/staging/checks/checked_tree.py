@@ -18,7 +18,6 @@ from typing import NamedTuple
 
 from grampus.clock import SystemClock
 from grampus.storage.damage_notes import record_damage
-from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.worker.process import file_tree
 from grampus.worker.staging.checks.contents import COMPILED, Contents
 from grampus.worker.staging.checks.sharing import EVER, Since
@@ -141,7 +140,7 @@ class CheckedTree:
                 self._compare_file(path, status)
             else:
                 self._compare_folder(path, status, is_deep=is_deep, is_new=is_new)
-            if status.st_mtime_ns != UNMODIFIED_MTIME_NS:
+            if status.st_mtime_ns != self.contents.time_of(path):
                 raise _Differs(path)
         except OSError:
             raise _Differs(path) from None
@@ -186,7 +185,7 @@ class CheckedTree:
                     file_tree.remove(self.path + path)
 
     def _is_compiled_well(self, path: str) -> bool:
-        """Python can't tell itself: all sources have the same time, and it keeps no checksum."""
+        """Python can't tell itself: sources can have the same time, and it keeps no checksum."""
         status = os.lstat(self.path + path)
         if not (path.endswith(".pyc") and stat.S_ISREG(status.st_mode)):
             return False

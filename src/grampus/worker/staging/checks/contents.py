@@ -7,6 +7,10 @@ from collections.abc import Iterable
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from grampus.domain.definition.file_dates import FileDates
+from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.system.own_changes import deployed_time
+
 COMPILED = "__pycache__"
 #: A tree within these limits is read on the event loop.
 _MAX_SMALL_ENTRIES, _MAX_SMALL_BYTES = 50, 256 * 1024
@@ -20,7 +24,9 @@ class FileContent(NamedTuple):
 class Contents:
     """A path starts with "/", and the top is "". Compiled Python files aren't listed."""
 
-    def __init__(self, members: Iterable[zipfile.ZipInfo] = ()) -> None:
+    def __init__(
+        self, members: Iterable[zipfile.ZipInfo] = (), dates: FileDates | None = None
+    ) -> None:
         self.files: dict[str, FileContent] = {}
         #: The names in each folder.
         self.folders: dict[str, set[str]] = {"": set()}
@@ -29,6 +35,14 @@ class Contents:
         entries = len(self.files) + len(self.folders)
         size = sum(file.size for file in self.files.values())
         self.is_small = entries <= _MAX_SMALL_ENTRIES and size <= _MAX_SMALL_BYTES
+        #: The modification time of each path that has a date, in ns.
+        self.times: dict[str, int] = {}
+        if dates is not None:
+            paths = filter(None, (*self.files, *self.folders))
+            self.times = {path: deployed_time(dates.of(path)) for path in paths}
+
+    def time_of(self, path: str) -> int:
+        return self.times.get(path, UNMODIFIED_MTIME_NS)
 
     def _add(self, member: zipfile.ZipInfo) -> None:
         path = ""

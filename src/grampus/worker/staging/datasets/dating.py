@@ -28,6 +28,7 @@ def date_inputs(
             for path, value in paths.items()
             if path in shown or not f"{path}/".startswith(inside)
         },
+        bundle.time_of,
         {part.given.dataset: part.opened for part in parts if not part.writes},
         {part.given.dataset: part.opened for part in parts if part.writes},
         now * 1_000_000,

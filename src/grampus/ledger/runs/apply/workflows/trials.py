@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from grampus.domain.workflow import read_workflow
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION, FILE_DATE_VERSION
 from grampus.ledger.runs.apply import control, runs
 from grampus.ledger.runs.apply.overlap import overlapping
 from grampus.ledger.runs.apply.progress import check_queue
@@ -36,6 +36,7 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     unpack_definition,
 )
+from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
 
@@ -90,6 +91,8 @@ def _store_trial_version(
         " VALUES (?, ?, ?, ?, ?, 1)",
         (command.workflow, version, content, bundle, command.at),
     )
+    if tx.version >= FILE_DATE_VERSION:
+        date_version(tx.db, command.workflow, version)
     return version
 
 

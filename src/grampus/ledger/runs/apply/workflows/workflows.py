@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import LABEL_VERSION
+from grampus.ledger.apply_versions import FILE_DATE_VERSION, LABEL_VERSION
 from grampus.ledger.labels.rows import store_labels
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -18,6 +18,7 @@ from grampus.ledger.runs.commands import (
     unpack_definition,
 )
 from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, WorkflowPaused
+from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.team_rows import awaits_team
@@ -89,6 +90,8 @@ def _apply(
         " VALUES (?, ?, ?, ?, ?)",
         (command.name, version, content, workflow.bundle, command.at),
     )
+    if tx.version >= FILE_DATE_VERSION:
+        date_version(db, command.name, version)
     if tx.version >= LABEL_VERSION:
         store_labels(db, workflow)
     renew_schedules(tx, command.at, workflow, version)
