@@ -59,6 +59,7 @@ NAMES = (
     "experiment_pages",
     "datasets",
     "large_datasets",
+    "dataset_readers",
 )
 BRIEF = {
     "damage": ["--mb", "10"],
@@ -66,7 +67,8 @@ BRIEF = {
     "rerun_plans": ["--rounds", "1"],
     "repairs": ["--runs", "5"],
     "datasets": ["--mib", "128", "--commits", "50"],
-    "large_datasets": ["--mb", "50", "--rows", "100000", "--dates", "50"],
+    "dataset_readers": ["--mb", "50", "--rounds", "1"],
+    "large_datasets": ["--rows", "100000", "--dates", "50"],
     "burst": ["--requests", "8", "--seconds", "0.2"],
     "suspended": ["--runs", "50", "--calls", "50"],
     "dynamic": ["--rounds", "1", "--replayed", "500"],

@@ -1,7 +1,4 @@
-"""Measures shared readers, compression, and backfills that let a dataset grow.
-
-It needs room for four times `--mb` in the temporary folder, and a worker that can mount overlays.
-"""
+"""Measures compression, and backfills that let a dataset grow."""
 
 from __future__ import annotations
 
@@ -37,46 +34,6 @@ def publish(node: Running, name: str, task: dict[str, object], **options: object
 
 def node_seconds(node: Running) -> float:
     return cpu_seconds(tree(node.process.pid))
-
-
-def disk_use(folder: Path) -> int:
-    files = (Path(parent, name) for parent, _, names in os.walk(folder) for name in names)
-    return sum(512 * file.lstat().st_blocks for file in files)
-
-
-def start_readers(node: Running, name: str, count: int) -> str:
-    """Starts separate runs at once, and measures until each has its folder."""
-    marks = Path(tempfile.mkdtemp(dir=node.data.parent))
-    wait = (
-        f"test -e data/0 && touch {marks}/$GRAMPUS_RUN && until [ -e {marks}/go ]; do sleep 1; done"
-    )
-    publish(node, name, {"shell": wait, "reads": {name: "data"}})
-    disk, cpu, began = disk_use(node.data / "worker"), node_seconds(node), time.monotonic()
-    runs = [node.client.submit(name) for _ in range(count)]
-    while len(os.listdir(marks)) < count:
-        assert time.monotonic() < began + TIMEOUT_S
-        time.sleep(0.02)
-    took, cpu = time.monotonic() - began, node_seconds(node) - cpu
-    disk = disk_use(node.data / "worker") - disk
-    (marks / "go").touch()
-    assert all(node.client.wait(run, TIMEOUT_S).state == "SUCCEEDED" for run in runs)
-    return f"{disk / MB:.0f} MB more on the disk, {cpu:.2f} s of processor time, {took:.2f} s"
-
-
-def readers(top: Path, mb: int) -> None:
-    (source := top / "source").mkdir()
-    for number in range(mb):
-        (source / str(number)).write_bytes(os.urandom(MB))
-    (small := top / "small").mkdir()
-    (small / "0").write_bytes(os.urandom(2 * MB))
-    with running() as node:
-        node.client.datasets.put("warm_up", small)
-        start_readers(node, "warm_up", 4)
-        for count in (1, 4):
-            node.client.datasets.put(f"read_by_{count}", source)
-            for state in ("without a copy", "with a copy"):
-                result = start_readers(node, f"read_by_{count}", count)
-                print(f"{count} reading {mb} MB, on a worker {state}: {result}")
 
 
 class Cost(NamedTuple):
@@ -166,14 +123,11 @@ def backfills(dates: int) -> None:
 
 def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=("readers", "compression", "backfill"))
-    parser.add_argument("--mb", type=int, default=750)
+    parser.add_argument("--only", choices=("compression", "backfill"))
     parser.add_argument("--rows", type=int, default=1_000_000)
     parser.add_argument("--dates", type=int, default=300)
     options = parser.parse_args(arguments)
     with tempfile.TemporaryDirectory(prefix="grampus-datasets-") as top:
-        if options.only in (None, "readers"):
-            readers(Path(top), options.mb)
         if options.only in (None, "compression"):
             compression(Path(top), options.rows)
         if options.only in (None, "backfill"):
