@@ -41,7 +41,7 @@ def test_every_way_to_publish_dates_only_what_it_changes(tmp_path):
         assert copied_after("deploy", project) == ["rates"]
         assert copied_after("deploy", project, "--rollback") == ["rates"]
         assert "cached from" in client.task(next(client.runs("w")).id, "cached").reason
-        assert copied_after("workflow", "rollback", "w", "2") == ["rates"]
+        assert copied_after("workflow", "rollback", "w", "--to", "2") == ["rates"]
         for rate, path in ((b"22", project), (b"23", project / "w.yaml")):
             write(project, {"rates": rate})
             assert copied_after("workflow", "apply", path) == ["rates"]
