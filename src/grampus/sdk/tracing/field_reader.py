@@ -293,7 +293,7 @@ def texts(value: Any) -> dict[str, str]:
 
 #: Converters that need the original text of a YAML file: they reject numbers, or format them again.
 _TEXT_CONVERTERS: frozenset[Convert] = frozenset(
-    {text, condition, upper, names, texts, labels, dataset_folders}
+    {text, condition, upper, names, texts, labels, dataset_folders, dataset_reads}
 )
 
 

@@ -95,11 +95,16 @@ def dataset_reads(value: Any) -> dict[str, str | DatasetRead]:
 def _dataset_read(name: str, entry: Any) -> str | DatasetRead:
     if not isinstance(entry, Mapping):
         return dataset_folders({name: entry})[name]
-    folder, read_only = entry.get("folder"), entry.get("read_only", False)
+    # The values of a YAML file arrive as they are written, because a folder may look like a number.
+    folder, read_only = entry.get("folder"), str(entry.get("read_only", False)).lower()
     has_others = not set(entry).issubset(DatasetRead.__struct_fields__)
-    if has_others or not isinstance(folder, str | os.PathLike) or not isinstance(read_only, bool):
+    if (
+        has_others
+        or not isinstance(folder, str | os.PathLike)
+        or read_only not in ("true", "false")
+    ):
         raise ValueError(f"for {name}, a `folder`, and optionally `read_only` as true or false")
-    return DatasetRead(_with_slashes(folder), read_only)
+    return DatasetRead(_with_slashes(folder), read_only == "true")
 
 
 def _with_slashes(path: str | os.PathLike[str]) -> str:
