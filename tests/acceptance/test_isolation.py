@@ -419,13 +419,13 @@ def test_terminals_and_cgroups_of_others_are_closed(teams):
 
 
 def test_a_shim_uncovers_nothing_through_a_link(teams):
-    """It unmounts the folder with the shared copies of datasets by its path."""
+    """It mounts the shared copies of datasets from a folder that the team can change."""
     if not teams.has_mounts or teams.is_root:
         pytest.skip("mounts aren't locked at this isolation level")
     own = TeamFolders(teams.ground.data / "worker", "etl_*").own
     teams.run_task(shell="head -c 2M /dev/urandom > data/m", writes={"etl_large": "data"})
     swap = f"cd {own}; mv datasets aside; mkdir datasets; ln -s ~ datasets/copies"
-    teams.run_task(shell=swap, reads={"etl_large": "data"})
+    teams.run_task(shell=swap, reads={"etl_large": {"folder": "data", "read_only": True}})
     run = teams.run_task(shell=f"rm -f {own}/datasets/copies; python -S probe.py")
     assert json.dumps(OWN) in teams.log(run, "t")
 

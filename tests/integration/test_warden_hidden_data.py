@@ -72,9 +72,9 @@ def unmount(): return ctypes.CDLL(None).umount2(b"{data}", 2)
     tell(tmp_path / "worker", source, story)
 
 
-def test_a_folder_is_read_only_at_both_paths_for_one_attempt(tmp_path: Path, data: Path) -> None:
+def test_a_folder_is_read_only_for_one_attempt(tmp_path: Path, data: Path) -> None:
     (own := tmp_path / "own").joinpath("in").mkdir(parents=True)
-    script = f"echo more | tee -a in/input {data}/blobs/input new; rm in/key; cat in/* new"
+    script = "echo more | tee -a in/input new; rm in/key; cat in/* new"
     launch = Launch(
         1, ["sh", "-c", script], {"PATH": os.defpath}, str(own), None, 0, "run/task.1",
         mounts=((str(own), str(own)),), read_only=((f"{data}/blobs", f"{own}/in"),),

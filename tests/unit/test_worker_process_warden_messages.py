@@ -69,6 +69,7 @@ LAUNCH = Launch(
                 None,
                 None,
                 None,
+                [],
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
@@ -97,6 +98,7 @@ LAUNCH = Launch(
                 False,
                 "",
                 "its warden is of an earlier release",
+                False,
             ],
         ),
         (KeptSecrets(1, {"secrets.s": "v"}), ["secrets", 1, {"secrets.s": "v"}]),

@@ -37,13 +37,12 @@ class ShownFolders:
             self._mounted.append(path)
 
     def show_read_only(self, folders: Iterable[tuple[str, str]]) -> None:
-        """Like `show`, for paths that exist. A folder becomes read-only at its own path too."""
+        """Like `show`, for paths that exist inside a shown folder. They are unmounted with that
+        folder, because the attempt can change where their own paths lead."""
         for source, path in folders:
             flags = _MS_REMOUNT | _MS_BIND | _MS_RDONLY | os.statvfs(source).f_flag & _LOCKED_FLAGS
-            for point in (path, source):
-                self._mount(os.fsencode(source), os.fsencode(point), None, _MS_BIND, None)
-                self._mounted.append(point)
-                self._mount(b"none", os.fsencode(point), None, flags, None)
+            self._mount(os.fsencode(source), os.fsencode(path), None, _MS_BIND | _MS_REC, None)
+            self._mount(b"none", os.fsencode(path), None, flags, None)
 
     def remove(self) -> None:
         while self._mounted:
