@@ -9,7 +9,12 @@ from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS, KEPT_FAILURES
 from grampus.domain.flow.elements import task_index
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.runs.dataset_flow.inputs import END, Input, Inputs, read_levels
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, plan_ordering, read_ordering
+from grampus.ledger.runs.dataset_flow.ordering import (
+    FindGraph,
+    has_reloads,
+    plan_ordering,
+    read_ordering,
+)
 from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, trial_of_line
 from grampus.storage.sqlite import Database
@@ -56,6 +61,9 @@ def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, no
     keys = set(_of_runs(db, find_graph, latest))
     if not trial:
         keys.update(_of_dates(db, find_graph, latest, now))
+    if has_reloads(db):
+        sql = "SELECT DISTINCT name, trial, version FROM dataset_snapshot WHERE name = ?"
+        keys.update(map(VersionKey._make, db.query(sql, (name,))))
     return {key.version for key in keys if key.trial == trial}
 
 
@@ -102,11 +110,11 @@ def _of_dates(
         done -= {workflow_of(schedule) for schedule, stale in users if stale > 0}
         if any(map(leads_to_reader, dependents(used) - done)):
             rows = db.query(
-                "SELECT max(version), workflow FROM tick_version"
+                "SELECT max(version), workflow, tick, top FROM tick_version"
                 " WHERE used = ? AND date = ? AND name = ? GROUP BY workflow",
                 (used, date, latest.name),
             )
-            inputs = [Input(latest._replace(version=row[0]), row[1], date, "") for row in rows]
+            inputs = [Input(latest._replace(version=version), *rest) for version, *rest in rows]
             yield from _handed_on(db, inputs, latest)
 
 

@@ -12,7 +12,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER
 from grampus.ledger.apply_versions import DATE_VERSION
-from grampus.ledger.runs.apply.datasets.handing_on import hand_on
+from grampus.ledger.runs.apply.datasets.date_versions import hand_on
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TaskFinished

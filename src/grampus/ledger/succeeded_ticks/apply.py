@@ -20,6 +20,7 @@ from grampus.ledger.apply_versions import (
     DATE_VERSION,
     DELETION_VERSION,
     LINK_VERSION,
+    RELOAD_VERSION,
     RERUN_VERSION,
 )
 from grampus.ledger.runs.apply.datasets.trials import may_count_for_tick
@@ -46,6 +47,7 @@ from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
+from grampus.ledger.succeeded_ticks.reloads import record_reload
 from grampus.ledger.tick_windows import coverage
 from grampus.ledger.tick_windows.succession import continue_schedules
 from grampus.storage.sqlite import Database
@@ -67,7 +69,8 @@ _OBSERVED = frozenset({*_CHANGE_LINKS, RunFinished, TaskFinished, WorkflowDelete
 _TICK = "SELECT workflow, tick, schedule, backfill FROM run_tick WHERE run = ?"
 _PRESENT_TICK = f"""
 SELECT iif(t.run IS NULL, '', {PRESENT_NAME}), t.tick, schedule, backfill,
-    EXISTS (SELECT 1 FROM period_name p WHERE p.workflow = {PRESENT_NAME})
+    EXISTS (SELECT 1 FROM period_name p WHERE p.workflow = {PRESENT_NAME}),
+    EXISTS (SELECT 1 FROM dataset_left l WHERE l.run = id)
 FROM run LEFT JOIN run_tick t ON t.run = id WHERE id = ?
 """
 
@@ -88,6 +91,7 @@ Follow = Callable[[RunTransaction, RunSubmitted | RunFinished | RunRetried, RunT
 def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> None:
     #: The run of the previous event, and its tick.
     run, of_run, has_links = "", None, tx.version >= LINK_VERSION
+    has_written = False
     for event in events:
         if type(event) not in _OBSERVED:
             continue
@@ -97,9 +101,11 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
             _update_coverage(tx, event)
         if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
-                run, of_run = event.run, _read_tick(tx, event.run)
+                run, (of_run, has_written) = event.run, _read_tick(tx, event.run)
             if of_run is not None:
                 _on_change(tx, event, of_run, follow)
+            elif has_written and not isinstance(event, RunRetried):
+                record_reload(tx, event)
         elif isinstance(event, RunSubmitted):
             if event.tick is not None and event.trial is UNSET and _counts(tx, event):
                 run, of_run = event.run, _keep_tick(tx, event, event.tick)
@@ -142,15 +148,16 @@ def _update_coverage(tx: RunTransaction, event: object) -> None:
             continue_schedules(tx, event.workflow)
 
 
-def _read_tick(tx: RunTransaction, run: str) -> RunTick | None:
+def _read_tick(tx: RunTransaction, run: str) -> tuple[RunTick | None, bool]:
+    """For a run without a tick, the same statement says whether it has written a dataset."""
     if (row := tx.db.one(_PRESENT_TICK if tx.version >= DATE_VERSION else _TICK, (run,))) is None:
-        return None
+        return None, False
     workflow, tick, schedule, backfill = row[:4]
     if tx.version >= DATE_VERSION:
         tx.has_periods[run] = row[4]
     if tick is None:
-        return None
-    return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill)
+        return None, tx.version >= RELOAD_VERSION and row[5]
+    return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill), False
 
 
 def _keep_tick(tx: RunTransaction, event: RunSubmitted, tick: int) -> RunTick:

@@ -6,7 +6,7 @@ from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.periods import QUARTER
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
 from grampus.ledger.apply_versions import DATE_VERSION
-from grampus.ledger.runs.apply.datasets.handing_on import hand_on
+from grampus.ledger.runs.apply.datasets.date_versions import hand_on
 from grampus.ledger.runs.apply.datasets.undoing import mark_if_undone
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph

@@ -253,7 +253,7 @@ class AssignmentBuilder:
             )
             refusal = refusal or unknown
         dataset_warnings: tuple[str, ...] = ()
-        if task.writes and not run.is_trial:
+        if (task.reads or task.writes) and not run.is_trial:
             dataset_warnings = read_warnings(self._queries, run.graph, order.run, order.index)
         api = None
         if isinstance(task.action, (Shell, Python, Notebook)):

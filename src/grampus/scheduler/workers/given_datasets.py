@@ -11,6 +11,7 @@ from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.apply_versions import COMPRESSION_VERSION
+from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
 from grampus.ledger.runs.dataset_formats import choose_format, has_new_format
@@ -74,7 +75,8 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
     if trial_of(queries.database, run):
         return ()
     written, workflow = sorted(graph.task(index).writes), graph.workflow.name
-    return tuple(describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
+    joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
+    return (*joined, *describe_late_reloads(queries, graph, run, index))
 
 
 def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int]) -> Assign:

@@ -16,6 +16,7 @@ from grampus.domain.flow.rules import FINAL, TaskEnd, waits_for_leader
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
+from grampus.ledger.runs.apply.datasets.skips import leave_bases
 from grampus.ledger.runs.apply.mapped_groups import MappedGroups
 from grampus.ledger.runs.apply.maps import CANCELLED, STOPPED, begin_map, halt_map, running_maps
 from grampus.ledger.runs.apply.rows.run_rows import (
@@ -89,6 +90,9 @@ class Flow:
             tx.db.executemany(
                 "DELETE FROM work WHERE run = ? AND idx = ?", [(run, index) for index in asked]
             )
+        if self._graph.has_datasets or self._graph.starts:
+            passed = [i for i, _, after in ended if not self._graph.rules.breaks(i, after)]
+            leave_bases(tx, run, self._graph, passed)
         for index, _, after in ended:
             self._waits[index] = None
             self._ends.pop(index, None)

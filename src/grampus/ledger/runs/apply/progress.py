@@ -21,10 +21,13 @@ from grampus.ledger.apply_versions import (
     FLOW_VERSION,
     LARGE_VALUE_VERSION,
     LENDING_VERSION,
+    RELOAD_VERSION,
 )
 from grampus.ledger.runs.apply.airflow import explain_success
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.publishing import end_atomic_run
+from grampus.ledger.runs.apply.datasets.skips import leave_bases
+from grampus.ledger.runs.apply.datasets.snapshots import end_snapshots
 from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
@@ -235,7 +238,12 @@ def _end_if_done(tx: RunTransaction, at: int, row: RunRow) -> bool:
             reason = explain_success(tx.db, row.id, graph)
         elif row.ruled and row.failed:
             pause_if_failing(tx, at, row)
-    if tx.graph(row.workflow, row.version).workflow.atomic:
+    graph = tx.graph(row.workflow, row.version)
+    if tx.version >= RELOAD_VERSION and (graph.has_datasets or graph.starts):
+        end_snapshots(tx, row.id)
+        if graph.is_dynamic:  # Its function may not have called a writer.
+            leave_bases(tx, row.id, graph, range(len(graph.tasks)))
+    if graph.workflow.atomic:
         state, reason = end_atomic_run(tx, at, row.id, state, reason)
     end_run(tx, at, row, state, reason)
     return True

@@ -9,7 +9,13 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.flow.elements import element_index, task_index
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, ancestors_in_run, read_ordering
+from grampus.ledger.runs.dataset_flow.ordering import (
+    FindGraph,
+    ancestors_in_run,
+    has_reloads,
+    read_ordering,
+)
+from grampus.ledger.runs.dataset_flow.writes import is_repeated
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.former_names import workflow_of_run
 from grampus.ledger.runs.graph import Graph
@@ -17,6 +23,9 @@ from grampus.storage.sqlite import Database
 
 #: In place of a task's index: what comes after all tasks of the run.
 END = -1
+#: In place of the run that has left a version: its writer was skipped, and this was its base.
+SKIPPED = "-"
+_SKIPS = "SELECT idx, name, version FROM dataset_skip WHERE run = ? ORDER BY idx, name"
 _LEFT = """
 SELECT idx, name, trial, version, base_trial, base, top FROM dataset_left WHERE run = ?
 ORDER BY idx, name
@@ -49,6 +58,15 @@ class Input(NamedTuple):
     top: str
     #: The writer, if it belongs to the task's own run or to a parent. None for another date.
     writer: Level | None = None
+
+    @property
+    def is_skipped(self) -> bool:
+        return self.top == SKIPPED
+
+    @property
+    def rank(self) -> tuple[bool, int]:
+        """Among a workflow's inputs, the highest counts."""
+        return not self.is_skipped, self.key.version
 
 
 class _Position(NamedTuple):
@@ -93,9 +111,11 @@ def has_later_element(db: Database, run: str, element: int) -> bool:
 class Inputs:
     """What comes before one task: in its run, in its parents, and in the dates that they use."""
 
-    def __init__(self, db: Database, levels: list[Level], *, without: Container[int] = ()) -> None:
-        """`without` are tasks of its run that are about to start over."""
-        self._db, self.levels, self._without = db, levels, without
+    def __init__(
+        self, db: Database, levels: list[Level], *, without: Container[int] | None = None
+    ) -> None:
+        """In the plan of a rerun, `without` are the tasks of its run that start over."""
+        self._db, self.levels, self.without = db, levels, without
         self.top = levels[-1]
         self.workflow = workflow_of_run(db, self.top.run) or self.top.graph.workflow.name
         #: For each dataset: the newest input from each workflow.
@@ -105,11 +125,39 @@ class Inputs:
         for each in self._of_dates():
             self._add(each)
         for depth in reversed(range(len(levels))):
-            self._add_writers(depth, () if depth else without)
+            self._add_writers(depth, self._renewed(depth))
+        self.has_reloads = has_reloads(db)
+        if self.has_reloads:
+            self._add_skipped_writers()
+
+    @cached_property
+    def is_repeated(self) -> bool:
+        """True in a retry or a rerun, and in the plan of one."""
+        return self.without is not None or is_repeated(self._db, self.top.run)
+
+    def path(self, task: Level) -> str:
+        """Returns the name by which a rerun of the top run selects a task."""
+        depth = [level.run for level in self.levels].index(task.run)
+        levels = *reversed(self.levels[depth + 1 :]), task
+        return "/".join(level.graph.label(level.idx) for level in levels)
+
+    def _renewed(self, depth: int) -> Container[int]:
+        return () if depth or self.without is None else self.without
+
+    def _add_skipped_writers(self) -> None:
+        """They only count where nothing else says which version belongs to the task."""
+        known = set(self.before)
+        for depth, level in enumerate(self.levels):
+            for index, name, version in self._db.query(_SKIPS, (level.run,)):
+                if name in known or index in self._renewed(depth):
+                    continue
+                if level.idx == END or self._positions[depth].is_before(index):
+                    key = VersionKey(name, "", version)
+                    self._add(Input(key, self.workflow, self.top.tick, SKIPPED))
 
     def _add(self, new: Input) -> None:
         inputs = self.before.setdefault(new.key.name, {})
-        if new.workflow not in inputs or inputs[new.workflow].key.version <= new.key.version:
+        if new.workflow not in inputs or inputs[new.workflow].rank <= new.rank:
             inputs[new.workflow] = new
 
     def _add_writers(self, depth: int, without: Container[int]) -> None:
@@ -151,7 +199,7 @@ class Inputs:
         begins with the first writer, so another run can come between them."""
         base = latest.version
         for depth, level in enumerate(self.levels):
-            key, without = (level.run, latest.name), () if depth else self._without
+            key, without = (level.run, latest.name), self._renewed(depth)
             for index, version in self._db.query(_BASES, key):
                 if index not in without:
                     base = min(base, version)

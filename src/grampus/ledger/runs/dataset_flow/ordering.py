@@ -15,7 +15,7 @@ import msgspec
 from grampus.domain.flow.dataset_order import Usage, find_ancestors, find_orders
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -71,6 +71,11 @@ _ordering = lru_cache(maxsize=256)(Ordering)
 def has_dataset_flow(db: Database) -> bool:
     version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
     return version >= DATASET_FLOW_VERSION
+
+
+def has_reloads(db: Database) -> bool:
+    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return version >= RELOAD_VERSION
 
 
 def plan_ordering(db: Database, find_graph: FindGraph, graph: Graph) -> Ordering | None:

@@ -8,7 +8,10 @@ from typing import NamedTuple
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
-from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, Level, has_later_element
+from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
+from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
+from grampus.ledger.runs.dataset_flow.passed_over import why_passed_over
+from grampus.ledger.runs.dataset_flow.skipped_writers import after_earlier_dates
 from grampus.ledger.runs.dataset_flow.unknown_dates import why_date_unknown
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
@@ -60,9 +63,11 @@ def advance(db: Database, inputs: Collection[Input], latest: VersionKey) -> Vers
     than an input."""
     version = latest.version
     for each in inputs:
-        if again := db.value(_NEXT_WRITE, (latest.name, each.workflow, each.key.version)):
+        left = after_earlier_dates(db, each) if each.is_skipped else each.key.version
+        if again := db.value(_NEXT_WRITE, (latest.name, each.workflow, left)):
             version = min(version, again - 1)
-    return latest._replace(version=max(version, _newest(inputs).key.version))
+    written = [each.key.version for each in inputs if not each.is_skipped]
+    return latest._replace(version=max([version, *written]))
 
 
 def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) -> Choice:
@@ -79,6 +84,8 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
         why = f"{version_name(name, key.version)}, which it should read, is no longer kept"
         if not key.version:
             why = f"dataset {name} didn't exist before this run wrote it"
+            if any(each.is_skipped for each in _before(inputs, key)):
+                why = f"dataset {name} didn't exist yet when its writer was skipped"
         return Choice(latest, f"{why}, so it gets the latest version")
     warning = _why_mixed(db, inputs, key, "reads") or _why_overtaken(inputs, key, "reads")
     if not warning and not key.trial and has_unknown_input(db, inputs, name):
@@ -88,19 +95,24 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
             " too new, rerun the writer first"
         )
     if not warning and key != latest and not (key.trial or latest.trial):
-        if change := _find_passed_over(db, inputs, key):
+        if inputs.has_reloads:
+            warning = why_passed_over(db, inputs, _before(inputs, key) or [inputs.bases[name]], key)
+        elif change := _find_passed_over(db, inputs, key):
             warning = (
                 f"it reads {version_name(name, key.version)}, which belongs to its run, so it"
                 f" doesn't see {change} since then. To read the newest version, use {name}@latest"
                 " in `reads`"
             )
-    return Choice(key, warning or why_date_unknown(db, inputs, key))
+    warning = warning or why_date_unknown(db, inputs, key)
+    if inputs.has_reloads and not any(each.writer for each in _before(inputs, key)):
+        warning = warning or why_readers_differ(db, inputs, key)
+    return Choice(key, warning)
 
 
 def _why_read_stale(inputs: Inputs, latest: VersionKey) -> str:
     if (reader := inputs.find_stale_reader(latest)) is None:
         return ""
-    name, path = latest.name, _path(inputs, reader)
+    name, path = latest.name, inputs.path(reader)
     return (
         f"dataset {name} has changed since {path} read it. If this task relies on what was read,"
         f" such as a cursor, give {path} `writes` instead of `reads`, so that the run's turn begins"
@@ -111,12 +123,12 @@ def _why_read_stale(inputs: Inputs, latest: VersionKey) -> str:
 def _why_mixed(db: Database, inputs: Inputs, key: VersionKey, option: str) -> str:
     """Returns a warning if a workflow before the task has run again in the version `key`, or ""."""
     for each in () if key.trial else _before(inputs, key):
-        if not _has_run_again(db, inputs, each, key):
+        if each.is_skipped or not _has_run_again(db, inputs, each, key):
             continue
         cause = f"a workflow that it depends on has written {key.name} again since its date"
         fix = "rerun that date first"
         if each.writer is not None:
-            cause = f"another run has written {key.name} since {_path(inputs, each.writer)} did"
+            cause = f"another run has written {key.name} since {inputs.path(each.writer)} did"
             fix = f"rerun with --from {_first_writers(db, inputs, key.name)}"
         return (
             f"{cause}, and it gets that newer data. If each run replaces the data, {fix}. If runs"
@@ -135,7 +147,7 @@ def _why_overtaken(inputs: Inputs, key: VersionKey, option: str) -> str:
             return ""
     elif later.writer.graph.is_dynamic:
         return ""  # Calls that are open together have no order.
-    return _describe_order(_path(inputs, later.writer), key.name, option)
+    return _describe_order(inputs.path(later.writer), key.name, option)
 
 
 def _why_element_overtaken(db: Database, inputs: Inputs, name: str) -> str:
@@ -161,7 +173,7 @@ def _why_undone(db: Database, inputs: Inputs, key: VersionKey) -> str:
     for each in _before(inputs, key):
         if each.writer and not each.key.trial and db.value(sql, (key.name, each.key.version)):
             return (
-                f"what {_path(inputs, each.writer)} wrote to {key.name} has been undone. To write"
+                f"what {inputs.path(each.writer)} wrote to {key.name} has been undone. To write"
                 f" it again, rerun with --from {_first_writers(db, inputs, key.name)}"
             )
     return ""
@@ -178,7 +190,7 @@ def _has_run_again(db: Database, inputs: Inputs, left: Input, key: VersionKey) -
 
 
 def _find_passed_over(db: Database, inputs: Inputs, key: VersionKey) -> str:
-    """Describes a change after `key` that the reader may want. Later dates are none."""
+    """Under apply version 12, describes a change after `key` that the reader may want."""
     before = _before(inputs, key) or [inputs.bases[key.name]]
     ticks = {inputs.workflow: inputs.top.tick} | {each.workflow: each.tick for each in before}
     newest = _newest(before)
@@ -198,13 +210,7 @@ def _before(inputs: Inputs, key: VersionKey) -> list[Input]:
 
 
 def _newest(inputs: Collection[Input]) -> Input:
-    return max(inputs, key=lambda each: each.key.version)
-
-
-def _path(inputs: Inputs, task: Level) -> str:
-    depth = [level.run for level in inputs.levels].index(task.run)
-    levels = *reversed(inputs.levels[depth + 1 :]), task
-    return "/".join(level.graph.label(level.idx) for level in levels)
+    return max(inputs, key=lambda each: each.rank)
 
 
 def _first_writers(db: Database, inputs: Inputs, name: str) -> str:

@@ -14,8 +14,9 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import COMPRESSION_VERSION, DATASET_FLOW_VERSION
+from grampus.ledger.apply_versions import COMPRESSION_VERSION, DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
+from grampus.ledger.runs.apply.datasets.snapshots import choose_from_snapshot
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -92,11 +93,13 @@ def _select(
 ) -> VersionKey:
     if latest.name in graph.latest_of(index) or read_ordering(tx.db, graph, run) is None:
         return latest
-    inputs = Inputs(tx.db, read_levels(tx.db, tx.find_graph, run, index))
+    levels, choice = read_levels(tx.db, tx.find_graph, run, index), None
     writes = latest.name in graph.task(index).writes
-    key, warning = choose(tx.db, inputs, latest, writes=writes)
+    if tx.version >= RELOAD_VERSION and not writes:
+        choice = choose_from_snapshot(tx, levels, latest.name)
+    key, warning = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
     if key.version and not writes:
-        record_seen(tx, inputs.levels, key.name, key.version)
+        record_seen(tx, levels, key.name, key.version)
     if warning:
         add_warning(tx, run, warning, index=index, counts=False)
     return key

@@ -1,16 +1,15 @@
-"""Records which versions tasks and dates leave for those after them. Needs apply version 12."""
+"""Records which versions tasks leave for those after them. Needs apply version 12."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.domain.schedules.schedule_names import is_named
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
-from grampus.ledger.runs.dataset_flow.inputs import END, Inputs, Level, read_levels
+from grampus.ledger.runs.dataset_flow.inputs import END, Level, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import plan_ordering, read_ordering
 from grampus.ledger.runs.dataset_rows import VersionKey, is_draft, reader_index, trial_of
 from grampus.ledger.runs.former_names import workflow_of_run
@@ -27,8 +26,12 @@ _SEE = """
 INSERT INTO dataset_seen VALUES (?, ?, ?, ?)
 ON CONFLICT DO UPDATE SET version = min(version, excluded.version)
 """
+_COPY_SKIPS = """
+INSERT OR REPLACE INTO dataset_skip SELECT ?, ?, name, version FROM dataset_skip
+WHERE run = ? AND idx = ?
+"""
 #: A run's backfill, whether it is a retry or rerun, and whether its tick has succeeded before.
-_HISTORY = """
+RUN_HISTORY = """
 SELECT t.backfill, r.round > 1 OR EXISTS (SELECT 1 FROM rerun WHERE run = r.id),
     EXISTS (SELECT 1 FROM data WHERE name = t.workflow AND tick = t.tick AND run != r.id)
 FROM run r LEFT JOIN run_tick t ON t.run = r.id WHERE r.id = ?
@@ -57,7 +60,7 @@ def record_write(tx: RunTransaction, name: str, version: int, parent: int, run: 
     row = "", 0, "", "", "", 0, ""
     if run:
         top = read_levels(tx.db, tx.find_graph, run, END)[-1]
-        backfill, is_rerun, was_done = tx.db.one(_HISTORY, (top.run,))
+        backfill, is_rerun, was_done = tx.db.one(RUN_HISTORY, (top.run,))
         repair = (backfill or top.run) if is_rerun or was_done else ""
         round = tx.db.value("SELECT round FROM run WHERE id = ?", (top.run,))
         workflow = workflow_of_run(tx.db, top.run)
@@ -107,6 +110,8 @@ def copy_left(tx: RunTransaction, source: tuple[str, int], run: str, index: int)
     """Gives a task what the task that it reuses has seen and left."""
     if tx.version < DATASET_FLOW_VERSION:
         return
+    if tx.version >= RELOAD_VERSION:
+        tx.db.execute(_COPY_SKIPS, (run, index, *source))
     sql = "SELECT name, version FROM dataset_seen WHERE run = ? AND idx = ? ORDER BY name"
     for name, version in tx.db.query(sql, source):
         record_seen(tx, read_levels(tx.db, tx.find_graph, run, index), name, version)
@@ -126,6 +131,8 @@ def forget_left(tx: RunTransaction, run: str, indexes: Iterable[int]) -> None:
     if tx.version < DATASET_FLOW_VERSION:
         return
     rows = [(run, index) for index in sorted(indexes)]
+    if tx.version >= RELOAD_VERSION:
+        tx.db.executemany("DELETE FROM dataset_skip WHERE run = ? AND idx = ?", rows)
     for table in ("dataset_left", "dataset_seen"):
         tx.db.executemany(f"DELETE FROM {table} WHERE run = ? AND idx = ?", rows)
         tx.db.execute(
@@ -133,30 +140,3 @@ def forget_left(tx: RunTransaction, run: str, indexes: Iterable[int]) -> None:
             " AND NOT EXISTS (SELECT 1 FROM call WHERE run = ?1 AND idx = t.idx)",
             (run, FIRST_ELEMENT),
         )
-
-
-def hand_on(
-    tx: RunTransaction, run: str, schedule: str, tick: int, used: str, *, as_whole: bool = False
-) -> None:
-    """Records the versions behind the success of `used`, which is a run's workflow or task.
-    With `as_whole`, it is any part of an atomic run, and gets all that this has published."""
-    db, task = tx.db, "" if as_whole else used.partition("/")[2]
-    if tx.version < DATASET_FLOW_VERSION or not db.one("SELECT 1 FROM dataset LIMIT 1"):
-        return
-    db.execute(
-        "DELETE FROM tick_version WHERE used = ? AND date = ? AND (schedule = ? OR ?)",
-        (used, tick, schedule, not is_named(schedule)),
-    )
-    levels = read_levels(db, tx.find_graph, run, END)
-    if not levels or (index := levels[0].graph.index.get(task) if task else END) is None:
-        return
-    before = Inputs(db, [levels[0]._replace(idx=index), *levels[1:]]).before
-    is_late = bool(before) and any(db.one(_HISTORY, (run,)))
-    rows = [
-        (used, tick, schedule, name, each.key.version, each.workflow, each.tick, each.top, is_late)
-        for name, inputs in before.items()
-        for each in inputs.values()
-        if not each.key.trial
-    ]
-    sql = "INSERT INTO tick_version VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
-    db.executemany(sql, [(*row, run) for row in rows])

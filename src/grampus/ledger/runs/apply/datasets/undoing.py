@@ -7,8 +7,9 @@ other, and so are its dependents.
 from __future__ import annotations
 
 from grampus.domain.schedules.outdated import UNDONE
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.inputs import SKIPPED
 from grampus.ledger.runs.dataset_rows import latest_key
 
 #: The dates that have written a dataset themselves, each with an undone writer of its run. The
@@ -16,13 +17,15 @@ from grampus.ledger.runs.dataset_rows import latest_key
 _UNDONE = """
 SELECT t.used, t.date, t.schedule, t.name, t.run, l.idx FROM tick_version t
 LEFT JOIN dataset_left l ON l.run = t.run AND l.name = t.name AND l.trial = ''
-    AND l.version <= t.version
+    AND l.version <= {left}
     AND (SELECT is_undone FROM dataset_write WHERE name = l.name AND version = l.version)
 WHERE t.tick = t.date AND instr(t.used || '/', t.workflow || '/') = 1 AND (l.idx IS NOT NULL
-    OR (SELECT is_undone FROM dataset_write WHERE name = t.name AND version = t.version))
+    OR (SELECT is_undone FROM dataset_write WHERE name = t.name AND version = {left}))
 AND (EXISTS (SELECT 1 FROM data WHERE name = t.used AND tick = t.date)
     OR EXISTS (SELECT 1 FROM run_tick WHERE run = t.run))
 """
+#: What a date's own run has left, since apply version 13.
+_OWN_VERSION = f"coalesce(t.before_reload, iif(t.top = '{SKIPPED}', 0, t.version))"
 _MARK = "INSERT OR IGNORE INTO tick_link VALUES (?1, ?2, ?3, ?4, ?5, ?2, ?2, ?6)"
 _KEY = "name, tick, schedule, via, used"
 #: The columns `_KEY` of a link.
@@ -58,7 +61,8 @@ def mark_if_undone(tx: RunTransaction, used: str, tick: int) -> None:
 
 def _find_marks(tx: RunTransaction, condition: str, *values: str | int) -> set[_Mark]:
     marks = set[_Mark]()
-    for used, date, schedule, name, run, index in tx.db.query(f"{_UNDONE} AND {condition}", values):
+    undone = _UNDONE.format(left=_OWN_VERSION if tx.version >= RELOAD_VERSION else "t.version")
+    for used, date, schedule, name, run, index in tx.db.query(f"{undone} AND {condition}", values):
         via = ""
         if index is not None:
             definition = tx.db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))

@@ -1,0 +1,40 @@
+"""Records the base of a writer that ends without having written. Needs apply version 13."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from grampus.ledger.apply_versions import RELOAD_VERSION
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.skipped_writers import before_later_dates
+from grampus.ledger.runs.dataset_flow.writes import has_date
+from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.former_names import workflow_of_run
+from grampus.ledger.runs.graph import Graph
+
+
+def leave_bases(tx: RunTransaction, run: str, graph: Graph, ended: Collection[int]) -> None:
+    """Call it for tasks that end and let the run go on. Besides skipped writers, that covers an
+    empty `map`, an optional writer that has failed, and a sub-workflow with any of these."""
+    db = tx.db
+    if tx.version < RELOAD_VERSION or (ordering := read_ordering(db, graph, run)) is None:
+        return
+    bases: dict[str, int] = {}
+    for index in filter(ordering.usages.__contains__, ended):
+        for name in ordering.usages[index].writes:
+            key = run, index, name
+            if not db.one("SELECT 1 FROM dataset_left WHERE run = ? AND idx = ? AND name = ?", key):
+                if name not in bases:
+                    bases[name] = _find_base(tx, run, name)
+                sql = "INSERT OR REPLACE INTO dataset_skip VALUES (?, ?, ?, ?)"
+                db.execute(sql, (*key, bases[name]))
+
+
+def _find_base(tx: RunTransaction, run: str, name: str) -> int:
+    db, base = tx.db, None
+    top = read_levels(db, tx.find_graph, run, END)[-1]
+    if has_date(db, top.run):
+        base = before_later_dates(db, name, workflow_of_run(db, top.run), top.tick)
+    return latest_key(db, name, "").version if base is None else base
