@@ -8,10 +8,10 @@ import pytest
 
 from grampus.api.definitions.atomic import find_blocking_waits
 from grampus.domain.reruns.selection import UNFINISHED
-from grampus.domain.run import TaskState
+from grampus.domain.run import AttemptState, TaskState
 from grampus.domain.workflow import StartWorkflow, Task, Wait, Workflow
 from grampus.ledger.datasets.idle_turns import MAX_IDLE_MS, next_turn_expiry
-from grampus.ledger.datasets.queries import has_drafts, read_uses
+from grampus.ledger.datasets.queries import has_drafts, list_replaced_drafts, read_uses
 from grampus.ledger.following.tick_history import TickHistory
 from grampus.ledger.runs.commands import (
     CancelRun,
@@ -82,9 +82,38 @@ def test_an_overruled_check_runs_again_if_the_draft_is_dropped(site):
     overrule(site, run)
     site.put("newer")
     assert "dataset shop has changed" in retry(site, run)
-    assert (site.given(run), site.kept("odd")) == (["newer"], [])
+    assert (site.given(run), site.kept("odd")) == (["newer"], ["odd"])
     site.end(run, change("worse"))
     assert (site.given(run), site.latest()) == (["worse"], (2, "newer"))
+
+
+@pytest.mark.parametrize("end", ["run deleted", "low disk", "30 failures"])
+def test_replaced_drafts_stay_until_they_expire(site, end):
+    run = play(site, "w", 1, "first", FAILED)
+    for text, state in (("second", FAILED), ("third", AttemptState.SUCCEEDED)):
+        retry(site, run, "load")
+        site.end(run, change(text))
+        site.end(run, state=state)
+    site.expire()
+    rounds = [text.partition("dataset get shop --run ")[2] for text in site.warnings(run)]
+    assert rounds == list_replaced_drafts(site.queries(), run)
+    assert [site.latest(sender=x)[1] for x in (*rounds, run)] == ["first", "second", "third"]
+    if end == "run deleted":
+        site.do(DeleteRun(site.now, run))
+    elif end == "low disk":
+        site.expire_all()
+    else:
+        for date in range(2, 31):
+            play(site, "w", date, "bad", FAILED)
+        assert site.kept("first", "second") == ["second"]
+        play(site, "w", 31, "bad", FAILED)
+    assert (site.kept("first", "second"), list_replaced_drafts(site.queries(), run)) == ([], [])
+
+
+def test_a_retry_that_replaces_no_change_gets_no_warning(site):
+    run = play(site, "w", 1, "old", FAILED)
+    retry(site, run, "load")
+    assert site.warnings(run) == []
 
 
 def test_a_selected_writer_starts_from_the_base(site):
@@ -123,7 +152,8 @@ def test_a_trial_or_a_version_that_is_not_atomic_takes_no_drafts(site):
     site.publish("w", *CHECKED)
     version = site.queries().workflow("w", None).version
     site.do(SubmitPart(site.now, "new", "w", version, b"{}", "new", 0, 1, run, UNFINISHED))
-    assert (site.given("new"), site.kept("bad")) == (["old"], [])
+    assert (site.given("new"), site.latest(sender=run)[1]) == (["old"], "bad")
+    assert (site.warnings("t"), site.warnings("new")[0].split()[-1]) == ([], run)
 
 
 def test_published_writes_are_not_repeated_for_a_later_draft(site):

@@ -23,6 +23,7 @@ from tests.unit.datasets_site import Site, blob, change, reader, writer
 DATASETS, DATES = ("a", "b"), (1, 2, 3)
 YEARLY = Schedule(cron="0 0 1 1 *")
 STALE, OF_SUB_RUN = "read it. If this task relies", "its sub-run has warnings"
+REPLACED_DRAFT = "it started over, without"
 KINDS = "append", "append", "replace", "keep", "read", "read", "read"
 
 
@@ -254,7 +255,7 @@ class History:
         found = []
         for text in self.site.warnings(run):
             found += self.warnings(text.split()[-1]) if text.startswith(OF_SUB_RUN) else [text]
-        return found
+        return [text for text in found if not text.startswith(REPLACED_DRAFT)]
 
     def drive(self, key, run):
         """Calls the tasks one after another."""

@@ -177,7 +177,7 @@ def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str)
         is_kept = step.action in ("reuse", "continue")
         task = graph.tasks[index] if index is not None and is_kept else None
         is_repeated = rerun.repeated & {step.name, step.name.partition(".")[0]}
-        reason = "the run's drafts are dropped" if is_repeated else step.reason
+        reason = "the run's drafts are replaced" if is_repeated else step.reason
         shown = step._replace(name=path + step.name, reason=reason)
         preview.lines.append(Line(shown, task, bundles))
         if index is not None and step.action in ("run", "continue"):

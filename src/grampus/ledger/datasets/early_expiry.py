@@ -10,6 +10,7 @@ from grampus.ledger.datasets.history import read_undo_points
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.versions import delete_versions
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.drafts import IDLE_DRAFTS
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.subject import Subject
@@ -21,9 +22,9 @@ SELECT 1 FROM dataset_blob b WHERE name = ? AND trial = '' AND ? BETWEEN first A
 AND {_IS_ON_DISK} LIMIT 1
 """
 _HAS_FAILED_DRAFT = f"""
-SELECT 1 FROM dataset_draft d CROSS JOIN run r ON r.id = d.run
+SELECT 1 FROM {IDLE_DRAFTS}
 CROSS JOIN dataset_blob b ON b.name = d.name AND b.trial = d.line
-WHERE d.name = ? AND r.ended IS NOT NULL AND {_IS_ON_DISK} LIMIT 1
+WHERE d.name = ? AND {_IS_ON_DISK} LIMIT 1
 """
 
 

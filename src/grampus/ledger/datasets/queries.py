@@ -10,9 +10,14 @@ from msgspec import Struct
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.records import owner_of
 from grampus.domain.datasets.versions import Content
-from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.apply_versions import DATASET_VERSION, REPLACED_DRAFT_VERSION
 from grampus.ledger.datasets.history import Origin, read_origin
-from grampus.ledger.runs.dataset_flow.drafts import find_atomic, line_of, read_drafts
+from grampus.ledger.runs.dataset_flow.drafts import (
+    find_atomic,
+    line_of,
+    read_drafts,
+    read_replaced_rounds,
+)
 from grampus.ledger.runs.dataset_rows import (
     DRAFT_SIGN,
     PUT_THROUGH_API,
@@ -113,6 +118,12 @@ def read_trial(queries: RunQueries, run: str) -> str:
 def has_drafts(queries: RunQueries, run: str) -> bool:
     atomic = find_atomic(queries.database, run)
     return atomic is not None and bool(read_drafts(queries.database, atomic.run))
+
+
+def list_replaced_drafts(queries: RunQueries, run: str) -> list[str]:
+    """Returns what to pass as `sender` to see the drafts of each of a run's earlier rounds."""
+    has_them = queries.has_version(REPLACED_DRAFT_VERSION)
+    return read_replaced_rounds(queries.database, run) if has_them else []
 
 
 def find_private_owner(queries: RunQueries, run: str) -> str:

@@ -12,7 +12,13 @@ from grampus.api.routes.runs.runs import find_run
 from grampus.errors import Forbidden, Refused
 from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ids import RUN_ID
-from grampus.ledger.datasets.queries import find_private_owner, has_drafts, read_trial
+from grampus.ledger.datasets.queries import (
+    find_private_owner,
+    has_drafts,
+    list_replaced_drafts,
+    read_trial,
+)
+from grampus.ledger.runs.dataset_flow.drafts import ROUND_SIGN
 
 
 async def get_sender(request: Request, rights: TheRights) -> str:
@@ -31,7 +37,11 @@ async def get_viewpoint(
     sender: TheSender,
     run: Annotated[
         str | None,
-        Query(description="A trial or an atomic run, to see its private versions.", max_length=64),
+        Query(
+            description="A trial or an atomic run, to see its private versions. `RUN@1` has the"
+            " drafts of its first round, if a retry has replaced them.",
+            max_length=64,
+        ),
     ] = None,
 ) -> str:
     """Returns the run whose view of the datasets a read gets, or ""."""
@@ -46,9 +56,19 @@ async def get_viewpoint(
                     " workflow. Use the task's own credential, or a viewer's token"
                 )
         return sender
-    found = await find_run(backend, rights, run)
+    id, sign, round = run.partition(ROUND_SIGN)
+    found = await find_run(backend, rights, id)
+    replaced = await backend.reads.query(list_replaced_drafts, found)
+    if (asked := found + sign + round) in replaced:
+        return asked
+    advice = f"To see the drafts that a retry has replaced, use --run {' or '.join(replaced)}"
+    if sign:
+        why = advice if replaced else "They may have expired"
+        raise Refused(f"run {found} has no replaced drafts of round {round}. {why}")
     trial = await backend.reads.query(read_trial, found)
     if not trial and not await backend.reads.query(has_drafts, found):
+        if replaced:
+            raise Refused(f"run {found} has no drafts now. {advice}")
         raise Refused(
             f"run {found} isn't a trial, and has no drafts. To see which versions it"
             f" used, run: grampus run show {found}"

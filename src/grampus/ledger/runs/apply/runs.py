@@ -24,6 +24,8 @@ from grampus.ledger.apply_versions import (
     FREE_ID_VERSION,
     LARGE_VALUE_VERSION,
     PACKAGE_VERSION,
+    RELOAD_VERSION,
+    REPLACED_DRAFT_VERSION,
     RERUN_VERSION,
     WARNING_VERSION,
     WINDOW_VERSION,
@@ -31,7 +33,11 @@ from grampus.ledger.apply_versions import (
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.attempts import inherit_versions
 from grampus.ledger.runs.apply.datasets.handing_on import order_new_run
-from grampus.ledger.runs.apply.datasets.publishing import begin_drafts, drop_drafts
+from grampus.ledger.runs.apply.datasets.publishing import (
+    begin_drafts,
+    drop_drafts,
+    drop_replaced_drafts,
+)
 from grampus.ledger.runs.apply.datasets.trials import forget_run, record_trial, refuse_private_run
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
@@ -367,6 +373,10 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
             "dataset_left",
             "dataset_seen",
         )
+    if tx.version >= REPLACED_DRAFT_VERSION:
+        drop_replaced_drafts(tx, at, run)
+    if tx.version >= RELOAD_VERSION:
+        newer = (*newer, "dataset_skip")
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

@@ -17,6 +17,13 @@ from grampus.ledger.runs.dataset_rows import (
 )
 from grampus.storage.sqlite import Database
 
+#: Drafts that a retry has replaced belong to a name such as `RUN@1`, for the round that wrote them.
+#: It takes the run's place in `atomic_run` and `dataset_draft`, and after `--run`.
+ROUND_SIGN = "@"
+#: SQL for the drafts `d` that no run is working on, each with its run `r`.
+IDLE_DRAFTS = f"""dataset_draft d CROSS JOIN run r
+ON r.id = substr(d.run, 1, instr(d.run || '{ROUND_SIGN}', '{ROUND_SIGN}') - 1)
+AND (r.ended IS NOT NULL OR r.id != d.run)"""
 _NEAREST = """
 WITH RECURSIVE above (id, depth) AS (
     SELECT ?, 0 UNION ALL SELECT owner, depth + 1 FROM above CROSS JOIN origin ON run = id
@@ -58,6 +65,13 @@ def line_of(db: Database, run: str, *, above: bool = False) -> str:
 def read_drafts(db: Database, run: str) -> list[Draft]:
     sql = "SELECT line, name, base_trial, base FROM dataset_draft WHERE run = ? ORDER BY name"
     return [Draft(line, VersionKey(*base)) for line, *base in db.query(sql, (run,))]
+
+
+def read_replaced_rounds(db: Database, run: str) -> list[str]:
+    """Returns the names of a run's rounds whose drafts are still kept, the oldest first."""
+    sql = "SELECT run FROM atomic_run WHERE run > ? AND run < ? ORDER BY length(run), run"
+    prefix = run + ROUND_SIGN
+    return [name for (name,) in db.query(sql, (prefix, f"{prefix}~"))]
 
 
 def find_conflict(db: Database, run: str, needed: Iterable[str] = ()) -> str:

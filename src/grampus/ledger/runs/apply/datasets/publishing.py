@@ -4,10 +4,20 @@ from __future__ import annotations
 
 from grampus.domain.datasets.expiry import KEPT_FAILURES
 from grampus.domain.run import RunState
+from grampus.ledger.apply_versions import REPLACED_DRAFT_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import leave
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, delete_all_versions
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.drafts import Draft, find_conflict, line_of, read_drafts
+from grampus.ledger.runs.dataset_flow.drafts import (
+    IDLE_DRAFTS,
+    ROUND_SIGN,
+    Draft,
+    find_conflict,
+    line_of,
+    read_drafts,
+    read_replaced_rounds,
+)
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_rows import (
     DRAFT_SIGN,
@@ -19,10 +29,11 @@ from grampus.ledger.runs.dataset_rows import (
     read_blobs,
     read_content,
 )
+from grampus.ledger.runs.story import listed
 
-_FAILED = """
-SELECT d.run FROM dataset_draft d CROSS JOIN run r ON r.id = d.run
-WHERE d.name = ? AND r.ended IS NOT NULL ORDER BY r.ended DESC, r.seq DESC
+_FAILED = f"""
+SELECT d.run FROM {IDLE_DRAFTS} WHERE d.name = ?
+ORDER BY r.ended DESC NULLS FIRST, r.seq DESC, d.run != r.id, length(d.run) DESC, d.run DESC
 """
 _SOURCE = f"""
 SELECT base, {", ".join(Source._fields)} FROM dataset_version
@@ -51,8 +62,37 @@ def take_over_drafts(tx: RunTransaction, run: str, source: str) -> None:
 
 def restart_drafts(tx: RunTransaction, at: int, run: str) -> None:
     """Call it for a new round that doesn't continue from the run's drafts."""
-    drop_drafts(tx, at, run)
-    begin_drafts(tx, run, line_of(tx.db, run, above=True))
+    db = tx.db
+    if tx.version >= REPLACED_DRAFT_VERSION and _changed_by_drafts(tx, run):
+        round = db.value("SELECT round - 1 FROM run WHERE id = ?", (run,))
+        owner = f"{run}{ROUND_SIGN}{round}"
+        for table in ("atomic_run", "dataset_draft"):
+            db.execute(f"UPDATE {table} SET run = ? WHERE run = ?", (owner, run))
+        warn_of_replaced(tx, run, owner)
+    else:
+        drop_drafts(tx, at, run)
+    begin_drafts(tx, run, line_of(db, run, above=True))
+
+
+def warn_of_replaced(tx: RunTransaction, run: str, owner: str) -> None:
+    """A draft may be the only copy of its data, for example of files that a task has moved."""
+    if names := _changed_by_drafts(tx, owner):
+        text = (
+            f"it started over, without what its earlier try had written to {listed(names)}. If the"
+            " writers can't fetch that data again, download the draft before it expires:"
+            f" grampus dataset get {names[0]} --run {owner}"
+        )
+        add_warning(tx, run, text)
+
+
+def _changed_by_drafts(tx: RunTransaction, run: str) -> list[str]:
+    drafts = read_drafts(tx.db, run)
+    return [base.name for line, base in drafts if latest_key(tx.db, base.name, line).trial == line]
+
+
+def drop_replaced_drafts(tx: RunTransaction, at: int, run: str) -> None:
+    for owner in read_replaced_rounds(tx.db, run):
+        drop_drafts(tx, at, owner)
 
 
 def drop_drafts(tx: RunTransaction, at: int, run: str) -> None:
@@ -60,6 +100,8 @@ def drop_drafts(tx: RunTransaction, at: int, run: str) -> None:
         delete_all_versions(tx, at, base.name, line)
         tx.db.execute("DELETE FROM dataset WHERE name = ? AND trial = ?", (base.name, line))
     tx.db.execute("DELETE FROM dataset_draft WHERE run = ?", (run,))
+    if ROUND_SIGN in run:
+        tx.db.execute("DELETE FROM atomic_run WHERE run = ?", (run,))
 
 
 def drop_failed_drafts(tx: RunTransaction, at: int, name: str, kept: int = 0) -> None:

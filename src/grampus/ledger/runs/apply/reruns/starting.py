@@ -3,8 +3,16 @@
 from __future__ import annotations
 
 from grampus.domain.reruns.selection import Selection
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RERUN_VERSION
-from grampus.ledger.runs.apply.datasets.publishing import drop_drafts, take_over_drafts
+from grampus.ledger.apply_versions import (
+    DATASET_FLOW_VERSION,
+    REPLACED_DRAFT_VERSION,
+    RERUN_VERSION,
+)
+from grampus.ledger.runs.apply.datasets.publishing import (
+    drop_drafts,
+    take_over_drafts,
+    warn_of_replaced,
+)
 from grampus.ledger.runs.apply.reruns.drafts import with_drafts
 from grampus.ledger.runs.apply.reruns.offers import offer_calls
 from grampus.ledger.runs.apply.reruns.planning import (
@@ -55,6 +63,9 @@ def prepare_rerun(
         tx.db.execute("INSERT INTO rerun VALUES (?, ?, ?)", (run, source, rerun.selection.text()))
         if rerun.keeps_drafts:
             take_over_drafts(tx, run, source)
+        elif rerun.why_dropped and tx.version >= REPLACED_DRAFT_VERSION:
+            if trial_of(tx.db, run) == trial_of(tx.db, source):
+                warn_of_replaced(tx, run, source)
         elif rerun.why_dropped and selection.unfinished and outer == trial_of(tx.db, source):
             drop_drafts(tx, at, source)
         if graph.is_dynamic:
