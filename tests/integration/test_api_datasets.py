@@ -4,6 +4,7 @@ import base64
 
 from grampus.datasets.compression import alias_of
 from grampus.ids import content_hash
+from grampus.ledger.datasets.commands import Reversal
 from grampus.ledger.reservations.commands import ReserveGroups
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, begin_task, dataset_version, upgrade
@@ -126,5 +127,24 @@ def test_naming_a_trial_in_a_header_does_not_open_its_private_versions(tmp_path)
         for path in ("", "/versions/2", f"/parts/{pack}"):
             assert await status(root, "GET", f"/datasets/etl_own{path}") == 200
             assert await status(anna, "GET", f"/datasets/etl_own{path}") == 403
+
+    play(tmp_path, scenario)
+
+
+def test_undoing_a_run_needs_the_author_role_on_each_of_its_datasets(tmp_path, monkeypatch):
+    reversals = [Reversal("etl_own", 1, 0), Reversal("hr_pay", 1, 0)]
+    monkeypatch.setattr("grampus.api.routes.datasets.undo.plan_undo", lambda *_: reversals)
+
+    async def scenario(node):
+        root = await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        for each in reversals:
+            await root.put_dataset(each.name, b"rows")
+        await anna.do("POST", "/workflows", {"definition": shell("etl_a")})
+        await anna.do("POST", "/runs", {"workflow": "etl_a"})
+        for role, expected, files in (("operator", 403, 1), ("author", 200, 0)):
+            await root.do("POST", "/grants", {"who": "anna", "role": role, "pattern": "hr_*"})
+            assert await status(anna, "POST", "/runs/last/undo-writes") == expected
+            assert (await anna.do("GET", "/datasets/etl_own"))["latest"]["files"] == files
 
     play(tmp_path, scenario)

@@ -152,7 +152,7 @@ EXPECTED = {
     "GET /api/v1/datasets/{name}/workflows",
     "GET /api/v1/cluster/isolation", "PUT /api/v1/cluster/isolation",
     "POST /api/v1/datasets/{name}/versions/{version}/reads",
-    "POST /api/v1/datasets/{name}/versions/{version}/restore",
+    "POST /api/v1/datasets/{name}/versions/{version}/restore", "POST /api/v1/runs/{id}/undo-writes",
     "POST /api/v1/datasets/{name}/missing-parts",
     "GET /api/v1/datasets/{name}/parts/{hash}", "PUT /api/v1/datasets/{name}/parts/{hash}",
     "GET /api/v1/quotas", "PUT /api/v1/quotas/{pattern}", "DELETE /api/v1/quotas/{pattern}",

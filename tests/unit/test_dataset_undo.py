@@ -9,18 +9,21 @@ import pytest
 
 from grampus.api.datasets.room import require_dataset_room
 from grampus.api.reruns.dataset_notes import backfill_notes, rerun_notes, undone_notes
-from grampus.domain.workflow import Schedule
+from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.workflow import Schedule, StartWorkflow, Task
 from grampus.errors import Refused
-from grampus.ledger.datasets.commands import DeleteDataset
+from grampus.ledger.datasets.commands import DeleteDataset, PutDataset, UndoWrites
 from grampus.ledger.datasets.early_expiry import has_expired_early, next_early_expiries
+from grampus.ledger.datasets.undo_plan import plan_undo, read_undone_runs
 from grampus.ledger.links.commands import AcceptDates
 from grampus.ledger.runs.commands import (
     DeleteRun,
 )
 from grampus.server.maintenance.disk_alert import DiskAlert
 from tests.unit.datasets_site import Site, change, writer
+from tests.unit.runs_book import refused
 from tests.unit.test_dataset_flow import play, retry
-from tests.unit.test_ledger_dataset_runs import PLAIN
+from tests.unit.test_ledger_dataset_runs import PLAIN, from_task
 
 
 @pytest.fixture
@@ -133,3 +136,73 @@ def test_versions_that_take_no_room_do_not_expire_early(site):
     for text in ("a", "a b", "a b c", "a b c d"):
         site.put(f"seed {text}")
     assert next_early_expiries(site.queries(), site.now) == []
+
+
+def write_both(site, date):
+    run = site.start("both", date)
+    site.end(run, change(f"rows{date}"))
+    site.end(run, change(f"page{date}", "cursor"))
+    return run
+
+
+@pytest.fixture
+def both(site):
+    site.publish("both", writer(), writer("note", "cursor", after=("load",)))
+    return [write_both(site, date) for date in (1, 2, 3)]
+
+
+def undoing(site, run, sender=""):
+    reversals = tuple(plan_undo(site.queries(), run))
+    return UndoWrites(site.now, run, reversals, change("").content, "ann", sender)
+
+
+def contents(site):
+    return site.latest()[1], site.latest("cursor")[1]
+
+
+def test_undoing_a_run_takes_back_all_its_datasets(site, both):
+    command = undoing(site, both[1])
+    planned = read_undone_runs(site.queries(), command.reversals, ALL_NAMES)
+    site.do(command)
+    assert (contents(site), site.outdated()) == (("rows1", "page1"), [("both", 2), ("both", 3)])
+    assert planned == [(run, "both", []) for run in both[1:]]
+    assert read_undone_runs(site.queries(), command.reversals, ALL_NAMES) == planned
+    hidden = read_undone_runs(site.queries(), command.reversals, Mock(has=lambda _: False))
+    assert hidden == [("", "", [])] * 2
+    site.do(undoing(site, both[0]))
+    assert (contents(site), plan_undo(site.queries(), both[0])) == (("seed", ""), [])
+
+
+def test_a_rerun_is_undone_with_the_writers_it_reused_and_with_its_puts(site, both):
+    rerun = site.rerun(both[2], "note")
+    from_task(site, rerun, PutDataset(site.now, "log", change("line", "log"), "x", "r", rerun))
+    site.end(rerun, change("again", "cursor"))
+    site.do(undoing(site, rerun))
+    assert (*contents(site), site.latest("log")[1]) == ("rows2", "page2", "")
+
+
+@pytest.mark.parametrize("cause", ["is writing", "has just changed", "no longer kept", "a trial"])
+def test_nothing_goes_back_unless_everything_can(site, both, cause):
+    site.trial("t", PLAIN)
+    command = undoing(site, both[0], "t" if cause == "a trial" else "")
+    if cause == "is writing":
+        site.start("w", 1)
+    elif cause == "has just changed":
+        site.put("newer")
+    elif cause == "no longer kept":
+        site.expire_all()
+    assert cause in refused(site.do(command), "conflict")
+    assert site.latest("cursor") == (3, "page3")
+
+
+def test_only_a_whole_real_run_that_has_ended_can_be_undone(site):
+    site.publish("outer", Task("sub", StartWorkflow("w")))
+    outer, (inner,) = play(site, "outer", 1), site.running()
+    site.trial("t", PLAIN)
+    for run, cause in ((outer, "hasn't ended"), (inner, f"undo {outer}"), ("t", "a trial")):
+        with pytest.raises(Refused, match=cause):
+            plan_undo(site.queries(), run)
+    for text in ("raw", "done"):
+        site.end(inner, change(text))
+    site.do(undoing(site, outer))
+    assert site.latest()[1] == "seed"

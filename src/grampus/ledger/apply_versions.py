@@ -122,6 +122,7 @@ FINDINGS_VERSION = 12  # A preflight's findings and holdout scores are recorded.
 
 RELOAD_VERSION = 13  # A reader gets the reloads of its date, and its run has one snapshot.
 REPLACED_DRAFT_VERSION = 13  # Drafts that a rerun replaces stay until they expire.
+UNDO_VERSION = 13  # One command takes back all datasets of a run.
 FILE_DATE_VERSION = 13  # A deployed file is dated by the deployment that last changed it.
 COVERAGE_VERSION = 13  # Windows meet across a change of schedule, and runs know their coverage.
 WHOLE_PERIOD_VERSION = 13  # A period that passes over a failed run warns.

@@ -38,6 +38,7 @@ from grampus.ledger.datasets.handlers import DATASETS
 from grampus.ledger.datasets.idle_turns import IDLE_TURNS
 from grampus.ledger.datasets.trial_guard import TRIAL_GUARD, TRIAL_GUARD_OF_DEPENDENTS
 from grampus.ledger.datasets.turns import TURNS
+from grampus.ledger.datasets.undo import UNDO
 from grampus.ledger.dates.handlers import DATES, RENAMES
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
@@ -102,7 +103,7 @@ SUBJECTS: tuple[Subject, ...] = (
     packages.PACKAGES,
     LINEAGE,
     RESTORES,
-    DATASETS, TRIAL_GUARD, TURNS, IDLE_TURNS, EARLY_EXPIRY,
+    DATASETS, TRIAL_GUARD, TURNS, IDLE_TURNS, EARLY_EXPIRY, UNDO,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     ASSETS,
     SUCCEEDED_TICKS, DATES,

@@ -14,6 +14,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workbench import WorkerKernel, WorkerKernels, kernels_key
 from grampus.ids import content_hash
 from grampus.ledger.services.commands import ReportHealth
+from tests.integration.api_node import shell
 from tests.integration.limits import samples
 from tests.integration.limits.full_ledger import counting, execute, multiply, run_ids
 from tests.integration.limits.samples import TINY
@@ -129,6 +130,19 @@ async def datasets(api):
     await api.check("putDatasetPart", data := bytes(17 << 20), name="d", hash=content_hash(data))
     await api.check("getDatasetPart", name="d", hash=min(pieces))
     await api.check("deleteDataset", name="d")
+    await undone_runs(api)
+
+
+async def undone_runs(api):
+    """Goes back over as many runs as the ledger remembers."""
+    await api.call("applyWorkflow", {"definition": shell("loader")})
+    run = (await api.call("startRun", {"workflow": "loader"}))["id"]
+    await api.call("cancelRun", id=run)
+    writes = {"version": counting(2), "parent": counting(1), "top": run_ids(9)}
+    multiply(api, "dataset_write", "name = 'tiny'", 9999, workflow="loader", **writes)
+    execute(api, f"UPDATE dataset_write SET top = '{run}' WHERE name = 'tiny' AND version = 2")
+    execute(api, "UPDATE dataset_version SET version = 10000 WHERE version = 1001")
+    await api.check("undoWrites", id=run)
 
 
 async def models(api):

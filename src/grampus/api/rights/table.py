@@ -139,6 +139,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.DATASET, "addDatasetVersion", "restoreDatasetVersion", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "putDatasetPart", "findMissingDatasetParts", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "deleteDataset"),
+    **_rows(AUTHOR, On.RUN, "undoWrites"),
     # Secrets and connections
     **_rows(VIEWER, On.LIST, "listSecrets", "getSecret", "listConnections", "getConnection"),
     **_rows(AUTHOR, On.PATTERN, "putSecret", "deleteSecret", "putConnection", "deleteConnection"),

@@ -112,7 +112,34 @@ class FileCounts(Answer):
     removed: int = 0
 
 
-class AddedDatasetVersion(Answer):
+class UndoneRunAnswer(Answer):
+    run: str = Field(description="Empty if you may not see its workflow.")
+    workflow: str
+    remaining: list[str] = Field(description="The datasets that keep some of what it wrote.")
+
+
+class UndoneWork(Answer):
+    undone: list[UndoneDateAnswer] = Field(
+        default=[], description="After going back: the first 1,000 undone dates."
+    )
+    undone_count: int = Field(default=0, description="How many such dates there are.")
+    undone_runs: list[UndoneRunAnswer] = Field(
+        default=[], description="The runs whose writes going back has undone."
+    )
+
+
+class DatasetReversal(Answer):
+    name: str
+    latest: int = Field(description="The version that was the latest.")
+    to: int = Field(description="The version whose content it gets, or 0 if it becomes empty.")
+
+
+class DatasetUndo(UndoneWork):
+    run: str
+    datasets: list[DatasetReversal]
+
+
+class AddedDatasetVersion(UndoneWork):
     name: str
     version: int
     created: bool = Field(description="False if the latest version had this content already.")
@@ -120,10 +147,6 @@ class AddedDatasetVersion(Answer):
     files: FileCounts | None = Field(
         default=None, description="What an upload has changed, if known."
     )
-    undone: list[UndoneDateAnswer] = Field(
-        default=[], description="After going back: the first 1,000 undone dates."
-    )
-    undone_count: int = Field(default=0, description="How many such dates there are.")
     warning: str = Field(default="", description="Says if older versions have expired early.")
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.commands.dataset_undone import note_undone
 from grampus.cli.model.progress import ProgressLine
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import (
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from grampus.sdk.answers import (
         DatasetFile,
         DatasetInfo,
-        DatasetPut,
         DatasetTask,
         DatasetVersion,
     )
@@ -41,14 +41,13 @@ Trial = Annotated[
     typer.Option(
         "--run",
         metavar="RUN",
-        help="Use a trial's private copy, or an atomic run's draft.",
+        help="Use a trial's private copy, or an atomic run's draft. RUN@1 is the draft of its"
+        " first round, if a retry has replaced it.",
         show_default=False,
     ),
 ]
 #: How many readers of each version `dataset show NAME` names.
 MAX_READERS = 2
-#: How many undone dates `dataset put` lists.
-MAX_DATES = 31
 
 
 @app.command("list")
@@ -157,7 +156,7 @@ def put(
     """Upload a folder as a new version, or go back to an old one.
 
     Only what has changed is uploaded. Going back adds a version too, so you can undo it. The dates
-    that it undoes become outdated.
+    that it undoes become outdated. To take back all datasets of a run, use `dataset undo`.
 
     \b
     Examples:
@@ -189,19 +188,39 @@ def put(
             counts = f": {count_text(files.added, 'file')} added, {files.changed:,} changed"
             counts += f", {files.removed:,} removed"
         note(f"added {version} from {escape(source)}{counts}")
-    _note_undone(added)
+    note_undone(added)
 
 
-def _note_undone(added: DatasetPut) -> None:
-    if not added.undone:
+@app.command()
+def undo(
+    connect: Connect,
+    run: Annotated[str, typer.Argument(metavar="RUN", help="The run's ID, or `last`.")],
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show what this would undo, and change nothing.")
+    ] = False,
+    output: Output = Format.text,
+) -> None:
+    """Take all datasets that a run has written back to before it.
+
+    They go back together, so a cursor still matches its rows. This also undoes later writes to
+    them. Each gets a new version, so you can return with `dataset put`.
+
+    \b
+    Examples:
+      grampus dataset undo last --dry-run
+      grampus dataset undo jw2npnt26xjg
+    """
+    with connect() as client:
+        undone = client.datasets.undo(run, dry_run=dry_run)
+    if output is Format.json:
+        print_json(undone)
         return
-    note(f"this leaves {count_text(added.undone_count, 'date')} undone, and so outdated:")
-    for each in added.undone[:MAX_DATES]:
-        note(f"  {each.schedule}  {each.tick:%Y-%m-%d %H:%M}")
-    if added.undone_count > MAX_DATES:
-        note(f"  and {added.undone_count - MAX_DATES:,} more")
-    for schedule in sorted({each.schedule for each in added.undone}):
-        note(f"to run them again: grampus backfill start {schedule} --only outdated --dependents")
+    if not undone.datasets:
+        note(f"nothing to undo: no dataset has writes of run {undone.run}")
+    for each in undone.datasets:
+        target = f"{each.name}@{each.to}" if each.to else "an empty folder"
+        note(f"{'would go' if dry_run else 'went'} back from {each.name}@{each.latest} to {target}")
+    note_undone(undone, "would undo" if dry_run else "undoes")
 
 
 @app.command()

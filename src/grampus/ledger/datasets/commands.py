@@ -120,6 +120,28 @@ class ExpireEarly(
     name: str
 
 
+class Reversal(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """Takes a dataset from the version `latest` back `to` an earlier one, or to 0 for no files."""
+
+    name: str
+    latest: int
+    to: int
+
+
+class UndoWrites(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="undo-writes"
+):
+    """Takes back all datasets that `run` has written, or none. Needs apply version 13."""
+
+    at: int
+    run: str
+    reversals: tuple[Reversal, ...]
+    #: What a dataset gets that didn't exist before.
+    empty: Content
+    by: str
+    sender: str = ""
+
+
 DatasetCommand = (
     OfferChange
     | PutDataset
@@ -130,4 +152,5 @@ DatasetCommand = (
     | StoreRecords
     | ExpireTurns
     | ExpireEarly
+    | UndoWrites
 )

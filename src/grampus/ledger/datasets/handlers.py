@@ -96,7 +96,7 @@ def _acting_run(tx: RunTransaction) -> tuple[str, str]:
 def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> tuple[int, bool] | Refusal:
     if is_records(command.name):
         return Refusal("conflict", f"only its service adds versions to {command.name}")
-    key = find_key(tx.db, command.name, _trial_of_sender(tx, command.sender), command.version)
+    key = find_key(tx.db, command.name, trial_of_sender(tx, command.sender), command.version)
     content = None if key is None else read_content(tx.db, key)
     if key is None or content is None:
         text = f"there is no version {version_name(command.name, command.version)}. To list those"
@@ -112,11 +112,11 @@ def _put(
     blobs: Collection[str],
     source: Source,
 ) -> tuple[int, bool] | Refusal:
-    db, name, trial = tx.db, command.name, _trial_of_sender(tx, command.sender)
+    db, name, trial = tx.db, command.name, trial_of_sender(tx, command.sender)
     sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? AND request = ?"
     if command.request and (known := db.value(sql, (name, trial, command.request))):
         return known, True
-    if refusal := _refuse_change(tx, name, trial, command.sender):
+    if refusal := refuse_change(tx, name, trial, command.sender):
         return refusal
     base = latest_key(db, name, trial)
     if (version := add_version(tx, name, trial, content, blobs, source)) is None:
@@ -126,7 +126,7 @@ def _put(
             update_undone(tx, name)
         else:  # The response to the upload has the warning.
             db.execute("DELETE FROM dataset_shortage WHERE name = ?", (name,))
-    _warn_holders(tx, name, command.sender, "a put changed")
+    warn_holders(tx, name, command.sender, "a put changed")
     if run := _acting_run(tx)[0]:
         _record_put(tx, command.at, run, base, version)
         if trial:
@@ -153,11 +153,11 @@ def _record_put(tx: RunTransaction, at: int, run: str, base: VersionKey, version
     )
 
 
-def _trial_of_sender(tx: RunTransaction, sender: str) -> str:
+def trial_of_sender(tx: RunTransaction, sender: str) -> str:
     return trial_of(tx.db, sender or (tx.actor.run if tx.actor is not None else ""))
 
 
-def _refuse_change(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
+def refuse_change(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
     if why := why_read_only(tx.db, sender or _acting_run(tx)[0], name):
         return Refusal("conflict", why)
     if (writer := read_writer(tx.db, name, trial)) is None:
@@ -181,7 +181,7 @@ def _refuse_during_turn(tx: RunTransaction, name: str, sender: str) -> Refusal |
     return None
 
 
-def _warn_holders(tx: RunTransaction, name: str, sender: str, what: str) -> None:
+def warn_holders(tx: RunTransaction, name: str, sender: str, what: str) -> None:
     """Released programs may change a dataset between a run's writers, so that isn't refused."""
     if tx.version >= DATASET_FLOW_VERSION:
         for run in other_holders(tx.db, sender or _acting_run(tx)[0], name):
@@ -191,10 +191,10 @@ def _warn_holders(tx: RunTransaction, name: str, sender: str, what: str) -> None
 
 def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
     db, name = tx.db, command.name
-    if _trial_of_sender(tx, command.sender):
+    if trial_of_sender(tx, command.sender):
         text = f"a trial never changes the real data, so it can't delete dataset {name}"
         return Refusal("conflict", text)
-    if refusal := _refuse_change(tx, name, "", command.sender):
+    if refusal := refuse_change(tx, name, "", command.sender):
         return refusal
     if not latest_key(db, name, "").version:
         return Refusal("not-found", f"there is no dataset {name}")
@@ -212,7 +212,7 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
     if tx.version >= DATASET_FLOW_VERSION:
         drop_failed_drafts(tx, command.at, name)
         update_undone(tx, name)
-    _warn_holders(tx, name, command.sender, "somebody deleted")
+    warn_holders(tx, name, command.sender, "somebody deleted")
     return deleted
 
 

@@ -84,6 +84,40 @@ class UndoneDate(Struct, frozen=True, kw_only=True):
     tick: datetime
 
 
+class UndoneRun(Struct, frozen=True, kw_only=True):
+    """A run whose writes going back has undone.
+
+    `run`, `workflow`: "" if you may not see the workflow.
+    `remaining`: the datasets that keep some of what it wrote.
+    """
+
+    run: str
+    workflow: str
+    remaining: tuple[str, ...] = ()
+
+
+class DatasetReversal(Struct, frozen=True, kw_only=True):
+    """A dataset that goes from the version `latest` back `to` another. 0 means no files."""
+
+    name: str
+    latest: int
+    to: int
+
+
+class DatasetUndo(Struct, frozen=True, kw_only=True):
+    """What taking back a run's datasets has undone.
+
+    `undone_runs`: that run, and those that have written the same datasets since.
+    `undone`: the first 1,000 of the `undone_count` dates that are now outdated.
+    """
+
+    run: str
+    datasets: tuple[DatasetReversal, ...]
+    undone_runs: tuple[UndoneRun, ...] = ()
+    undone: tuple[UndoneDate, ...] = ()
+    undone_count: int = 0
+
+
 class FileCounts(Struct, frozen=True, kw_only=True):
     """How many files differ from the version before."""
 
@@ -100,6 +134,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     `files`: what a folder has changed; None for the first version, and when you go back.
     `undone`: after going back, the first 1,000 of the `undone_count` dates that are now outdated.
     `warning`: says if older versions have expired early to make room.
+    `undone_runs`: the runs whose writes going back has undone.
     """
 
     name: str
@@ -110,6 +145,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     undone: tuple[UndoneDate, ...] = ()
     undone_count: int = 0
     warning: str = ""
+    undone_runs: tuple[UndoneRun, ...] = ()
 
 
 class DatasetUse(Struct, frozen=True, kw_only=True):

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.commit import commit
@@ -22,7 +23,13 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import MAX_FILES, Content
 from grampus.errors import NotFound, Refused, UsageError
 from grampus.http_client.transport import Transport
-from grampus.sdk.answers.datasets import DatasetFile, DatasetInfo, DatasetPut, DatasetVersion
+from grampus.sdk.answers.datasets import (
+    DatasetFile,
+    DatasetInfo,
+    DatasetPut,
+    DatasetUndo,
+    DatasetVersion,
+)
 from grampus.sdk.datasets import folders, moved_tables
 from grampus.sdk.datasets.parts import WORK_S, Parts, dataset_path
 from grampus.sdk.datasets.records import download_records
@@ -169,6 +176,17 @@ class Datasets:
         if (path := _version_path(version)).endswith("/latest"):
             raise UsageError(f"name the version to go back to, such as {version.split('@')[0]}@3")
         return self._adding(f"{path}/restore", None)()
+
+    def undo(self, run: str, *, dry_run: bool = False) -> DatasetUndo:
+        """Takes all datasets that a run has written back to before it, in one step.
+
+        That also undoes later writes to them. Raises NotFound, and Refused while a task writes one
+        of them, or if a version has expired. Then nothing has changed.
+
+        `dry_run`: only returns which datasets and runs this would affect.
+        """
+        path, query = f"/runs/{quote(run, safe='')}/undo-writes", {"dry_run": dry_run}
+        return self._api.post(path, DatasetUndo, None, query=query, idempotent=dry_run)
 
     def delete(self, name: str) -> None:
         """Deletes a dataset with all its versions. Raises NotFound, and Refused while a run uses

@@ -18,6 +18,7 @@ from grampus.api.datasets.indexes import (
     usable_sizes,
 )
 from grampus.api.datasets.room import require_dataset_room
+from grampus.api.datasets.undone import describe_undone
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_room import full_disk_refused
 from grampus.api.problems import WRITES, responses
@@ -44,7 +45,6 @@ from grampus.api.schemas.datasets import (
     FileCounts,
     MissingDatasetParts,
     StoredDatasetVersion,
-    UndoneDateAnswer,
 )
 from grampus.datasets.blobs import MISSING, Damaged
 from grampus.datasets.compression import alias_of
@@ -76,9 +76,9 @@ from grampus.ledger.datasets.commands import (
     PutDataset,
     RecordDatasetRead,
     RestoreDataset,
+    Reversal,
 )
 from grampus.ledger.datasets.early_expiry import has_expired_early
-from grampus.ledger.datasets.history import read_undone_dates
 from grampus.ledger.datasets.queries import DatasetView, StoredVersion, VersionView
 from grampus.ledger.runs.dataset_formats import choose_format
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -98,7 +98,6 @@ RequestKey = Annotated[
     ),
 ]
 BYTES = {RAW: {"schema": {"type": "string", "format": "binary"}}}
-_MAX_UNDONE = 1_000
 _CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
 
 
@@ -345,12 +344,9 @@ async def restore_version(
     command = RestoreDataset(backend.clock.now(), name, version, author, key, sender)
     if (added := await _add(backend, command)).trial:
         return added
-    dates = await backend.reads.query(read_undone_dates, name, rights.visible)
-    undone = [
-        UndoneDateAnswer(schedule=each.schedule, tick=local_text(each.tick, each.tz))
-        for each in dates[:_MAX_UNDONE]
-    ]
-    return added.model_copy(update={"undone": undone, "undone_count": len(dates)})
+    # If the content was the same, nothing has gone back.
+    reversal = Reversal(name, added.version - 1 if added.created else version, version)
+    return added.model_copy(update=dict(await describe_undone(backend, [reversal], rights.visible)))
 
 
 @router.post(

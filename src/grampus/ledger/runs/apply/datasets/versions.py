@@ -42,13 +42,15 @@ def add_version(
     blobs: Collection[str],
     source: Source,
     publisher: str = "",
+    is_undo: bool = False,
 ) -> int | None:
     """Adds a version on top of the latest one, and returns its number. Returns None if the latest
-    one has this content already. `publisher` is the atomic run whose draft it was."""
+    one has this content already. `publisher` is the atomic run whose draft it was. With `is_undo`,
+    it always adds one, which descends from `source.restored` even if that is 0."""
     base = latest_key(tx.db, name, trial)
     forget_ticks(tx, trial_of_line(trial))
     before = read_content(tx.db, base)
-    if before is not None and before.hash == content.hash:
+    if before is not None and before.hash == content.hash and not is_undo:
         return None
     version: int = tx.db.value(
         "INSERT INTO dataset VALUES (?1, ?2, ?3 + 1)"
@@ -62,7 +64,7 @@ def add_version(
     tx.db.execute(f"INSERT INTO dataset_version VALUES ({', '.join('?' * len(row))})", row)
     _refer(tx, name, trial, version, set(blobs))
     if tx.version >= DATASET_FLOW_VERSION and not trial and not is_records(name):
-        parent = source.restored or base.version
+        parent = source.restored if source.restored or is_undo else base.version
         record_write(tx, name, version, parent, publisher or (source.run if source.task else ""))
     return version
 

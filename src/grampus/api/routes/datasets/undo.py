@@ -1,0 +1,60 @@
+"""The route that takes back what a run has written to datasets."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import Query
+
+from grampus.api.datasets.undone import describe_undone
+from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.problems import WRITES, responses
+from grampus.api.requests.author import TheAuthor
+from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.rights.rights import TheRights
+from grampus.api.router import may_be_heavy
+from grampus.api.routes.datasets.senders import TheSender
+from grampus.api.routes.runs.runs import RunId, find_run
+from grampus.api.schemas.datasets import DatasetReversal, DatasetUndo
+from grampus.datasets.index import write_index
+from grampus.domain.datasets.versions import Content
+from grampus.errors import Refused
+from grampus.ids import content_hash
+from grampus.ledger.apply_versions import UNDO_VERSION
+from grampus.ledger.datasets.commands import UndoWrites
+from grampus.ledger.datasets.undo_plan import find_obstacle, plan_undo
+
+router = new_router("/api/v1/runs", wait_until_current, tags=["datasets"])
+
+
+@router.post(
+    "/{id}/undo-writes",
+    operation_id="undoWrites",
+    summary="Take all datasets that a run has written back to before it",
+    description="This also undoes later writes to them. Either all of them go back, or none. You"
+    " need the role author on each of them too.",
+    responses=responses(*WRITES, "not-found", "ambiguous-id", "conflict", "version-mismatch"),
+)
+@may_be_heavy
+async def undo_writes(
+    backend: TheBackend,
+    rights: TheRights,
+    id: RunId,
+    sender: TheSender,
+    author: TheAuthor,
+    dry_run: Annotated[bool, Query(description="Only say what this would undo.")] = False,
+) -> DatasetUndo:
+    run = await find_run(backend, rights, id)
+    await require_version(backend, UNDO_VERSION, "undoing a run")
+    reversals = await backend.reads.query(plan_undo, run)
+    for each in reversals:
+        rights.require(each.name)
+    if why := await backend.reads.query(find_obstacle, reversals):
+        raise Refused(f"can't undo run {run}: {why}")
+    if reversals and not dry_run:
+        root, _ = write_index([], {}, b"", None)
+        empty = Content(content_hash(root), root, 0, 0)
+        command = UndoWrites(backend.clock.now(), run, tuple(reversals), empty, author, sender)
+        await propose_newer(backend, command, lambda _: "undoing a run needs a newer version")
+    undone = await describe_undone(backend, reversals, rights.visible, is_done=not dry_run)
+    return DatasetUndo(run=run, datasets=list(map(DatasetReversal.of, reversals)), **dict(undone))

@@ -1,0 +1,38 @@
+"""Takes several datasets back in one transaction. Needs apply version 13."""
+
+from __future__ import annotations
+
+from grampus.ledger.apply_versions import UNDO_VERSION
+from grampus.ledger.datasets.commands import UndoWrites
+from grampus.ledger.datasets.handlers import refuse_change, trial_of_sender, warn_holders
+from grampus.ledger.datasets.undo_plan import why_impossible
+from grampus.ledger.runs.apply.datasets.undoing import update_undone
+from grampus.ledger.runs.apply.datasets.versions import Source, add_version
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_blobs, read_content
+from grampus.ledger.subject import Subject
+
+
+def undo_writes(tx: RunTransaction, command: UndoWrites) -> Refusal | None:
+    db = tx.db
+    if trial_of_sender(tx, command.sender):
+        return Refusal("conflict", "a trial never changes the real data, so it can't undo a run")
+    for each in command.reversals:
+        if refusal := refuse_change(tx, each.name, "", command.sender):
+            return refusal
+        if latest_key(db, each.name, "").version != each.latest:
+            return Refusal("conflict", f"dataset {each.name} has just changed. Try again")
+        if why := why_impossible(db, each):
+            return Refusal("conflict", why)
+    for each in command.reversals:
+        before = VersionKey(each.name, "", each.to)
+        content = read_content(db, before) or command.empty
+        source = Source(command.at, author=command.by, restored=each.to)
+        add_version(tx, each.name, "", content, read_blobs(db, before), source, is_undo=True)
+        update_undone(tx, each.name)
+        warn_holders(tx, each.name, command.sender, "an undo changed")
+    return None
+
+
+UNDO = Subject(UNDO_VERSION, commands={UndoWrites: undo_writes})

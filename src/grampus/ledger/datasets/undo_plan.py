@@ -1,0 +1,135 @@
+"""Finds the runs that going back undoes, and the versions that take back a whole run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import msgspec
+
+from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.versions import version_name
+from grampus.errors import Refused
+from grampus.ledger.datasets.commands import Reversal
+from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
+from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
+from grampus.ledger.runs.dataset_rows import (
+    PUT_THROUGH_API,
+    VersionKey,
+    has_version,
+    latest_key,
+    trial_of,
+)
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.storage.sqlite import Database
+
+#: The version before a run's first write that still counts, for each dataset. That includes its
+#: tasks' puts. If it reuses a writer of another run, all of that run's writes go back with it.
+_BEFORE_RUN = f"""
+WITH RECURSIVE tops (id) AS (
+    SELECT ?1 UNION SELECT top FROM tops CROSS JOIN dataset_left ON run = id
+), family (id) AS (
+    SELECT id FROM tops UNION SELECT run FROM family CROSS JOIN origin ON owner = id AND owner != ''
+), own (name, version) AS (
+    SELECT w.name, w.version FROM dataset d
+    CROSS JOIN dataset_write w INDEXED BY dataset_write_by_top
+    ON w.name = d.name AND w.top IN tops WHERE d.trial = ''
+    UNION SELECT name, wrote FROM dataset_use WHERE run IN family AND idx = {PUT_THROUGH_API}
+)
+SELECT name, w.parent, min(version) FROM own CROSS JOIN dataset_write w USING (name, version)
+WHERE NOT w.is_undone GROUP BY name ORDER BY name
+"""
+#: A put belongs to a run if one of its tasks has sent it.
+_WRITES = """
+SELECT w.version, w.parent, iif(w.top = '', v.run, w.top), iif(w.top = '', v.workflow, w.workflow)
+FROM dataset_write w LEFT JOIN dataset_version v
+ON w.top = '' AND v.name = w.name AND v.trial = '' AND v.version = w.version WHERE w.name = ?
+"""
+_STILL_WRITTEN = """
+SELECT u.run, u.name, min(w.version)
+FROM json_each(?) r CROSS JOIN dataset_user u ON u.run = r.value
+CROSS JOIN dataset_write w ON w.name = u.name AND w.top = u.run WHERE NOT w.is_undone
+GROUP BY u.run, u.name ORDER BY u.run, u.name
+"""
+
+
+class UndoneRun(NamedTuple):
+    #: Both are "" if the caller may not see the workflow.
+    run: str
+    workflow: str
+    #: The datasets that keep some of what it wrote.
+    remaining: list[str]
+
+
+class _Write(NamedTuple):
+    parent: int
+    run: str | None
+    workflow: str
+
+
+def read_reversals(db: Database, run: str) -> list[Reversal]:
+    """Returns what takes each dataset back to before a run that isn't a trial or a sub-run."""
+    return [
+        Reversal(name, latest_key(db, name, "").version, before)
+        for name, before, _ in db.query(_BEFORE_RUN, (run,))
+    ]
+
+
+def why_impossible(db: Database, reversal: Reversal) -> str:
+    name, before = reversal.name, reversal.to
+    if before and not has_version(db, VersionKey(name, "", before)):
+        return (
+            f"{version_name(name, before)}, the version before the run, is no longer kept. To find"
+            f" another one: grampus dataset show {name}"
+        )
+    return ""
+
+
+def plan_undo(queries: RunQueries, run: str) -> list[Reversal]:
+    """Raises Refused if the run can't be undone."""
+    db = queries.database
+    with db.transaction():
+        if trial_of(db, run):
+            raise Refused(f"run {run} belongs to a trial, so it hasn't changed the real datasets")
+        if parents := read_levels(db, queries.graph, run, END)[1:]:
+            top = parents[-1].run
+            raise Refused(f"run {run} is part of run {top}. Run: grampus dataset undo {top}")
+        if db.one("SELECT 1 FROM run WHERE id = ? AND ended IS NULL", (run,)):
+            text = f"run {run} hasn't ended. Wait for it, or cancel it: grampus run cancel {run}"
+            raise Refused(text)
+        return read_reversals(db, run)
+
+
+def find_obstacle(queries: RunQueries, reversals: Iterable[Reversal]) -> str:
+    reasons = (why_impossible(queries.database, each) for each in reversals)
+    return next(filter(None, reasons), "")
+
+
+def read_undone_runs(
+    queries: RunQueries, reversals: Iterable[Reversal], visible: Visible
+) -> list[UndoneRun]:
+    """Returns the runs that lose writes, in each dataset's order. The result is the same just
+    before and after the datasets go back."""
+    db = queries.database
+    if not has_dataset_flow(db):
+        return []
+    workflows, lost = dict[str, str](), set[tuple[str, int]]()
+    for each in reversals:
+        writes = {version: _Write(*rest) for version, *rest in db.query(_WRITES, (each.name,))}
+        for version in sorted(_ancestry(writes, each.latest) - _ancestry(writes, each.to)):
+            lost.add((each.name, version))
+            if run := writes[version].run:
+                workflows[run] = writes[version].workflow
+    shown = {run: UndoneRun(run, name, []) for run, name in workflows.items() if visible.has(name)}
+    for run, name, first in db.query(_STILL_WRITTEN, (msgspec.json.encode([*shown]).decode(),)):
+        if (name, first) not in lost and visible.has(name):
+            shown[run].remaining.append(name)
+    return [shown.get(run, UndoneRun("", "", [])) for run in workflows]
+
+
+def _ancestry(writes: dict[int, _Write], version: int) -> set[int]:
+    found = set()
+    while version in writes:
+        found.add(version)
+        version = writes[version].parent
+    return found
