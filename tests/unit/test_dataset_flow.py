@@ -7,6 +7,7 @@ import pytest
 from grampus.api.definitions.datasets import describe_order
 from grampus.api.reruns.preview import preview_rerun
 from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.datasets.versions import Change
 from grampus.domain.reruns.selection import UNFINISHED, Selection
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Approve, Retry, Schedule, StartWorkflow, Task, Wait, Workflow
@@ -65,7 +66,7 @@ def test_a_late_retry_reads_its_own_date_and_the_plan_says_so(site):
     assert (site.given(monday), site.warnings(monday)) == (["monday"], [])
 
 
-@pytest.mark.parametrize("cause", ["was put", "another workflow", "repaired", "no longer kept"])
+@pytest.mark.parametrize("cause", ["was put", "another workflow", "earlier date", "no longer kept"])
 def test_plan_and_run_warn_of_what_a_reader_may_miss(site, cause):
     site.publish("w", writer(), reader())
     site.publish("other", writer())
@@ -401,3 +402,27 @@ def test_a_map_that_starts_over_reads_the_new_version(site):
     site.end(run, change("right"))
     site.lead()
     assert site.given(run) == ["right"]
+
+
+def test_a_plan_names_each_later_writer_that_nothing_else_would_repeat(site):
+    site.publish("inner", writer(), writer("more"))
+    tasks = (
+        writer("early"),
+        Task("sub", StartWorkflow("inner")),
+        writer("build"),
+        writer("export", "files", after=("build",)),
+        writer("pack", "files"),
+        writer("unrelated", "log"),
+    )
+    site.publish("w", *tasks)
+    run = play(site, "w", 1)
+    while site.running():
+        site.end(site.running()[0], *(Change(name, None) for name in ("shop", "files", "log")))
+        site.lead()
+
+    def later_than(names):
+        plan = preview_rerun(site.queries(), run, 1, Selection.parse(names), None, ALL_NAMES)
+        return plan.versions.later_writers
+
+    assert later_than("sub/load") == ["build", "pack", "sub/more"]
+    assert later_than("sub/load,build,pack,sub/more") == []

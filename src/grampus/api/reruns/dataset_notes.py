@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from grampus.api.reruns.later_writers import find_later_writers
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.latest import written_by
 from grampus.domain.datasets.versions import version_name
@@ -11,13 +12,15 @@ from grampus.domain.reruns.plan import Plan
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.workflow import StartWorkflow, Task
+from grampus.ledger.apply_versions import UNDO_VERSION
 from grampus.ledger.datasets.history import read_undone_dates
+from grampus.ledger.datasets.undo_plan import find_obstacle, read_reversals
 from grampus.ledger.runs.apply.reruns.planning import Rerun
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import Ordering, has_dataset_flow
 from grampus.ledger.runs.dataset_flow.selection import choose
-from grampus.ledger.runs.dataset_rows import VersionKey, has_version, is_draft, latest_key
+from grampus.ledger.runs.dataset_rows import VersionKey, has_version, is_draft, latest_key, trial_of
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
 from grampus.storage.sqlite import Database
@@ -50,6 +53,8 @@ class VersionNotes:
         #: The datasets that the rerun writes itself, so that later tasks get a new version.
         self._written: set[str] = set()
         self._uses = 0
+        #: The paths of the writers that keep their results, although an earlier one runs again.
+        self.later_writers: list[str] = []
 
     def add(
         self, queries: RunQueries, rerun: Rerun, ordering: Ordering, plan: Plan, path: str
@@ -58,6 +63,7 @@ class VersionNotes:
         db, graph = queries.database, rerun.graph
         steps = plan.steps if graph.is_dynamic else [plan.steps[i] for i in graph.rules.order()]
         renewed = {x.earlier for x in steps if x.action == "run" and x.earlier is not None}
+        self.later_writers += [path + x for x in find_later_writers(graph, ordering, steps)]
         line = line_of(db, rerun.source, above=not rerun.keeps_drafts)
         if rerun.keeps_drafts:
             self.notes.append(
@@ -112,12 +118,27 @@ def rerun_notes(queries: RunQueries, run: str, written: list[str]) -> list[str]:
     if not has_dataset_flow(db):
         return [_on_top(written)] if written else []
     notes = []
+    again = [name for name in written if db.one(_BASE, (run, name))]
+    if len(again) > 1 and _can_undo(queries, run, again):
+        written = [name for name in written if name not in again]
+        notes.append(
+            f"{_on_top(again)} To go back to before the run first, which also undoes all later"
+            f" writes: grampus dataset undo {run}"
+        )
     for name in written[:_MAX_NOTES]:
         if row := db.one(_BASE, (run, name)):
             notes.append(_on_top([name]) + _how_to_go_back(db, VersionKey(name, *row), "the run"))
         elif other := db.value(_SAME_DATE, (run, name)):
             notes.append(f"Run {other} has already written this date. {_on_top([name])}")
     return notes
+
+
+def _can_undo(queries: RunQueries, run: str, names: list[str]) -> bool:
+    """Returns True if `dataset undo` would take back exactly these datasets."""
+    if not queries.has_version(UNDO_VERSION) or trial_of(queries.database, run):
+        return False
+    reversals = read_reversals(queries.database, run)
+    return [each.name for each in reversals] == names and not find_obstacle(queries, reversals)
 
 
 def backfill_notes(

@@ -36,6 +36,8 @@ class RangePlan:
     repaired: list[Repaired] = field(default_factory=list)
     #: What the first ticks get from datasets.
     notes: list[tuple[int, str]] = field(default_factory=list)
+    #: The writers that some tick doesn't repeat, although it repeats one before them.
+    later_writers: dict[str, None] = field(default_factory=dict)
 
     def obstacle(self, tz: str) -> str | None:
         for (action, reason, *_), ticks in self.groups.items():
@@ -78,6 +80,7 @@ async def plan_range(
             if action not in ("skip", "stop"):
                 if len(plan.notes) < _MAX_TICKS_SHOWN:
                     plan.notes += [(tick, with_backfill_options(x)) for x in preview.versions.notes]
+                plan.later_writers |= dict.fromkeys(preview.versions.later_writers)
                 running = preview.running()
                 plan.repaired.append(Repaired(source, tick, shared.setdefault(running, running)))
     return plan

@@ -32,6 +32,7 @@ from grampus.api.reruns.dependents import dependents_of_range
 from grampus.api.reruns.done_elsewhere import plan_carry_over
 from grampus.api.reruns.follower_ticks import describe_lacking, read_followed, without_inputs
 from grampus.api.reruns.former_ticks import describe_former_ticks, describe_repeated_days
+from grampus.api.reruns.later_writers import advise_backfill
 from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.held import require_not_held
@@ -289,6 +290,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
         update={
             "runs": len(plan.repaired),
             "notes": [f"{local_text(tick, schedule.tz)}: {text}" for tick, text in plan.notes]
+            + advise_backfill(list(plan.later_writers), body)
             + notes,
             "groups": plan.answers(schedule.tz) + skipped,
             "without_run": [

@@ -18,6 +18,7 @@ from grampus.api.reruns.dependent_backfills import (
 )
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
+from grampus.api.reruns.later_writers import advise_rerun
 from grampus.api.reruns.preview import preview_rerun
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
@@ -81,7 +82,11 @@ async def plan_rerun(
         obstacle=of_dependents if obstacle is None else obstacle.message(),
         add=[] if obstacle is None else list(obstacle.add),
         dependents=describe_dependents(found, rights),
-        notes=preview.versions.notes + await backend.reads.query(rerun_notes, source.id, written),
+        notes=[
+            *preview.versions.notes,
+            *advise_rerun(preview.versions.later_writers, body, source.id),
+            *await backend.reads.query(rerun_notes, source.id, written),
+        ],
     )
 
 
