@@ -125,6 +125,6 @@ REPLACED_DRAFT_VERSION = 13  # Drafts that a rerun replaces stay until they expi
 UNDO_VERSION = 13  # One command takes back all datasets of a run.
 FILE_DATE_VERSION = 13  # A deployed file is dated by the deployment that last changed it.
 COVERAGE_VERSION = 13  # Windows meet across a change of schedule, and runs know their coverage.
-WHOLE_PERIOD_VERSION = 13  # A period that passes over a failed run warns.
+REPEATED_STEPS_VERSION = 13  # A model that refuses requests on probation repeats its steps.
 FAILED_ELEMENT_VERSION = 13  # A map that tolerates failed elements warns.
 LIVE_WARNING_VERSION = 13  # A model that goes live with a warning raises an alert.

@@ -84,7 +84,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
-    services.REQUESTS, services.PREFLIGHTS, services.FINDINGS,
+    services.REQUESTS, services.PREFLIGHTS, services.FINDINGS, services.REPEATED_STEPS,
     backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS, OUTDATED,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,
@@ -233,6 +233,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     13: (
         ("grampus.ledger.datasets", "schema_13.sql"),
         ("grampus.ledger.tick_windows", "schema_13.sql"),
+        ("grampus.ledger.services", "schema_13.sql"),
         ("grampus.ledger.deployments", "schema_13.sql"),
     ),
 }

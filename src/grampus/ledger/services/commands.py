@@ -85,6 +85,17 @@ class ReportErrors(
     errors: str
 
 
+class RepeatSteps(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="repeat-steps"
+):
+    """Returns a version on probation to its first step, beside its predecessor. Answer: "done"."""
+
+    at: int
+    name: str
+    version: int
+    reason: str
+
+
 class EndProbation(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-probation"
 ):
@@ -244,6 +255,7 @@ ServiceCommand = (
     | RetireReplica
     | ReportErrors
     | EndProbation
+    | RepeatSteps
     | ReportHealth
 )
 

@@ -16,6 +16,7 @@ from grampus.ledger.apply_versions import (
     FLOW_VERSION,
     MODEL_VERSION,
     PREFLIGHT_VERSION,
+    REPEATED_STEPS_VERSION,
     RETIRING_VERSION,
     ROLLBACK_VERSION,
     SCALING_VERSION,
@@ -74,6 +75,7 @@ from grampus.ledger.services.commands import (
     MarkEmbeddings,
     RecordFindings,
     RenewServiceToken,
+    RepeatSteps,
     ReportErrors,
     ReportHealth,
     RestartService,
@@ -85,6 +87,7 @@ from grampus.ledger.services.commands import (
 )
 from grampus.ledger.services.old_versions import forget_version
 from grampus.ledger.services.reconcile import reconcile
+from grampus.ledger.services.steps import repeat_steps
 from grampus.ledger.subject import Subject, after, around
 
 
@@ -188,6 +191,11 @@ PREFLIGHTS = Subject(
     wraps=[after(reconcile_changed, MarkEmbeddings)],
 )
 FINDINGS = Subject(FINDINGS_VERSION, commands={RecordFindings: findings.record_findings})
+REPEATED_STEPS = Subject(
+    REPEATED_STEPS_VERSION,
+    commands={RepeatSteps: repeat_steps},
+    wraps=[after(reconcile_changed, RepeatSteps)],
+)
 SCOPES = Subject(
     ACCESS_VERSION,
     wraps=[around(keep_scope, ApplyWorkflow, ApplyWorkflow2, ApplyService, SubmitTrial)],

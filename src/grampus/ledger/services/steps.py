@@ -12,7 +12,7 @@ from grampus.domain.workflow import Service
 from grampus.ledger.apply_versions import MODEL_VERSION, PREFLIGHT_VERSION, ROLLBACK_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
-from grampus.ledger.services.commands import ControlUpdate
+from grampus.ledger.services.commands import ControlUpdate, RepeatSteps
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.probation import begin_probation, end_probation
 from grampus.ledger.services.withdrawn.marks import mark_rejected
@@ -38,6 +38,29 @@ def begin_steps(tx: RunTransaction, at: int, name: str, *, in_steps: bool) -> No
         begin_probation(tx, name, version, live)
     elif live != version:
         end_probation(tx, name, version)
+
+
+def repeat_steps(tx: RunTransaction, command: RepeatSteps) -> str | Refusal:
+    """Makes the predecessor the live version again, at most once for each rollout."""
+    name, at = command.name, command.at
+    previous = tx.db.value(
+        "UPDATE service_probation SET is_repeated = 1"
+        " WHERE service = ?1 AND version = ?2 AND NOT is_repeated AND EXISTS (SELECT 1 FROM service"
+        " WHERE name = ?1 AND version = ?2 AND live = ?2 AND NOT stopped) RETURNING previous",
+        (name, command.version),
+    )
+    if previous is None:
+        return Refusal("conflict", f"{name} has changed meanwhile")
+    tx.db.execute(
+        "UPDATE service SET live = ?, updating = 1, failing = 0, paused = 0, step = 1,"
+        " step_since = ? WHERE name = ?",
+        (previous, at, name),
+    )
+    service = tx.graph(name, command.version).workflow.service
+    assert service is not None
+    record_change(tx, at, name, "step", share=share_of(service, 1) or 0, reason=command.reason)
+    tx.changed_services[name] = None
+    return "done"
 
 
 def set_preflight(tx: RunTransaction, name: str, state: str) -> None:

@@ -79,6 +79,30 @@ def find_doubt(live: VersionTraffic, following: VersionTraffic, share: float) ->
     return "" if is_likely_worse and following.invalid + following.non_finite > missed else None
 
 
+def count_unchecked(live: VersionTraffic, following: VersionTraffic) -> int:
+    """Returns how many of a version's refusals and NaNs have had no second opinion. The live
+    version's counts are those of the same period."""
+    answered = min(following.repeated, live.requests - live.predictions - live.failed - live.left)
+    return max(0, _count_unusable(following) - max(following.missed, answered))
+
+
+def lacks_opinions(live: VersionTraffic, following: VersionTraffic) -> bool:
+    """Returns True if the live version refuses far less, but is too slow to prove the misses."""
+    unchecked, usual = count_unchecked(live, following), _count_unusable(live)
+    return exceeds(unchecked, following.predictions, usual, live.predictions, MAX_CHANCE)
+
+
+def is_unusual(unchecked: int, its: VersionTraffic, before: VersionTraffic, chance: float) -> bool:
+    """Compares a version's unchecked refusals with the predecessor's earlier requests. One without
+    requests counts as refusing 5 % of them."""
+    allowed = TOLERANCE + (_count_unusable(before) + 1) / (before.predictions + 20)
+    return unchecked >= _LEAST_MISSED and is_above(unchecked, its.predictions, allowed, chance)
+
+
+def _count_unusable(traffic: VersionTraffic) -> int:
+    return traffic.invalid + traffic.non_finite
+
+
 def _by_same_output(
     live: VersionTraffic, following: VersionTraffic
 ) -> tuple[VersionTraffic, VersionTraffic]:

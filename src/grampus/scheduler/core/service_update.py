@@ -6,7 +6,8 @@ is statistically significant. So after few requests, a version is rejected only 
 difference.
 
 A version that goes live on too few requests stays on probation. If its predecessor has had too few
-meanwhile, it is compared with that version's earlier requests.
+meanwhile, it is compared with that version's earlier requests. Only the predecessor can tell
+whether a refused request was valid, so a model that refuses many on probation repeats its steps.
 """
 
 from __future__ import annotations
@@ -19,14 +20,17 @@ from grampus.domain.cluster.latency import bucket_limit, quantile
 from grampus.domain.cluster.significance import is_above
 from grampus.domain.service import MAX_STEP_TIMES, finish_command
 from grampus.domain.workflow import StepwiseUpdate
-from grampus.ledger.services.commands import ControlUpdate, EndProbation
+from grampus.ledger.services.commands import ControlUpdate, EndProbation, RepeatSteps
 from grampus.ledger.services.queries.views import Probation, UpdateInStep
 from grampus.protocol import VersionTraffic
 from grampus.scheduler.core.answer_gate import (
+    count_unchecked,
     count_valid,
     find_doubt,
     find_misses,
     is_in_doubt,
+    is_unusual,
+    lacks_opinions,
     without_pinned,
 )
 from grampus.scheduler.core.traffic import TrafficCounts
@@ -43,6 +47,9 @@ MIN_FAILED = 2
 DOUBT_TIMES = 3
 #: A new or stalled leader counts for this long before it ends a step that has run out of time.
 LEAST_WATCHED_MS = 30_000
+#: A repeated step waits at least so long for its requests. With fewer than `MIN_CLEARING` of them,
+#: it only passes if the live version has shared a refusal.
+REPEATED_STEP_MS, MIN_CLEARING = 3_600_000, 20
 
 
 def decide_all(
@@ -93,10 +100,16 @@ def decide(
         return None
     elapsed, each = now - update.began, update.rules.each
     watched = now - max(update.began, counted_since)
-    limit = MAX_STEP_TIMES * each
+    limit = max(MAX_STEP_TIMES * each, REPEATED_STEP_MS if update.is_repeated else 0)
     is_overdue = elapsed >= limit and watched >= min(limit, LEAST_WATCHED_MS)
+    may_give_up = is_overdue and not update.paused
+    if update.awaits_live:
+        return command("continue", "its predecessor didn't start") if may_give_up else None
+    is_cleared = following.predictions >= MIN_CLEARING or following.repeated > following.missed
+    if update.is_repeated and may_give_up and not is_cleared:
+        return command("reject", f"it refused requests, and too few came to check that{advice}")
     counted = following.requests
-    if update.compares_answers and following.predictions:
+    if update.compares_answers and following.predictions and not update.is_repeated:
         counted = count_valid(following) + following.failed
     if elapsed < each or not (counted >= update.rules.least or is_overdue):
         return None
@@ -105,10 +118,15 @@ def decide(
             return command("reject", why + advice)
         if following.missed == count_valid(following) == 1:
             return None  # With the next miss it is rejected.
+        if update.has_second_opinions and lacks_opinions(live, following):
+            if update.paused or watched < DOUBT_TIMES * limit:
+                return None
+            why = _describe_unchecked(count_unchecked(live, following), following)
+            return command("reject", f"{why}, which the live version couldn't check{advice}")
         may_wait = counted < DOUBT_TIMES * update.rules.least and not is_overdue
         if may_wait and is_in_doubt(live, following):
             return None
-        if is_overdue and not update.paused and counted < DOUBT_TIMES * update.rules.least:
+        if may_give_up and counted < DOUBT_TIMES * update.rules.least:
             doubt = find_doubt(live, following, update.rules.steps[update.step - 1] / 100)
             if doubt is not None and watched < DOUBT_TIMES * limit:
                 return None
@@ -125,22 +143,33 @@ def decide(
 
 def judge_probations(
     probations: Sequence[Probation], counts: TrafficCounts, now: int
-) -> list[EndProbation]:
-    """Returns the commands that end probations."""
+) -> list[EndProbation | RepeatSteps]:
+    """Returns the commands that end probations, or repeat their steps."""
     counts.follow_probations((each.service, each.version) for each in probations)
-    commands = []
+    commands: list[EndProbation | RepeatSteps] = []
     for each in probations:
         its, before = (
             counts.in_probation(each.service, each.version, version)
             for version in (each.version, each.previous)
         )
+        unchecked = count_unchecked(without_pinned(before), its) if each.may_repeat_steps else 0
         # The same period is the fairer comparison, because an outage hits both versions.
         if _count_telling(before) < each.rules.least / 2:
             before = counts.total(each.service, each.previous)
         command = judge_probation(each, now, before, its)
-        if command is not None:
+        has_failed = command is not None and not command.has_passed
+        chance = EARLY_CHANCE if command is None else FINAL_CHANCE
+        if not has_failed and is_unusual(unchecked, its, before, chance):
+            if each.is_live:
+                why = f"{_describe_unchecked(unchecked, its)} on probation, so it is compared again"
+                commands.append(RepeatSteps(now, each.service, each.version, why))
+        elif command is not None:
             commands.append(command)
     return commands
+
+
+def _describe_unchecked(unchecked: int, its: VersionTraffic) -> str:
+    return f"it refused or returned NaN for {unchecked} of {its.predictions} requests"
 
 
 def judge_probation(

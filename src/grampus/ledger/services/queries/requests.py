@@ -11,6 +11,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.preflights import checks_answers, compares_answers
+from grampus.ledger.services.queries.second_opinions import has_repeated_steps, may_repeat_steps
 from grampus.ledger.services.queries.views import Probation, RetiringReplica, WatchedService
 
 #: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
@@ -67,15 +68,19 @@ def list_probations(queries: RunQueries) -> list[Probation]:
         return []
     found = []
     for name, version, previous, is_live, is_settled in queries.database.query(_PROBATIONS):
+        if not is_live and has_repeated_steps(queries, name, version):
+            continue  # Its earlier requests must not end the probation now.
         graph = queries.graph(name, version)
         service = None if graph is None else graph.workflow.service
         if service is not None and service.update is not None:
+            has_canary = len(service.update.steps) > 1
             found.append(
                 Probation(
                     name, version, previous, service.update, is_live=bool(is_live),
                     may_roll_back=bool(is_live and is_settled),
                     sleeps=service.scaling is not None and not service.scaling.min,
                     compares_answers=compares_answers(queries, name, version),
+                    may_repeat_steps=has_canary and may_repeat_steps(queries, name, version),
                 )
             )  # fmt: skip
     return found

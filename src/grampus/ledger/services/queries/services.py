@@ -39,6 +39,7 @@ from grampus.ledger.services.queries.preflights import (
 )
 from grampus.ledger.services.queries.requests import list_probations, list_retiring
 from grampus.ledger.services.queries.scaling import describe_scaling, list_scaled
+from grampus.ledger.services.queries.second_opinions import has_repeated_steps, has_second_opinions
 from grampus.ledger.services.queries.views import (
     EndpointView,
     ModelUserView,
@@ -92,6 +93,10 @@ CASE WHEN p.version = v.version AND v.live NOT IN (0, v.version) THEN
 ELSE 0 END
 """
 #: Also reads since when a replica of the next version answers.
+_ANSWERS_SINCE = """
+SELECT min(e.since) FROM replica p JOIN endpoint e ON e.run = p.run
+WHERE p.service = ? AND p.version = ? AND e.key IS NOT NULL
+"""
 _UPDATE = """
 SELECT v.name, v.version, v.live, v.step, v.step_since, v.paused, (
     SELECT min(e.since) FROM replica p JOIN endpoint e ON e.run = p.run
@@ -248,11 +253,16 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
         rules = graph.workflow.service.update
         assert rules is not None
         began = None if answers_since is None else max(since, answers_since)
+        is_repeated = step == 1 and has_repeated_steps(queries, name, version)
+        live_since = queries.database.value(_ANSWERS_SINCE, (name, live)) if is_repeated else 0
+        began = began and max(began, live_since or 0)
         compares = compares_answers(queries, name, version)
         found.append(
             UpdateInStep(
                 name, version, live, step, since, bool(paused), rules, began, compares,
                 has_old_servers=not queries.has_version(PREFLIGHT_VERSION),
+                has_second_opinions=has_second_opinions(queries, name, version),
+                is_repeated=is_repeated, awaits_live=live_since is None,
             )
         )  # fmt: skip
     return found

@@ -65,6 +65,12 @@ class UpdateInStep(Struct, frozen=True):
     #: True until all servers are upgraded. Some gateways may then report no misses, and `finish`
     #: can't override a rejection.
     has_old_servers: bool = False
+    #: True if the gateway may ask the live version about what the next one refuses.
+    has_second_opinions: bool = False
+    #: True if the version has come back to this step from its probation, and then whether the live
+    #: version has yet to answer again.
+    is_repeated: bool = False
+    awaits_live: bool = False
 
 
 class Probation(Struct, frozen=True):
@@ -81,6 +87,8 @@ class Probation(Struct, frozen=True):
     #: True if the service scales to zero, so that some requests wait for a start.
     sleeps: bool = False
     compares_answers: bool = False
+    #: True if it can return to its first step for second opinions, once it is live.
+    may_repeat_steps: bool = False
 
 
 class WatchedService(Struct, frozen=True):
