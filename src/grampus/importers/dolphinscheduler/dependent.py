@@ -75,7 +75,7 @@ def _wait(draft: Draft, place: str, item: Item, catalog: Catalog) -> dict[str, o
             f"the period `{item.date_value}` is unknown: write a `wait` with a `period`"
         )
     other = catalog.awaited(item.project_code, item.definition_code)
-    wait = {"after": other.name, "period": _PERIODS[item.date_value], "newest": True}
+    wait = {"after": other.name, "period": _PERIODS[item.date_value]}
     if item.date_value == "last24Hours":
         # DolphinScheduler counts them back from the first hour of the day.
         wait["tick"] = "{{ tick.end | floor('d') | shift('1h') }}"
@@ -100,7 +100,7 @@ def _wait(draft: Draft, place: str, item: Item, catalog: Catalog) -> dict[str, o
             f"{place}: as in DolphinScheduler, each day of {wait['period']} needs a run, but"
             f" {other.name} isn't scheduled daily. To skip empty days, add `allow_missing: true`"
         )
-    return wait
+    return {**wait, "newest": True}
 
 
 def _read_items(task: TaskDefinition) -> list[Item]:

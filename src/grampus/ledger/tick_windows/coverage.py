@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.schedule_names import find_schedule, schedules_of, workflow_of
-from grampus.ledger.runs.apply.datasets.trials import trial_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunStarted, RunSubmitted, TickDone
 from grampus.ledger.tick_windows import rows
 

@@ -89,8 +89,9 @@ class WindowHistory:
         window, schedule = self._window, find_schedule(self._workflow, self._window.schedule)
         if schedule is None or not schedule.after or schedule.per is not None:
             return None
-        followed = self._find(schedule.after[0])
-        name = followed and own_window(followed, window.end, "", self._find).schedule
+        if (followed := self._find(schedule.after[0])) is None:
+            return None
+        name = own_window(followed, window.end, "", self._find).schedule
         row = self._queries.database.one(f"{_ROWS} AND tick = ?", (name, window.end))
         start = row and _Row(*row).start
         return None if start is None else replace(window, start=start)
