@@ -16,16 +16,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = [
-    "unit/test_ledger_holdouts.py",
-    "unit/test_ledger_service_findings.py",
-    "unit/test_ledger_isolation.py",
-    "unit/test_ledger_renames.py",
-    "unit/test_ledger_periods.py",
-    "unit/test_dataset_flow.py",
-    "unit/test_dataset_atomic.py",
-    "unit/test_dataset_undo.py",
-]
+UNRELEASED = ["unit/test_ledger_file_dates.py", "unit/test_ledger_tick_windows.py"]
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """
 import json, sys, msgspec
