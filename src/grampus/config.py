@@ -14,7 +14,7 @@ import ipaddress
 import os
 import re
 import tomllib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -31,6 +31,10 @@ from grampus.system.toml_limits import TOML_LIMIT, load_toml
 DEFAULT_SERVER = "http://127.0.0.1:8470"
 FILE = "grampus.toml"
 BUCKET_FILE = "bucket.toml"
+MOVE_SETTING = (
+    "move that line above the file's first [table]. If you meant a team or a label, put its name"
+    " in quotes"
+)
 DEFAULT_NOTES_LIMIT = 10 << 30
 CONTAINMENTS = ("auto", "pid-namespace", "cgroup", "subreaper")
 LOG_LEVELS, LOG_FORMATS = ("debug", "info", "warning", "error"), ("text", "json")
@@ -182,6 +186,8 @@ class Config(Struct, frozen=True, kw_only=True):
     tls_key: Path | None
     #: Source of each setting, as text for people.
     sources: dict[str, str]
+    #: Describes each setting that a file has inside a table, where it has no effect.
+    misplaced: tuple[str, ...] = ()
 
     def log_folder(self, node: str) -> Path:
         """Returns the folder for copies of logs of the server with this id. Servers may share a
@@ -488,6 +494,7 @@ def load_config(
     Raises InvalidInput with all problems."""
     env = dict(os.environ if environ is None else environ)
     problems: list[Problem] = []
+    misplaced: list[str] = []
     home = user_folders.home_folder(env)
     values: dict[str, Any] = _defaults(user_folders.data_folder(env, home))
     sources = dict.fromkeys(values, "default")
@@ -501,7 +508,7 @@ def load_config(
             problems.append(Problem(text, file, line, field, repr(raw), str(error)))
 
     def read_settings(path: Path, *, in_data: bool) -> None:
-        for name, raw, line in _read_file(path, problems, in_data=in_data):
+        for name, raw, line in _read_file(path, problems, misplaced, in_data=in_data):
             set_value(name, raw, f"{path}:{line}", str(path), line)
 
     def override(names: tuple[str, ...]) -> None:
@@ -520,8 +527,8 @@ def load_config(
     values["state"] = user_folders.state_folder(env, home, values["data"])
     override(tuple(name for name in _READ if name != "data"))
     if problems:
-        raise InvalidInput(problems)
-    return Config(**values, sources=sources)
+        raise InvalidInput([*problems, *(Problem(f"{x}: {MOVE_SETTING}") for x in misplaced)])
+    return Config(**values, sources=sources, misplaced=tuple(dict.fromkeys(misplaced)))
 
 
 def with_server(config: Config, server: str | Sequence[str]) -> Config:
@@ -649,9 +656,9 @@ _MAX_SETTINGS = 100
 
 
 def _read_file(
-    path: Path, problems: list[Problem], *, in_data: bool
+    path: Path, problems: list[Problem], misplaced: list[str], *, in_data: bool
 ) -> list[tuple[str, object, int]]:
-    """Returns (name, value, line) of the known settings in the file. Adds errors to `problems`."""
+    """Returns (name, value, line) of the known settings in the file. Adds to the two lists."""
     try:
         with path.open("rb") as file:
             text = decode_text(file.read(4 * TOML_LIMIT + 4), str(path))
@@ -671,6 +678,7 @@ def _read_file(
     except InvalidInput as error:
         problems += error.problems
         return []
+    misplaced += _find_misplaced(path, text, table)
     found = []
     if isinstance(cluster := table.get("cluster"), dict):
         del table["cluster"]
@@ -694,6 +702,21 @@ def _read_file(
         else:
             found.append((key, value, line))
     return found
+
+
+def _find_misplaced(path: Path, text: str, settings: Mapping[str, Any]) -> Iterator[str]:
+    """In TOML, every line below a header belongs to that table, and these tables take any key."""
+    table = ""
+    for number, line in enumerate(text.split("\n"), 1):
+        key = line.partition("=")[0].strip()
+        if key.startswith("["):
+            table = key.partition("]")[0].strip("[ \t\"'")
+        elif table in ("team_paths", "labels") and key in _READ:
+            try:
+                _READ[key](settings[table][key])
+            except (ValueError, LookupError, TypeError):
+                continue  # The setting takes no such value.
+            yield f"the setting `{key}` at {path}:{number} is ignored, because it is in [{table}]"
 
 
 def _line_of(key: str, text: str) -> int | None:

@@ -25,6 +25,7 @@ const TITLES: Record<string, string> = {
   worker_damage: "Worker * has found damaged files",
   ledgers_differ: "The servers' ledgers differ",
   ledgers_uncompared: "The ledgers haven't been compared",
+  misplaced_setting: "Node * ignores a setting",
   no_isolation: "Worker * can't isolate teams",
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",

@@ -11,6 +11,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from grampus.domain.health.damage import MAX_NOTES, Damage
+from grampus.domain.health.settings import MAX_MISPLACED
 from grampus.domain.scalars.integers import Count
 from grampus.domain.training.booking import MAX_WORKER_GPUS, MAX_WORKER_LABELS, Gpu
 from grampus.protocol.attempts import ModelFiles
@@ -101,6 +102,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     #: Its level (`domain.access.isolation`), and what is missing, with the remedy.
     isolation: str = "none"
     isolation_gap: str = "it runs an earlier release. Upgrade it"
+    #: From its `Config.misplaced`.
+    misplaced_settings: Annotated[tuple[str, ...], Meta(max_length=MAX_MISPLACED)] = ()
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

@@ -9,6 +9,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from grampus.config import Config
+from grampus.domain.health.settings import MAX_MISPLACED
 from grampus.domain.scalars.size import parse_size
 from grampus.system.worker_settings import ALL, AUTO, NONE, PROCESSES
 from grampus.worker.teams.paths import NodePaths
@@ -31,6 +32,7 @@ class Offer(Struct, frozen=True):
     cpu: int = 0
     paths: NodePaths = NodePaths()
     trusted_work: TrustedWork | None = None
+    misplaced_settings: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, config: Config, secrets: Iterable[Path] = ()) -> Offer:
@@ -41,6 +43,7 @@ class Offer(Struct, frozen=True):
             checkpoint_dir=config.checkpoint_dir,
             address=config.address,
             paths=NodePaths.of(config, secrets),
+            misplaced_settings=config.misplaced[:MAX_MISPLACED],
             labels=dict(label.partition("=")[::2] for label in config.labels),
             memory=0 if config.memory == ALL else parse_size(config.memory),
             cpu=0 if config.cpu == ALL else round(1000 * float(config.cpu)),

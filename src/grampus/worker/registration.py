@@ -177,6 +177,7 @@ class Registration:
             takes_visits=self._visits is not None,
             power_cuts=self._power_cuts(),
             gives_diagnostics=self.describe is not None,
+            misplaced_settings=offer.misplaced_settings,
         )
 
     def on_confirmed(self, sent: int) -> None:

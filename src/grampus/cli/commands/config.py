@@ -16,10 +16,13 @@ def show(ctx: typer.Context, data: DataFolder = None, output: Output = Format.te
 
     The source is the default, a settings file, an environment variable or an option; later ones
     take precedence."""
-    from grampus.cli.output import print_json, print_table
-    from grampus.config import explain, load_config
+    from grampus.cli.output import note, print_json, print_table
+    from grampus.config import MOVE_SETTING, explain, load_config
 
-    rows = explain(load_config({**Connect(ctx).flags, "data": data}))
+    config = load_config({**Connect(ctx).flags, "data": data})
+    for text in config.misplaced:
+        note(f"warning: {text}: {MOVE_SETTING}")
+    rows = explain(config)
     if output is Format.json:
         print_json(rows)
         return

@@ -7,9 +7,10 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.settings import MISPLACED_SETTING
 
 #: The kinds that each server decides for itself.
-SERVER_KINDS = ("server_damage", "scrub_overdue", "backup_failed")
+SERVER_KINDS = ("server_damage", "scrub_overdue", "backup_failed", MISPLACED_SETTING)
 #: For how many ms damage is listed, and within how many the scrub has to read everything.
 WEEK_MS = 7 * 86_400_000
 #: How long the ledgers may go without a successful comparison, in ms.

@@ -8,9 +8,16 @@ from msgspec import Struct
 
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.settings import MISPLACED_SETTING
 
 #: The kinds that only a connected worker can confirm or end.
-REPORTED_KINDS = ("worker_troubled", "stuck_attempts", "broken_gpu", "worker_damage")
+REPORTED_KINDS = (
+    "worker_troubled",
+    "stuck_attempts",
+    "broken_gpu",
+    "worker_damage",
+    MISPLACED_SETTING,
+)
 #: How long work may wait for a worker that restarts, and for an autoscaler or a drained one, in ms.
 RESTART_MS, PLANNED_MS = 10_000, 1_800_000
 #: How many skipped ticks in a row are a condition.

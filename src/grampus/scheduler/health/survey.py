@@ -11,6 +11,7 @@ from grampus.clock import Clock
 from grampus.domain.health import work_rules as rules
 from grampus.domain.health.condition import Condition, Unknown
 from grampus.domain.health.damage import judge_damage
+from grampus.domain.health.settings import judge_settings
 from grampus.ledger.health import queries
 from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -77,6 +78,9 @@ class Survey:
             )
             yield from rules.judge_report(report)
             yield from judge_damage("worker", worker.name, load.damage, self._clock.now())
+        for each in self._workers.registrations.values():
+            if each.misplaced_settings:
+                yield from judge_settings(each.name, each.misplaced_settings)
 
     def _find_unreported(self, scheduler: Scheduler, listed: Sequence[Condition]) -> list[Unknown]:
         """A worker that this leader doesn't hear from may still have its problem."""
