@@ -1,16 +1,19 @@
 """Automatic backups on full disks, in shared places, and after files were lost or damaged."""
 
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from grampus.errors import UsageError
 from grampus.ledger.bucket.commands import SetBucket
+from grampus.server.backups import marker
 from grampus.server.bootstrap.founding import raft_id
 from grampus.server.bucket.restoring import download_snapshot
 from grampus.storage.bucket import MARKER
 from grampus.storage.data_folder import DataFolder
+from grampus.storage.sqlite import Database
 from grampus.testing.world.file_damage import harm_file
 from tests.unit.upkeep_site import DAY, HOUR, MINUTE
 from tests.unit.upkeep_site import other_disk as other_disk
@@ -144,3 +147,59 @@ def test_the_backups_in_a_folder_that_returns_push_out_no_newer_ones(server, oth
     newest = server.back_up()
     server.restart(backup_dir=other_disk)
     assert (server.after(0), newest.path.exists()) == ([3, 4], True)
+
+
+def forget_markers(server):
+    """Leaves the folders as 0.5.0 did."""
+    for name in (marker.MARKER, marker.NOTES):
+        next(server.top.rglob(name)).unlink()
+
+
+@pytest.mark.parametrize("upgrade", ["never", "while mounted", "while unmounted"])
+@pytest.mark.parametrize("left", ["nothing", "mount point", "own folder"])
+def test_no_backup_goes_below_the_mount_point_of_a_missing_disk(server, other_disk, upgrade, left):
+    own = server.back_up().path.parent
+    if upgrade != "never":
+        forget_markers(server)
+    if upgrade == "while mounted":
+        assert (server.after(0), server.conditions()) == ([1], [])
+    away = other_disk.rename(server.top / "away")
+    if left != "nothing":
+        (own if left == "own folder" else other_disk).mkdir(parents=True)
+    server.restart()
+    assert (server.after(0), server.conditions()) == ([], [FAILED])
+    assert (server.after(DAY), list(other_disk.rglob("auto-*"))) == ([], [])
+    shutil.rmtree(other_disk, ignore_errors=True)
+    away.rename(other_disk)
+    assert (server.after(HOUR), server.conditions()) == ([1, 2], [])
+
+
+def test_the_advice_starts_afresh_on_a_new_disk(server, other_disk):
+    server.back_up()
+    shutil.rmtree(other_disk)
+    assert server.after(DAY) == []
+    subprocess.run(server.upkeep.backups.problem().rpartition(": ")[2], shell=True, check=True)
+    assert (server.after(HOUR), server.conditions()) == ([2], [])
+
+
+def test_another_folder_and_a_disk_that_is_mounted_late_need_no_marker(server, monkeypatch):
+    server.back_up()
+    (server.data / marker.NOTES).unlink()
+    for number in (2, 3):
+        server.restart(backup_dir=(folder := server.top / str(number)))
+        assert server.after(DAY) == [1, number]
+    shutil.rmtree(folder)
+    monkeypatch.setattr(marker, "_mount_point", lambda _: folder)
+    assert (server.after(DAY), server.conditions()) == ([1, 4], [])
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_sqlite_works_on_the_local_disk_if_that_has_room(server, other_disk, monkeypatch, has_room):
+    opened, real = [], Database.open
+    monkeypatch.setattr(Database, "open", lambda x, **how: opened.append(x) or real(x, **how))
+    if not has_room:
+        monkeypatch.setattr("grampus.server.upkeep.backups.rotation.Disk.spare", 0)
+    hash = server.store(b"note")
+    assert server.restore(server.back_up()).blobs == {hash: 4}
+    assert any(Path(each).is_relative_to(other_disk) for each in opened) != has_room
+    assert list(server.data.glob("backups/*")) == []

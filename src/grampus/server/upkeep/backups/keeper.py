@@ -19,6 +19,7 @@ from grampus.domain.health.upkeep import BackupReport
 from grampus.errors import GrampusError
 from grampus.ledger.bucket.queries import read_setting
 from grampus.scheduler.wake_signal import WakeSignal
+from grampus.server.backups.marker import explain_missing_disk, mark
 from grampus.server.backups.shelf import FOLDER, Shelf, delete_backup, leaves_machine
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.upkeep import process
@@ -75,12 +76,14 @@ class BackupKeeper:
         self._trim_at = 0
         self._has_run_before = _created(config.data) <= self._clock.now() - SETTLE_MS
         self._looking_since: int | None = None
+        #: Why `backup_dir` is unusable, or "".
+        self._missing_disk = ""
 
     def problem(self) -> str:
         since = self._looking_since
         if since is not None and self._clock.ticks() - since >= HANGING_MS:
             return f"{self._shelf.destination} doesn't respond"
-        return self.report.problem
+        return self._missing_disk or self.report.problem
 
     def oversized_backup(self) -> str:
         kept = self.report.kept
@@ -179,6 +182,9 @@ class BackupKeeper:
             destination = f"{setting.url}/{prefix}"
         self._looking_since = self._clock.ticks()
         kept = await asyncio.to_thread(shelf.backups)
+        if config.backups:
+            await asyncio.to_thread(mark, shelf)
+            self._missing_disk = await asyncio.to_thread(explain_missing_disk, shelf)
         older = [each.location for each in kept[:-1]]
         self._older = await asyncio.to_thread(lambda: list(filter(shelf.shares_disk, older)))
         is_elsewhere = config.backups and bool(shelf.named or self._bucket)

@@ -18,6 +18,7 @@ from grampus.ledger.bucket.queries import find_objects
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.server.backups.folder import BLOBS, BackupFolder
+from grampus.server.backups.marker import explain_missing_disk
 from grampus.server.backups.shelf import PARTIAL, Shelf, backup_name
 from grampus.server.upkeep.backups.rotation import Disk, delete_orphans, rotate, stored_path
 from grampus.server.upkeep.backups.upload import upload
@@ -36,21 +37,28 @@ REREAD_BYTES = 1 << 30
 def take_backup(job: TakeBackup, tell: Tell, pace: Pace) -> None:
     """Raises GrampusError and OSError, and then leaves nothing behind."""
     shelf = job.shelf
+    if problem := explain_missing_disk(shelf):
+        raise Refused(problem)
     number = shelf.next_number()
     final = shelf.destination / backup_name(number, job.now, shelf.cluster)
     folder = BackupFolder(f"{final}{PARTIAL}", pace.rest)
+    local = BackupFolder(shelf.default_folder / folder.path.name)
     shelf.destination.mkdir(mode=0o700, parents=True, exist_ok=True)
     room = _Room(shelf, is_kept=job.bucket is None)
     try:
         try:
-            _copy_ledger(job, folder, room, pace)
+            prepared = _copy_ledger(job, folder, local, room, pace)
         except Damaged as error:
             tell(Found(LEDGER, job.ledger, str(error)))
             raise
-        _leave_out_records(folder.ledger)
-        sync(folder.ledger)
-        ledger_hash = hash_file(folder.ledger, pace.rest)
-        with closing(Database.open(folder.ledger, readonly=True)) as copy:
+        _leave_out_records(prepared)
+        sync(prepared)
+        ledger_hash = hash_file(prepared, pace.rest)
+        if prepared != folder.ledger:
+            _copy_file(prepared, folder.ledger, pace)
+            if hash_file(folder.ledger, pace.rest) != ledger_hash:
+                raise Refused(f"{shelf.destination} returned other bytes than it was given")
+        with closing(Database.open(prepared, readonly=True)) as copy:
             copy.rest_with(pace.rest)
             copy.check()
             contents = _Blobs(shelf, folder, room, pace).add_all(copy, tell)
@@ -63,6 +71,7 @@ def take_backup(job: TakeBackup, tell: Tell, pace: Pace) -> None:
         else:
             asyncio.run(upload(job.bucket, job, number, folder, contents))
     finally:
+        shutil.rmtree(local.path, ignore_errors=True)
         shutil.rmtree(folder.path, ignore_errors=True)
     shelf.note_last_number()
     if contents.missing:
@@ -106,7 +115,11 @@ class _Room:
             )
 
 
-def _copy_ledger(job: TakeBackup, folder: BackupFolder, room: _Room, pace: Pace) -> None:
+def _copy_ledger(
+    job: TakeBackup, folder: BackupFolder, local: BackupFolder, room: _Room, pace: Pace
+) -> Path:
+    """Returns the copy. SQLite's locks often fail on a network disk, so it is made in `local` if
+    the data folder's disk has room for it."""
     with closing(Database.open(job.ledger, readonly=True)) as ledger:
         pages = ledger.value("PRAGMA page_count") - ledger.value("PRAGMA freelist_count")
         size = pages * ledger.value("PRAGMA page_size")
@@ -116,8 +129,24 @@ def _copy_ledger(job: TakeBackup, folder: BackupFolder, room: _Room, pace: Pace)
         folder.path.mkdir(mode=0o700)
         (folder.path / BLOBS).mkdir(mode=0o700)
         ledger.rest_with(pace.rest)
-        pace.output = folder.ledger
-        ledger.copy_to(folder.ledger)
+        target = folder.ledger
+        if not room.is_local and size <= Disk.of(job.shelf.data).spare:
+            local.path.parent.mkdir(mode=0o700, exist_ok=True)
+            local.path.mkdir(mode=0o700, exist_ok=True)
+            target = local.ledger
+        pace.output = target
+        ledger.copy_to(target)
+        pace.output = None
+        return target
+
+
+def _copy_file(source: Path, target: Path, pace: Pace) -> None:
+    pace.output = target
+    try:
+        with target.open("wb") as file:
+            file.writelines(read_from_disk(source, pace.rest))
+        sync(target)
+    finally:
         pace.output = None
 
 
@@ -211,14 +240,9 @@ class _Blobs:
     def _copy(self, source: Path, target: Path) -> bool:
         try:
             self._room.take(source.stat().st_size)
-            self._pace.output = target
-            with target.open("wb") as file:
-                file.writelines(read_from_disk(source, self._pace.rest))
-            sync(target)
+            _copy_file(source, target, self._pace)
         except OSError as error:
             if error.errno not in (errno.ENOENT, errno.EIO):
                 raise
             return False
-        finally:
-            self._pace.output = None
         return True
