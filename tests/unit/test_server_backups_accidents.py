@@ -156,22 +156,32 @@ def forget_markers(server):
 
 
 @pytest.mark.parametrize("upgrade", ["never", "while mounted", "while unmounted"])
-@pytest.mark.parametrize("left", ["nothing", "mount point", "own folder"])
+@pytest.mark.parametrize("left", ["nothing", "mount point"])
 def test_no_backup_goes_below_the_mount_point_of_a_missing_disk(server, other_disk, upgrade, left):
-    own = server.back_up().path.parent
+    server.back_up()
     if upgrade != "never":
         forget_markers(server)
     if upgrade == "while mounted":
         assert (server.after(0), server.conditions()) == ([1], [])
     away = other_disk.rename(server.top / "away")
     if left != "nothing":
-        (own if left == "own folder" else other_disk).mkdir(parents=True)
+        other_disk.mkdir()
     server.restart()
     assert (server.after(0), server.conditions()) == ([], [FAILED])
     assert (server.after(DAY), list(other_disk.rglob("auto-*"))) == ([], [])
     shutil.rmtree(other_disk, ignore_errors=True)
     away.rename(other_disk)
     assert (server.after(HOUR), server.conditions()) == ([1, 2], [])
+
+
+@pytest.mark.parametrize("is_mounted", [True, False])
+def test_an_empty_folder_counts_only_on_the_same_mount(server, other_disk, monkeypatch, is_mounted):
+    monkeypatch.setattr(marker, "_mount_point", lambda _: other_disk)
+    shutil.rmtree(own := server.back_up().path.parent)
+    own.mkdir()
+    if not is_mounted:
+        monkeypatch.setattr(marker, "_mount_point", lambda _: server.top)
+    assert server.after(DAY) == [2] * is_mounted
 
 
 def test_the_advice_starts_afresh_on_a_new_disk(server, other_disk):

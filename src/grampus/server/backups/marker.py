@@ -54,20 +54,24 @@ def _is_missing(shelf: Shelf) -> bool:
     try:
         if (folder / MARKER).exists() or Path(_find_last(shelf)).parent == folder:
             return False
+        exists = folder.exists()
     except OSError:  # Writing the next backup reports it.
         return False
     notes, point = _read_notes(shelf), _mount_point(folder)
     if notes is None:  # An earlier release has left only the number of its last backup.
         is_local = point in (Path("/"), _mount_point(Path(shelf.data)))
-        return is_local and shelf.next_number() > 1 and not _find_last(shelf)
-    # A disk that has been mounted over the marker since is the one that the setting means.
-    return shelf.named in notes and Path(notes[shelf.named]) not in point.parents
+        return is_local and not exists and shelf.last_number() > 0 and not _find_last(shelf)
+    if shelf.named not in notes:
+        return False
+    # It may only have been emptied, or its disk may have been mounted after the first backup.
+    noted = Path(notes[shelf.named])
+    return not ((exists and noted == point) or noted in point.parents)
 
 
 def _find_last(shelf: Shelf) -> str:
     """Returns the location of the last backup that this server took, or "" if that is gone."""
-    number = shelf.next_number() - 1
-    found = (*shelf.backups(), *shelf.in_folders(DAMAGED))
+    number = shelf.last_number()
+    found = (*shelf.in_folders(), *shelf.in_bucket(), *shelf.in_folders(DAMAGED))
     return next((each.location for each in found if each.number == number), "")
 
 

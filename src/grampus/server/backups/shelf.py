@@ -62,9 +62,13 @@ class Shelf(Struct, frozen=True):
         """It also exceeds those in a folder that is unmounted or unused for now. Otherwise they
         would count as newer when it returns."""
         numbers = [each.number for each in (*self.backups(), *self.in_folders(DAMAGED))]
+        return 1 + max([*numbers, self.last_number()])
+
+    def last_number(self) -> int:
+        """Returns that of the last backup that this server has noted, or 0."""
         with suppress(OSError, ValueError):
-            numbers.append(int(Path(self.data, _LAST_NUMBER).read_bytes()))
-        return 1 + max(numbers, default=0)
+            return int(Path(self.data, _LAST_NUMBER).read_bytes())
+        return 0
 
     def note_last_number(self) -> None:
         with suppress(FolderError):  # A full disk mustn't fail a backup on another one.
