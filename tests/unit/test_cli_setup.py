@@ -337,11 +337,34 @@ def test_ubuntu_gets_a_profile_and_an_exemption_until_the_unit_goes(machine, set
     assert ("no such rule" in set_up(JOIN)) == is_refused
     written = "".join(state(machine)[0].values())
     assert "override_rc" in written
-    for line in ("profile grampus-worker flags", "AppArmorProfile=-grampus-worker"):
-        assert (line in written) != is_refused
+    launcher = Path(machine.commands[0][0])
+    assert (f'profile grampus-worker "{launcher}" flags' in written) != is_refused
+    assert launcher.stat().st_mode & 0o777 == 0o750
+    assert Machine().run("sh", str(launcher), "echo", "a  b") == "a  b"
+    assert machine.commands[0][1] == str(machine.program)
     assert ("Nothing needs to change" in set_up(JOIN)) != is_refused
     set_up("worker --undo --yes")
     assert state(machine)[0] == {sysctl: "1\n", machine.lib / "grampus-worker/joined": ""}
+
+
+@pytest.mark.parametrize("obstacle", ["", "edited", "override", "refused", "exits"])
+def test_an_earlier_profile_stays_in_use_until_the_new_one_is(machine, set_up, obstacle):
+    set_up(JOIN)
+    header, folder = "# Written by `grampus setup`.\n", machine.units / "grampus-worker.service.d"
+    profile = machine.root / "etc/apparmor.d/grampus-worker"
+    text = header + "abi <abi/4.0>,\n\nprofile grampus-worker flags=(unconfined) {\n  userns,\n}\n"
+    machine.write(profile, text + "# mine" * (obstacle == "edited"), 0o644)
+    machine.write(folder / "apparmor.conf", f"{header}AppArmorProfile=-grampus-worker", 0o644)
+    machine.write(folder / "own.conf", "ExecStart=" * (obstacle == "override"), 0o644)
+    machine.write(
+        machine.root / "proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1", 0o644
+    )
+    machine.answers["apparmor_parser"] = (obstacle == "refused", "")
+    machine.outcomes += ["exits"] * (obstacle == "exits")
+    set_up(JOIN, Refused.exit_code if obstacle == "exits" else 0)
+    assert (folder / "apparmor.conf").exists() == bool(obstacle)
+    assert ("launchers" in profile.read_text()) == (obstacle in ("", "exits"))
+    assert ("launchers" in machine.commands[-1][0]) == (obstacle in ("", "refused"))
 
 
 def test_it_ends_with_the_problems_that_the_account_has(machine, set_up, monkeypatch):

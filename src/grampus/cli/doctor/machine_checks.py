@@ -193,10 +193,7 @@ def _user_namespaces(config: Config) -> Finding:
         or values["kernel.apparmor_restrict_unprivileged_userns"] == "1"
     )
     if off and os.geteuid() != 0 and probe_namespace():  # A profile may allow them.
-        advice = "PID namespaces need them: enable them with sysctl, or on Ubuntu use grampus setup"
-        # This stacks the unit's profile on the restricted one, instead of replacing that.
-        if _read("/proc/sys/kernel/apparmor_restrict_unprivileged_unconfined") == "1":
-            advice += ", whose profile needs kernel.apparmor_restrict_unprivileged_unconfined = 0"
+        advice = "PID namespaces need them: enable them with sysctl, or on Ubuntu run grampus setup"
         return Finding("user namespaces", "warn", shown, advice)
     note = "; not needed by root" if os.geteuid() == 0 else ""
     return Finding("user namespaces", "ok", (shown or "no limits known") + note)

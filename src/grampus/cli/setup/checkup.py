@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import msgspec
 
 from grampus.cli.doctor.finding import Finding
-from grampus.cli.setup.companions import profile
+from grampus.cli.setup.companions import drop_in
 from grampus.cli.setup.machine import Machine
 from grampus.cli.setup.unit import MAX_OPEN_FILES, Service, option_value
 
@@ -33,7 +33,7 @@ def _doctor_command(machine: Machine, service: Service) -> list[str]:
     """Limits, cgroups and AppArmor depend on the unit, so a change of account wouldn't do."""
     properties = [f"User={service.user}", f"LimitNOFILE={MAX_OPEN_FILES}", "Delegate=yes"]
     properties += ["SuccessExitStatus=1", f"RuntimeMaxSec={_TIMEOUT_S}"]
-    if profile(machine, service).path.exists():
+    if drop_in(machine, service).exists():
         properties.append(f"AppArmorProfile=-{service.unit}")
     variables = [f"GRAMPUS_DATA={service.data}"]
     if listen := option_value(service.options, "--listen"):
@@ -42,6 +42,7 @@ def _doctor_command(machine: Machine, service: Service) -> list[str]:
         *("systemd-run", "--quiet", "--pipe", "--wait", "--collect"),
         *(f"--property={each}" for each in properties),
         *(f"--setenv={each}" for each in variables),
+        *([str(service.launcher)] if service.launcher else []),
         *(str(service.program), "doctor", "-o", "json"),
     ]
 

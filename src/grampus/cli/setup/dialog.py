@@ -23,7 +23,10 @@ def set_up(machine: Machine, request: Request, timeout_s: float, yes: bool, dry_
     if not dry_run:
         _check_machine(machine, request.role)
     service = choose_service(request, read_units(machine), machine.program, machine.lib)
-    plan = make_plan(request, service, read_facts(machine, service))
+    facts = read_facts(machine, service)
+    if not facts.override:  # That would replace the launcher too.
+        service = companions.with_launcher(machine, service)
+    plan = make_plan(request, service, facts)
     check_installation(machine, service)
     has_joined = plan.facts.content == service.role
     if token := tokens.read_given_token(request.token_file):
@@ -109,6 +112,7 @@ def _describe(machine: Machine, plan: Plan) -> list[str]:
         text = textwrap.indent("\n".join(lines), " " * 6)
         changes.append(f"write {machine.unit_file(service.unit)}:\n{text}")
     changes += [f"write {x.path}, {x.purpose}" for x in companions.find_missing(machine, service)]
+    changes += [f"delete {path}" for path in companions.find_replaced(machine, service)]
     if plan.starts and facts.is_running:
         effect = "" if service.role == "server" else ", which interrupts its running tasks"
         changes.append(f"restart the {service.role}{effect}")

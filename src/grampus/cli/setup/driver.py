@@ -29,14 +29,17 @@ def carry_out(machine: Machine, plan: Plan, token: str, timeout_s: float) -> Non
     """Returns once the node is ready. Raises Refused or ServerUnreachable."""
     service = plan.service
     account = _prepare(machine, plan)
+    replaced = companions.find_replaced(machine, service)
     try:
-        companions.install(machine, service, will_start=plan.starts)
+        companions.install(machine, service, account, will_start=plan.starts)
         _start(machine, plan, account, token)
         reason = _wait(machine, service, timeout_s)
         if reason and not _waits_for_others(service):
             raise ServerUnreachable(f"the {service.role} hasn't joined after {timeout_s:g} s")
     except BaseException:
         _forget_first_start(machine, service)
+        for path, text in replaced.items():
+            machine.write(path, text, 0o644)
         _roll_back(machine, plan)
         raise
     _forget_first_start(machine, service)

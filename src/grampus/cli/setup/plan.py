@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.cli.setup.request import Request
 from grampus.cli.setup.unit import (
@@ -95,7 +96,7 @@ def choose_service(request: Request, units: Mapping[str, str], program: Path, li
     replaced = set(map(option_name, request.options))
     kept = [each for each in before.options if option_name(each) not in replaced]
     options = tuple(sorted([*kept, *request.options], key=option_name))
-    return Service(before.role, before.unit, before.user, before.data, program, options)
+    return replace(before, program=program, options=options)
 
 
 def make_plan(request: Request, service: Service, facts: Facts) -> Plan:

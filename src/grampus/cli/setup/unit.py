@@ -17,6 +17,8 @@ UNITS = {"node": "grampus", "server": "grampus-server", "worker": "grampus-worke
 _HEADER = "# Written by `grampus setup`, which may replace it. To customize it: systemctl edit"
 _STOP_TIMEOUT_S = 60
 MAX_OPEN_FILES = 65536
+#: The folder with a launcher for each unit that needs an AppArmor profile.
+LAUNCHERS = "grampus-launchers"
 
 
 class Service(Struct, frozen=True):
@@ -29,6 +31,8 @@ class Service(Struct, frozen=True):
     program: Path
     #: Options of every start, each as `--name=value` or `--flag`.
     options: tuple[str, ...] = ()
+    #: The script through which `program` gets its AppArmor profile.
+    launcher: Path | None = None
 
 
 def option_name(option: str) -> str:
@@ -81,8 +85,12 @@ def parse_unit(unit: str, text: str) -> Service | None:
     """Also reads handwritten units. Returns None unless it starts a node with `--data`."""
     settings = dict(re.findall(r"^(\w+)=(.*)$", text.replace("\\\n", " "), re.MULTILINE))
     line = settings.get("ExecStart", "").replace("%%", "%").replace("$$", "$")
+    launcher = None
     try:
         program, *words = shlex.split(line)
+        if Path(program).parent.name == LAUNCHERS:
+            launcher = Path(program)
+            program, *words = words
     except ValueError:
         return None
     for role, command in COMMANDS.items():
@@ -90,7 +98,7 @@ def parse_unit(unit: str, text: str) -> Service | None:
         if tuple(words[: len(command)]) == command and (data := option_value(given, "--data")):
             kept = (each for each in given if option_name(each) not in ("--data", "--ready-file"))
             user = settings.get("User", "root")
-            return Service(role, unit, user, Path(data), Path(program), tuple(kept))
+            return Service(role, unit, user, Path(data), Path(program), tuple(kept), launcher)
     return None
 
 
@@ -108,6 +116,8 @@ def _join_values(words: Sequence[str]) -> list[str]:
 def _exec_start(service: Service, more: Sequence[str]) -> str:
     arguments = [*COMMANDS[service.role], "--data", str(service.data), *service.options, *more]
     words = [_quote(str(service.program)), *(_quote(each.replace("$", "$$")) for each in arguments)]
+    if service.launcher:
+        words.insert(0, _quote(str(service.launcher)))
     if service.role == "worker":
         words.append(f"--ready-file=%t/{service.unit}/ready")
     return f"ExecStart={' '.join(words)}"
