@@ -51,8 +51,30 @@ def test_a_long_file_shows_only_complete_rows_and_no_total():
     assert preview("a.txt", ("€" * HEAD_BYTES).encode()).text == "€" * MAX_TEXT + "…"
 
 
+def test_windows_1252_is_shown_and_named():
+    found = preview("a.csv", "name;paid\nMüller;5 €\n".encode("cp1252"))
+    assert (found.type, found.rows) == ("CSV, read as Windows-1252", (("Müller", "5 €"),))
+    assert preview("a.txt", b"caf\xe9").text == "café"
+    for text in ("\ufffd", "x" * (HEAD_BYTES - 1) + "ü"):
+        assert preview("a.txt", text.encode()).type == "text"
+
+
+@pytest.mark.serving
+@pytest.mark.parametrize(("cell", "group", "shown"), [(1, 3, 20), (400, 3, 3), (400, 30, 0)])
+def test_parquet_is_read_up_to_a_budget(monkeypatch, cell, group, shown):
+    import pyarrow.parquet
+
+    monkeypatch.setattr("grampus.api.datasets.previews.ROWS_BYTES", 1000)
+    monkeypatch.setattr("grampus.api.datasets.previews.PAGES_BYTES", 10_000)
+    table, file = pyarrow.table({"a": [f"{n:0{cell}}" for n in range(30)]}), io.BytesIO()
+    pyarrow.parquet.write_table(table, file, row_group_size=group)
+    found = preview("a.parquet", file.getvalue())
+    assert (len(found.rows), found.shape, found.columns) == (shown, (30, 1), (("a", "string"),))
+
+
 def test_other_bytes_are_never_guessed(monkeypatch):
-    assert preview("a.txt", b"a,caf\xe9").text == "a,caf\\xe9"
+    assert preview("a.txt", "ü,caf".encode() + b"\xe9").text == "ü,caf\\xe9"
+    assert preview("a.txt", b"\x81").text == "\\x81"
     with pytest.raises(Refused, match="isn't text"):
         preview("a.db", b"SQLite format 3\0")
     monkeypatch.setitem(sys.modules, "pyarrow", None)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import codecs
 import csv
 import io
+from contextlib import suppress
 from itertools import islice
-from typing import IO
+from typing import IO, Any
 
 from msgspec.structs import replace
 
@@ -17,8 +18,13 @@ from grampus.tasks.values.preview import MAX_COLUMNS, MAX_ROWS, preview_of
 
 #: How many bytes of a text are read, and how many characters of it and of a cell are shown.
 HEAD_BYTES, MAX_TEXT, MAX_CELL = 256 * 1024, 20_000, 200
+_UTF16_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _SEPARATORS = ",;\t|"
 _PARQUET_BUFFER = 64 * 1024
+#: In bytes, unpacked: after how much no further row is read, and how large the first pages may be.
+ROWS_BYTES, PAGES_BYTES = 16 << 20, 256 << 20
+#: Writers may put this many rows into one page, however large they are.
+_PAGE_ROWS = 1024
 
 
 def preview_file(path: str, file: IO[bytes]) -> Preview:
@@ -27,16 +33,28 @@ def preview_file(path: str, file: IO[bytes]) -> Preview:
     if head.startswith(b"PAR1") and b"\0" in head:
         return _preview_parquet(path, file)
     is_whole = not file.read(1)
-    text = _decode(head, is_whole)
+    western = _decode_western(head)
+    text = western or _decode(head, is_whole)
     if "\0" in text:
         raise Refused(f"{path} has no preview, because it isn't text, CSV or Parquet")
-    if path.lower().endswith((".csv", ".tsv")) and (table := _preview_csv(text, is_whole)):
-        return table
-    return Preview("text", text=_shorten(text, MAX_TEXT))
+    table = _preview_csv(text, is_whole) if path.lower().endswith((".csv", ".tsv")) else None
+    preview = table or Preview("text", text=_shorten(text, MAX_TEXT))
+    return replace(preview, type=f"{preview.type}, read as Windows-1252") if western else preview
+
+
+def _decode_western(head: bytes) -> str:
+    """Returns "" unless the file has bytes beyond ASCII, and none of them form Unicode."""
+    # The head may end within a character, which this decoder leaves out.
+    decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
+    beyond_ascii = {x for x in decoder.decode(head, len(head) < HEAD_BYTES) if not x.isascii()}
+    if beyond_ascii == {"\N{REPLACEMENT CHARACTER}"} and not head.startswith(_UTF16_MARKS):
+        with suppress(UnicodeDecodeError):
+            return "" if "\N{REPLACEMENT CHARACTER}".encode() in head else head.decode("cp1252")
+    return ""
 
 
 def _decode(head: bytes, is_whole: bool) -> str:
-    is_utf16 = head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    is_utf16 = head.startswith(_UTF16_MARKS)
     decoder = codecs.getincrementaldecoder("utf-16" if is_utf16 else "utf-8-sig")
     return decoder(errors="backslashreplace").decode(head, is_whole)
 
@@ -90,8 +108,22 @@ def _preview_parquet(path: str, file: IO[bytes]) -> Preview:
         parquet = pyarrow.parquet.ParquetFile(file, buffer_size=_PARQUET_BUFFER, pre_buffer=False)
         schema = parquet.schema_arrow
         columns = schema.names[:MAX_COLUMNS] if len(schema) > MAX_COLUMNS else None
-        first = next(parquet.iter_batches(MAX_ROWS, columns=columns, use_threads=False), None)
-        preview = preview_of(schema.empty_table() if first is None else first)
+        rows = _read_first_rows(parquet, columns)
+        preview = preview_of(pyarrow.Table.from_batches(rows) if rows else schema.empty_table())
     except (pyarrow.ArrowException, OSError, ValueError) as error:
         raise Refused(f"{path} can't be read as Parquet: {str(error)[:300]}") from None
     return replace(preview, type="Parquet", shape=(parquet.metadata.num_rows, len(schema)))
+
+
+def _read_first_rows(parquet: Any, columns: list[str] | None) -> list[Any]:
+    """Returns batches of one row each. A tiny file can unpack to gigabytes."""
+    rows: list[Any] = []
+    for number in range(parquet.num_row_groups):
+        group = parquet.metadata.row_group(number)
+        if group.total_byte_size * _PAGE_ROWS // max(group.num_rows, _PAGE_ROWS) > PAGES_BYTES:
+            break
+        for row in parquet.iter_batches(1, [number], columns, use_threads=False):
+            rows.append(row)
+            if len(rows) == MAX_ROWS or sum(each.nbytes for each in rows) > ROWS_BYTES:
+                return rows
+    return rows
