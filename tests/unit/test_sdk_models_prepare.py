@@ -238,6 +238,19 @@ def test_a_holdout_has_no_pickles(folder: Path) -> None:
     assert "rows.npz: is not an npz file" in refusal("m.onnx", holdout=Path("rows.npz"))
 
 
+@pytest.mark.parametrize(
+    ("limit", "value", "shape"),
+    [("MAX_BYTES", 100, (1, 1)), ("MAX_BYTES", 2000, (100, 3)), ("MAX_CELLS", 2, (1, 3))],
+)
+def test_an_oversized_holdout_names_the_limit(folder, monkeypatch, limit, value, shape) -> None:
+    np = pytest.importorskip("numpy")
+    (folder / "m.onnx").write_bytes(ONNX)
+    np.savez_compressed("rows.npz", x=np.ones(shape), y=np.ones(shape[0]))
+    assert "too large" not in str(prepare("m.onnx", holdout=Path("rows.npz")).notes)
+    monkeypatch.setattr(f"grampus.tasks.models.holdout_rows.{limit}", value)
+    assert "too large: it can have" in prepare("m.onnx", holdout=Path("rows.npz")).notes[-1]
+
+
 def test_weights_that_may_be_replaced_have_to_exist(folder: Path) -> None:
     (folder / "m.onnx").write_bytes(ONNX)
     (folder / "m.pkl").write_bytes(pickle.dumps([1]))

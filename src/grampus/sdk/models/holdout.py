@@ -40,3 +40,14 @@ def check_holdout(path: Path) -> None:
         raise InvalidInput([Problem(f"cannot be read: {error.strerror}", place)]) from error
     except zipfile.BadZipFile as error:
         raise InvalidInput([Problem(f"is not an npz file: {save}", place)]) from error
+
+
+def size_notes(path: Path) -> tuple[str, ...]:
+    """Warns of a holdout that no server scores. `models.update` can still use it."""
+    from grampus.tasks.models.holdout_rows import TooLarge, check_size
+
+    try:
+        check_size(path)
+    except TooLarge as error:
+        return (f"no version or rollout gets a score on {display(path)}, because {error}",)
+    return ()

@@ -41,7 +41,7 @@ from grampus.sdk.models.formats.reader import (
 )
 from grampus.sdk.models.formats.training_columns import is_example_table, with_table, with_types
 from grampus.sdk.models.formats.weight_files import is_huggingface
-from grampus.sdk.models.holdout import check_holdout
+from grampus.sdk.models.holdout import check_holdout, size_notes
 from grampus.sdk.models.model_files import SourceFile, display, list_model_files, source_file
 from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.tracing.requirement_files import check_requirement, read_requirements
@@ -140,7 +140,7 @@ def prepare(
     if holdout is not None:
         check_holdout(holdout)
         extra.append(replace(source_file(holdout, holdout.parent), path=HOLDOUT_PATH))
-        found = replace(found, holdout=HOLDOUT_PATH)
+        found = replace(found, holdout=HOLDOUT_PATH, notes=(*found.notes, *size_notes(holdout)))
     files = {file.path: file for file in (*found.files, *extra)}
     weights = tuple(replaceable)
     if weights:

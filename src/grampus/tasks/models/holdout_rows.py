@@ -11,6 +11,7 @@ import zlib
 from collections import Counter
 from collections.abc import Sequence
 from itertools import product
+from pathlib import Path
 from random import Random
 from typing import IO, Any, NamedTuple
 
@@ -35,6 +36,14 @@ _DAMAGED = (
 
 class Unscorable(Exception):
     """No version could be scored on this holdout. The text says why."""
+
+
+class TooLarge(Unscorable):
+    def __str__(self) -> str:
+        return (
+            f"it is too large: it can have {MAX_BYTES >> 30} GiB, also when unpacked, and a row"
+            f" {MAX_CELLS:,} values and {MAX_SAMPLE_BYTES >> 20} MiB"
+        )
 
 
 class Holdout(NamedTuple):
@@ -70,7 +79,7 @@ class _Array:
         self.row_bytes = self.width * self._item_bytes
         self.most_rows = min(MAX_CELLS // self.width, MAX_SAMPLE_BYTES // self.row_bytes)
         if self.rows * self.row_bytes > MAX_BYTES or not self.most_rows:
-            raise Unscorable("it is too large")
+            raise TooLarge
 
     def read(self, rows: Sequence[int]) -> list[list[Any]]:
         """`rows` are in ascending order."""
@@ -96,6 +105,20 @@ class _Array:
         wide = "utf-32-le" if self._order == "<" else "utf-32-be"
         texts = (data[at : at + size] for at in range(0, len(data), size))
         return [each.decode(wide if self._kind == "U" else "utf-8").rstrip("\0") for each in texts]
+
+
+def check_size(path: Path) -> None:
+    """Raises TooLarge. It reads only the headers, and leaves other faults to `read_holdout`."""
+    if path.stat().st_size > MAX_BYTES:
+        raise TooLarge
+    try:
+        with zipfile.ZipFile(path) as npz, npz.open("x.npy") as xs, npz.open("y.npy") as ys:
+            _Array(xs)
+            _Array(ys)
+    except TooLarge:
+        raise
+    except (Unscorable, *_DAMAGED):
+        return
 
 
 def read_holdout(file: IO[bytes]) -> Holdout:

@@ -17,6 +17,7 @@ from grampus.tasks.models.holdout_batches import BATCH_ROWS, Batches, Prediction
 from grampus.tasks.models.holdout_rows import (
     MAX_BYTES,
     Holdout,
+    TooLarge,
     Unscorable,
     read_holdout,
     write_request,
@@ -93,7 +94,7 @@ async def find_holdout(read_blob: ReadBlob, revision: Revision) -> ModelFile | N
 async def load_holdout(read_blob: ReadBlob, file: ModelFile) -> Holdout:
     """Raises Unscorable."""
     if file.size > MAX_BYTES:
-        raise Unscorable("it is too large")
+        raise TooLarge
     with tempfile.TemporaryFile() as copy:
         for part in file.parts:
             await asyncio.to_thread(copy.write, await read_blob(part))
