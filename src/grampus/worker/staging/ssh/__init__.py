@@ -1,0 +1,1 @@
+"""Lets OpenSSH use `$HOME/.ssh` where tasks can't use the home in their account's entry."""
