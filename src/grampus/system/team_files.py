@@ -16,6 +16,8 @@ from grampus.system.syscalls import open_beneath
 
 #: In a worker's folder, and in a shared folder for checkpoints.
 TEAMS = "teams"
+#: For `score` tasks: JSON that maps the folders in a team's walls to their places on the disk.
+PLACES_VARIABLE = "_GRAMPUS_PLACES"
 #: Ends with the last folder that the team can't replace.
 _ROOT = re.compile(rf".*?/{TEAMS}/\w*-[0-9a-f]{{32}}/\w+(?=/|\Z)", re.DOTALL)
 

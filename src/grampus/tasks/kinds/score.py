@@ -14,6 +14,7 @@ from grampus.domain.templates.template import evaluate, render
 from grampus.domain.workflow import Score, Task
 from grampus.tasks.extras import missing_on_worker
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.scoring.replaced_target import check_target
 
 
 def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
@@ -42,6 +43,8 @@ def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
                     f"{path!r} is relative to the folder of this attempt, which is deleted: give a"
                     " full path, or the task a `cwd`"
                 )
+    is_command = os.environ.get("GRAMPUS_WORKFLOW", "").startswith("score_")
+    check_target(target, is_command=is_command and task.name == f"part_{action.part + 1}")
     action = replace(action, params=evaluate(action.params, scope))
     version = "@".join(os.environ.get(f"GRAMPUS_MODEL_{each}", "") for each in ("NAME", "VERSION"))
     return score_tables(action, folder, source, target, scope["run"]["id"], task.name, version)

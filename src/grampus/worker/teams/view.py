@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Mapping
 
 from grampus.system.team_files import is_team_path
 from grampus.tasks.failure import TaskFailure
@@ -35,6 +35,10 @@ class TeamView:
         #: What decides the view. It is the same on workers with the same settings.
         self.settings = (self.team, self.has_mounts, sorted(team_paths))
         self.walls = walls
+
+    @property
+    def places(self) -> Mapping[str, str | None]:
+        return self._places
 
     def without_links(self, path: str) -> str | None:
         """Like `on_disk`, but it resolves the machine's links to the folders in the walls."""

@@ -26,9 +26,10 @@ from grampus.domain.training.images import read_mount
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import FIRST_RUN
-from grampus.domain.workflow import Python, Task
+from grampus.domain.workflow import Python, Score, Task
 from grampus.protocol import Invocation
 from grampus.system import kept_release
+from grampus.system.team_files import PLACES_VARIABLE
 from grampus.tasks.launch import (
     LaunchSettings,
     Plan,
@@ -121,6 +122,7 @@ class LaunchSteps:
             (invocation.api, self._add_api),
             (True, self._add_spark),
             (used.variables, self._add_model),
+            (self.view and isinstance(task.action, Score), self._add_places),
             (invocation.endpoint, self._add_endpoint),
             (made.is_booked, self._add_resources),
             (task.endpoint is None, self._add_metrics),
@@ -220,6 +222,11 @@ class LaunchSteps:
 
     def _add_model(self, attempt: _Attempt, process: Process) -> Process:
         process.env.update((attempt.staged.dependencies or NONE).variables)
+        return process
+
+    def _add_places(self, attempt: _Attempt, process: Process) -> Process:
+        assert self.view is not None
+        process.env[PLACES_VARIABLE] = msgspec.json.encode(self.view.places).decode()
         return process
 
     def _add_endpoint(self, attempt: _Attempt, process: Process) -> Process:
