@@ -10,6 +10,7 @@ import pytest
 from warden_ground import play
 
 from grampus.worker.process.isolation import landlock
+from grampus.worker.process.isolation.mounting import MountPoint
 from grampus.worker.process.isolation.walls import Walls
 from grampus.worker.process.warden_messages import Launch, Started
 from grampus.worker.teams import gaps, paths
@@ -146,3 +147,27 @@ def test_paths_that_no_mount_keeps_closed(tmp_path, monkeypatch, closed, team_pa
     )
     gap = gaps.find_gap(node, tmp_path / "worker")
     assert said in gap if said else gap == ""
+
+
+def test_a_new_warden_deletes_old_temporary_files(tmp_path):
+    (folders := TeamFolders(tmp_path, "etl_*")).create()
+    (folders.tmp / "old").touch()
+    os.utime(folders.tmp / "old", (0, 0))
+
+    async def story(ground):
+        assert os.listdir(folders.tmp) == []
+
+    play(story, tmp_path, "subreaper", slots=1)
+
+
+@pytest.mark.parametrize(
+    ("entry", "is_gap"),
+    [("/x:ro", True), ("/x/auto", False), ("/x/auto/disk:ro", False), ("/direct:ro", False)],
+)
+def test_an_automounter_below_a_read_only_path_is_a_gap(tmp_path, monkeypatch, entry, is_gap):
+    kinds = (("/x/auto", "autofs"), ("/direct", "autofs"), ("/direct", "nfs"))
+    mounts = [MountPoint("", "/", point, "", kind) for point, kind in kinds]
+    monkeypatch.setattr(gaps, "list_mounts", lambda: mounts)
+    monkeypatch.setattr(gaps, "_can_change", lambda _: False)
+    gap = gaps.find_gap(paths.NodePaths((), (f"*={entry}",)), tmp_path)
+    assert ("automounted at /x/auto" in gap) == is_gap

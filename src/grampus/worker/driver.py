@@ -220,6 +220,7 @@ class Worker:
             checkpoint_folder=workspace.checkpoint_folder if keeps_checkpoints else "",
             runs_images=lambda: workspace.image_support.works,
             isolation_gap=lambda: workspace.isolation_gap,
+            surprises=lambda: workspace.surprises or [],
             site=hardware.site_of(folder),
             visits=self._visits,
             power_cuts=workspace.power_cuts.unreported,

@@ -87,6 +87,7 @@ class Registration:
         site: str = "",
         runs_images: Callable[[], bool] = bool,
         isolation_gap: Callable[[], str | None] = lambda: None,
+        surprises: Callable[[], list[str]] = list,
         visits: Visits | None = None,
         power_cuts: Callable[[], tuple[UnsyncedTime, ...]] = tuple,
     ) -> None:
@@ -117,6 +118,7 @@ class Registration:
         self._capacity, self._offer = capacity, offer
         self._results = results
         self._runs_images, self._isolation_gap = runs_images, isolation_gap
+        self._surprises = surprises
         #: Its answer in the last `Register`.
         self._offered_images = False
         self._checkpoint_folder = checkpoint_folder
@@ -173,7 +175,7 @@ class Registration:
             runs_images=self._offered_images,
             takes_member_files=True,
             isolation=level.name,
-            isolation_gap=level.gap,
+            isolation_gap=". ".join(filter(None, (level.gap, *self._surprises()))),
             takes_visits=self._visits is not None,
             power_cuts=self._power_cuts(),
             gives_diagnostics=self.describe is not None,

@@ -11,6 +11,8 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from grampus.clock import Clock
 from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VARIABLE
 from grampus.http_client.contact import CONTACT_VARIABLE, ContactFile
@@ -43,6 +45,7 @@ from grampus.worker.staging.environments.installer_cache import repair_cache
 from grampus.worker.staging.kept_folders import discard_suspects
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
+from grampus.worker.staging.ssh.launchers import with_ssh
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts, split_stem
 from grampus.worker.staging.task_home import with_installer_cache, with_task_home
@@ -53,6 +56,8 @@ from grampus.worker.staging.write_history import WriteHistory
 from grampus.worker.teams.folders import TeamFolders, list_teams
 from grampus.worker.teams.gaps import find_docker, find_gap, find_uncovered
 from grampus.worker.teams.guard import guard_team_folders
+from grampus.worker.teams.paths import account_homes
+from grampus.worker.teams.surprises import find_surprises
 from grampus.worker.teams.surroundings import Surroundings, Variables
 
 #: The least time between two updates of the walls. With many teams, it grows with their duration.
@@ -120,11 +125,12 @@ class Workspace:
         self.power_cuts = PowerCuts(folder, clock.now)
         self._ports, self._spark = Ports(), SparkServers(folder)
         self._booked = BookedProcesses(self.gpus.inventory, self.gpus.check)
-        self.areas = Areas(
-            self._make_area, calls.isolation, offer.paths, folder, offer.trusted_work
-        )
+        paths = replace(offer.paths, cluster=cluster)
+        self.areas = Areas(self._make_area, calls.isolation, paths, folder, offer.trusted_work)
         #: What keeps mounts below `full`, or None until that has been checked.
         self.isolation_gap: str | None = None
+        #: What isolation changes without an error, or None until that has been checked.
+        self.surprises: list[str] | None = None
         self.logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=self.areas)
         self.logs.teams = self.areas.teams
         self._results = Results(folder / "attempts", self.logs, blobs)
@@ -161,7 +167,9 @@ class Workspace:
             around.refresh(self.areas.paths)
             view, variables = around.view, around.variables()
         contact, copies = ContactFile(given / "contact"), own / COPIES_FOLDER
-        env = {**variables.tasks, COPIES_VARIABLE: str(copies), CONTACT_VARIABLE: str(contact.path)}
+        closed_homes = account_homes() if view and not view.has_mounts else ()
+        for_tasks = with_ssh(variables.tasks, given / "ssh", closed_homes)
+        env = {**for_tasks, COPIES_VARIABLE: str(copies), CONTACT_VARIABLE: str(contact.path)}
         settings = LaunchSettings(
             env=env, warm=self._is_warm, installer=pack_settings(variables.kernels)
         )
@@ -242,6 +250,15 @@ class Workspace:
             running = self.staged.running_in_teams()
             with contained("checking the folders for isolation"):
                 self.isolation_gap = await asyncio.to_thread(self._find_gap, running)
+        if self.surprises is None and (method := self._calls.isolation()):
+            with contained("checking what isolation hides"):
+                self.surprises = await asyncio.to_thread(
+                    find_surprises,
+                    self._variables.tasks,
+                    self.areas.paths,
+                    self._folder,
+                    has_mounts=method == MOUNTS,
+                )
 
     def _find_gap(self, running: Sequence[StagedAttempt]) -> str:
         walls = {
@@ -260,12 +277,12 @@ class Workspace:
         """Follows changes on the machine while it has teams, until it is cancelled."""
         await asyncio.sleep(WALLS_INTERVAL_S)
         while True:
-            began, before = time.monotonic(), self.isolation_gap
+            began, before = time.monotonic(), (self.isolation_gap, self.surprises or [])
             if has_teams := any(area.team for area in self.areas):
                 await asyncio.to_thread(self.areas.refresh)
-            if has_teams or before != "":
+            if has_teams or self.isolation_gap != "" or self.surprises is None:
                 await self._check_isolation()
-            if self.isolation_gap != before:
+            if (self.isolation_gap, self.surprises or []) != before:
                 on_new_level()
             took = time.monotonic() - began
             await asyncio.sleep(WALLS_INTERVAL_S + min(_PAUSE_FACTOR * took, _MAX_PAUSE_S))

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 _CHANGES = (
     "Each team gets an empty home and its own temporary folder. To give it a path such as ~/.aws,"
     " use the workers' setting team_paths",
+    "Locks, sockets and tickets in /tmp are no longer shared with programs outside the team",
     "Tasks can't use sudo, or install packages into the worker's Python. Each team builds its own"
     " environments",
     "Airflow projects get a new home, and their runs say where the old one is. Kernels get a new"

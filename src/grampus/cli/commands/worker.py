@@ -351,7 +351,8 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
         if each.trouble and each.trouble != STOPPING:
             note(f"{each.name} cannot start tasks, and retries: {each.trouble}")
         if each.isolation_on and each.isolation_gap:
-            note(f"{each.name} isn't fully isolated: {each.isolation_gap}")
+            state = "is isolated" if each.isolation == "full" else "isn't fully isolated"
+            note(f"{each.name} {state}: {each.isolation_gap}")
         if each.stuck:
             note(
                 f"{each.name} cannot kill the processes in {each.stuck} of its slots; see: grampus"

@@ -51,7 +51,7 @@ class Area(NamedTuple):
         if self.team is not None:
             self.team.remove_inputs(stems)
         if self.around is not None:
-            self.around.link_tmp()  # The last warden has removed it.
+            self.around.restore_links()
 
     def held_runs(self) -> set[str]:
         with suppress(OSError):
@@ -108,6 +108,8 @@ class Areas:
             if staged.invocation is not None:
                 self.close_bucket(staged.invocation.bucket)
                 area.team.repair_if_changed()
+                if area.around.misses_mounts():
+                    area.around.refresh(self.paths)
             staged.team, staged.walls = team, area.around.view.walls
             self.teams[staged.stem] = area.team
         elif self._trusted_work and (given := staged.invocation) and given.hide_data is not None:

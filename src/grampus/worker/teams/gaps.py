@@ -14,13 +14,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from grampus.worker.process.isolation.mounting import COVER, list_mounts
-from grampus.worker.process.isolation.walls import Walls
+from grampus.worker.process.isolation.mounting import COVER, find_automounts, list_mounts
+from grampus.worker.process.isolation.walls import Walls, is_within
 from grampus.worker.teams.folders import TeamFolders
-from grampus.worker.teams.paths import NodePaths, split_team_paths, walls_for_tasks
+from grampus.worker.teams.paths import NodePaths, read_only_paths, split_team_paths, walls_for_tasks
 
 #: No pattern but `*` fits it.
-_STRANGER = "/"
+STRANGER = "/"
 _DOCKER_SOCKETS = ("/run/docker.sock", "/var/run/docker.sock")
 
 
@@ -42,7 +42,20 @@ def find_gap(node: NodePaths, worker: Path) -> str:
                 )
             if path in expected and not os.path.exists(path):
                 return f"running tasks could read {path} once it exists. Create that folder"
+        if point := _find_automount(read_only_paths(node, team)):
+            return (
+                f"tasks can write to what gets automounted at {point}, in spite of :ro. List each"
+                " mounted folder in team_paths, or mount them read-only and leave out :ro"
+            )
     return ""
+
+
+def _find_automount(folders: list[str]) -> str:
+    for folder in folders:
+        with suppress(OSError):
+            os.statvfs(folder)  # This mounts the folder itself, as the start of a shim does.
+    points = sorted(find_automounts(list_mounts()))
+    return next((point for point in points for folder in folders if is_within(point, folder)), "")
 
 
 def find_docker(node: NodePaths, worker: Path) -> str:
@@ -60,7 +73,7 @@ def find_docker(node: NodePaths, worker: Path) -> str:
 
 
 def _kinds_of_teams(node: NodePaths) -> list[str]:
-    return [_STRANGER, *sorted({entry.partition("=")[0] for entry in node.team_paths})]
+    return [STRANGER, *sorted({entry.partition("=")[0] for entry in node.team_paths})]
 
 
 def find_uncovered(walls: Walls, shim: int) -> str:

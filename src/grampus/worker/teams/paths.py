@@ -39,6 +39,8 @@ class NodePaths(Struct, frozen=True):
     data_and_state: tuple[Path, Path] | None = None
     #: The cluster's `file://` bucket, which the leader names.
     bucket: str = ""
+    #: The cluster's ID. Its workers on one machine give a team the same shared memory.
+    cluster: str = ""
 
     @classmethod
     def of(cls, config: Config, secrets: Iterable[Path] = ()) -> NodePaths:
@@ -85,7 +87,7 @@ def walls_for_tasks(
     replacing = [(str(folders.home), home) for home in homes]
     replacing += [(str(folders.tmp), path) for path in _TEMPORARY if os.path.isdir(path)]
     if os.path.isdir(SHARED_MEMORY):
-        replacing.append((shared_memory_of(str(folders.top)), SHARED_MEMORY))
+        replacing.append((shared_memory_of(str(folders.top), node.cluster), SHARED_MEMORY))
     readable = [
         *_installation([*closed, *(path for _, path in replacing)]),
         *(path for path, is_writable in granted.items() if not is_writable),
@@ -160,6 +162,12 @@ def split_team_paths(setting: Iterable[str], team: str) -> tuple[dict[str, bool]
         else:
             denied.append(path)
     return granted, denied
+
+
+def read_only_paths(node: NodePaths, team: str) -> list[str]:
+    """Returns the real paths of the team's entries in `team_paths` that have `:ro`."""
+    granted = split_team_paths(node.team_paths, team)[0]
+    return [os.path.realpath(path) for path, is_writable in granted.items() if not is_writable]
 
 
 def _installation(hidden: Iterable[str]) -> list[str]:

@@ -16,7 +16,8 @@ from grampus.system.uv_program import find_uv
 from grampus.worker.process.confined_command import WALLS_VARIABLE
 from grampus.worker.process.isolation.landlock import list_split_folders
 from grampus.worker.process.isolation.walls import MOUNTS, Walls, is_within
-from grampus.worker.process.shared_memory import SHARED_MEMORY, shared_memory_of, short_tmp_of
+from grampus.worker.process.shared_memory import SHARED_MEMORY, short_tmp_of, use_shared_memory
+from grampus.worker.teams.closed_paths import mounts_within
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.guard import guard_team_folders
 from grampus.worker.teams.installer_paths import find_installer_paths
@@ -25,9 +26,11 @@ from grampus.worker.teams.paths import (
     account_homes,
     create_closed,
     only_replaced,
+    read_only_paths,
     walls_for_installers,
     walls_for_tasks,
 )
+from grampus.worker.teams.programs import find_program_paths
 from grampus.worker.teams.reach import set_view
 from grampus.worker.teams.view import TeamView
 
@@ -67,7 +70,11 @@ class Surroundings:
         self._walls_file = folders.top / "installers.json"
         self._account = next(iter(account_homes()), "")
         self._lock = threading.Lock()
-        self._tmp = "/tmp"
+        self._tmp, self._cluster = "/tmp", ""
+        #: The team's paths with `:ro`, the mounts in them, and the mount table that showed those.
+        self._read_only: list[str] = []
+        self._mounted: list[str] = []
+        self._mount_table = b""
         self.view = TeamView(folders, has_mounts=method == MOUNTS)
         self._building = TeamView(folders, has_mounts=method == MOUNTS)
         for folder in (folders.top, *checkpoints):
@@ -85,36 +92,55 @@ class Surroundings:
         walls = walls_for_tasks(
             node, folders, only_replaced(settings, has_mounts=has_mounts), self._checkpoints
         )
+        programs = find_program_paths(self._common.tasks, node, walls, has_mounts=has_mounts)
+        walls = replace(walls, read_only=(*walls.read_only, *programs))
         building = walls_for_installers(walls, folders, [uv] if uv else [])
-        walls = replace(walls, inodes=(*walls.inodes, *self._read_versions(walls)))
+        self._cluster = node.cluster
+        self._read_only = read_only_paths(node, folders.team) if has_mounts else []
+        mounted = mounts_within(self._read_only) if self._read_only else []
+        versions = (*_identify([*programs, *mounted]), *self._read_versions(walls))
+        walls = replace(walls, inodes=(*walls.inodes, *versions))
         with self._lock:
+            self._mounted, self._mount_table = mounted, b""
             self.view.update(walls, node.team_paths)
             self._building.update(building, node.team_paths)
             _update(self._walls_file, msgspec.json.encode((self._method, building)))
             if self._authority and self.authority:
                 _update(self.authority, self._authority.read_bytes())
         if not has_mounts:
-            self.link_tmp()
-            self._link_into(folders.home, walls)
-            self._link_into(folders.build, building)
+            self._link_tmp()
+            self._link_into(folders.home, walls, programs)
+            self._link_into(folders.build, building, programs)
+
+    def misses_mounts(self) -> bool:
+        """Returns True if disks have come or gone below a read-only path since `refresh`. Only new
+        shims see that. It is cheap enough for each attempt."""
+        if not self._read_only:
+            return False
+        before, self._mount_table = self._mount_table, Path("/proc/self/mountinfo").read_bytes()
+        return self._mount_table != before and mounts_within(self._read_only) != self._mounted
 
     def _read_versions(self, walls: Walls) -> Iterator[int]:
         """Yields numbers that change when earlier shims miss something that they should see."""
         if self._method == MOUNTS:
             with suppress(OSError):  # logind deletes it when the account logs out.
-                memory = Path(shared_memory_of(str(self._folders.top)))
-                memory.mkdir(mode=0o700, exist_ok=True)
-                yield memory.stat().st_ino
+                yield use_shared_memory(str(self._folders.top), self._cluster)
             return
         for folder in list_split_folders(walls):
             if folder not in _ALWAYS_CHANGING:
                 with suppress(OSError):
                     yield os.stat(folder).st_mtime_ns
 
-    def link_tmp(self) -> None:
-        """Without mounts, the real path of `TMPDIR` would leave no room for a socket's name."""
+    def restore_links(self) -> None:
+        """A warden removes those in `/dev/shm` when it ends."""
         if self._method == MOUNTS:
-            return
+            with suppress(OSError):
+                use_shared_memory(str(self._folders.top), self._cluster)
+        else:
+            self._link_tmp()
+
+    def _link_tmp(self) -> None:
+        """Without mounts, the real path of `TMPDIR` would leave no room for a socket's name."""
         link, self._tmp = short_tmp_of(str(self._folders.top)), str(self._folders.tmp)
         with suppress(OSError):
             os.symlink(self._tmp, link)
@@ -141,15 +167,22 @@ class Surroundings:
             "PIP_CACHE_DIR": f"{home}/.cache/pip",
         }
 
-    def _link_into(self, home: Path, walls: Walls) -> None:
+    def _link_into(self, home: Path, walls: Walls, programs: list[str]) -> None:
         """Without mounts, links make a path such as `~/.aws` appear in the team's home."""
         for path in sorted((*walls.read_only, *walls.writable)) if self._account else ():
             is_granted = not is_within(path, str(self._folders.top)) and os.path.exists(path)
-            if is_granted and is_within(path, self._account):
+            if is_granted and path not in programs and is_within(path, self._account):
                 link = home / Path(path).relative_to(self._account)
                 with suppress(OSError):  # It exists, or the team has put something else there.
                     link.parent.mkdir(parents=True, exist_ok=True)
                     link.symlink_to(path)
+
+
+def _identify(paths: list[str]) -> Iterator[int]:
+    for path in paths:
+        with suppress(OSError):
+            status = os.stat(path)
+            yield from (status.st_dev, status.st_ino)
 
 
 def _update(file: Path, content: bytes) -> None:

@@ -48,6 +48,7 @@ from grampus.worker.process.shared_memory import (
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
 from grampus.worker.warden.attempts import WardenAttempts
+from grampus.worker.warden.old_temporary_files import remove_old_temporary_files
 from grampus.worker.warden.probe import PROBE_TIMEOUT_S, check_containment
 from grampus.worker.warden.worker_connection import LOCK
 
@@ -108,6 +109,7 @@ def _serve(
     signals = _catch_signals()
     take_interrupted(folder)
     clear_slots(attempts, cap)
+    remove_old_temporary_files(folder)
     # Before the containment is chosen, because this may move the warden to another cgroup.
     homes, why = find_homes(cgroup_setting, instance)
     _write_homes(lock, homes.folders)

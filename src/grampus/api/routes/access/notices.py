@@ -57,7 +57,8 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
         notices.append(
             "Workers isolate teams: each gets an empty home and its own /tmp, and can't use sudo or"
             " change the worker's Python. To open a path such as ~/.aws, use the setting"
-            " team_paths. To opt out: grampus cluster isolation off"
+            " team_paths. A lock in /tmp no longer keeps out jobs outside the team, such as cron's."
+            " To opt out: grampus cluster isolation off"
         )
         if earlier := list((await backend.reads.query(read_isolation)).trusted):
             notices.append(_without_team(earlier, "on"))

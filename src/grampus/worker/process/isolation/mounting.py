@@ -18,7 +18,7 @@ from grampus.worker.process.isolation.walls import Mount, Walls, is_within
 
 #: The source of the empty mount over a closed folder.
 COVER = "grampus"
-_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
+_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 32, 0x1000, 0x4000, 0x40000
 #: Through these, a task could freeze or kill the attempts of other teams.
 _CGROUPS = "/sys/fs/cgroup"
 #: A user namespace can't drop these. They have the same values in `statvfs` and in `mount`.
@@ -31,6 +31,8 @@ class MountPoint(NamedTuple):
     root: str
     point: str
     source: str
+    #: The type of its file system.
+    kind: str = ""
 
 
 def mount_walls(walls: Walls, mount: Mount) -> None:
@@ -46,11 +48,14 @@ def mount_walls(walls: Walls, mount: Mount) -> None:
         sources = {path: pin(path) for path in real.values()}
         replaced = {os.path.realpath(path): pin(_own(own)) for own, path in walls.replacing}
         writable = {real.get(path) for path in walls.writable}
-        points = [each.point for each in list_mounts()]
+        for path in sources.keys() - writable:
+            os.statvfs(path)  # An automounter mounts it now, so that it becomes read-only too.
+            sources[path] = pin(path)
+        mounts = list_mounts()
         for path in sorted(sources):
             _bind(sources[path], path, mount)
             if path not in writable:
-                _make_read_only(path, points, mount)
+                _make_read_only(path, mounts, mount)
             sources[path] = pin(path)
 
         covers, closed = [], set(map(os.path.realpath, walls.closed))
@@ -102,14 +107,29 @@ def list_mounts(process: str = "self") -> list[MountPoint]:
 
     with open(f"/proc/{process}/mountinfo", "rb") as file:
         rows = [line.split(b" ") for line in file]
-    return [MountPoint(*map(decode, (*row[2:5], row[row.index(b"-") + 2]))) for row in rows]
+    mounts = []
+    for row in rows:
+        kind, source, *_ = row[row.index(b"-") + 1 :]
+        mounts.append(MountPoint(*map(decode, (*row[2:5], source, kind))))
+    return mounts
 
 
-def _make_read_only(folder: str, points: Iterable[str], mount: Mount) -> None:
-    for point in {folder, *points}:
+def find_automounts(mounts: Iterable[MountPoint]) -> set[str]:
+    """Returns the points at or below which an automounter is waiting to mount something."""
+    topmost = {each.point: each.kind for each in mounts}
+    return {point for point, kind in topmost.items() if kind == "autofs"}
+
+
+def _make_read_only(folder: str, mounts: list[MountPoint], mount: Mount) -> None:
+    """A later mount of the machine would arrive writable, so none arrives. Only an automounter's
+    folder still gets them, because nothing in it could be read otherwise."""
+    automounts = find_automounts(mounts)
+    for point in {folder, *(each.point for each in mounts)}:
         if is_within(point, folder) and os.path.exists(point):
             flags = _MS_REMOUNT | _MS_BIND | _MS_RDONLY | os.statvfs(point).f_flag & _LOCKED_FLAGS
             mount(b"none", os.fsencode(point), None, flags, None)
+            if point not in automounts:
+                mount(b"none", os.fsencode(point), None, _MS_PRIVATE, None)
 
 
 def _is_below(path: str, folders: Iterable[str]) -> bool:

@@ -1,0 +1,87 @@
+"""Opens the folders of the worker's programs that a team's own home or `/tmp` would hide.
+
+Otherwise a task would run the next program of the same name. Rule: nothing that is closed for
+another reason opens, and a link never leads to a folder of another name, such as `~/.ssh`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from grampus.worker.process.isolation.walls import Walls, is_within
+from grampus.worker.teams.paths import NodePaths, account_homes, only_replaced, split_team_paths
+
+SEARCH_PATHS = ("PATH", "LD_LIBRARY_PATH")
+#: What the programs in a `bin` need beside it. The rest of its parent may hold logins.
+_LIBRARIES = ("lib", "lib64", "libexec")
+_SIGNS_OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
+#: What the programs of an environment also need.
+_OF_ENVIRONMENT = ("pyvenv.cfg", "share", "ssl")
+
+
+def searched_folders(env: Mapping[str, str], variable: str) -> list[str]:
+    entries = filter(os.path.isabs, env.get(variable, "").split(os.pathsep))
+    return list(dict.fromkeys(os.path.normpath(each) for each in entries if os.path.isdir(each)))
+
+
+def find_program_paths(
+    env: Mapping[str, str], node: NodePaths, walls: Walls, *, has_mounts: bool
+) -> list[str]:
+    """Returns the paths to add to `walls.read_only`. `env` has the variables of tasks."""
+    homes = account_homes()
+    granted, denied = split_team_paths(node.team_paths, "")
+    restricted = {*set(walls.closed).difference(homes), *node.list_closed(), *denied}
+    # The walls already say what applies in these.
+    decided = _with_real({*restricted, *granted, *walls.read_only, *walls.writable})
+    closed = _with_real({*restricted, *walls.closed})
+
+    def may_open(path: str) -> bool:
+        spellings = _with_real({path})
+        return (
+            len(set(map(os.path.basename, spellings))) == 1
+            and not any(is_within(each, folder) for each in spellings for folder in decided)
+            and not any(is_within(folder, each) for each in spellings for folder in closed)
+        )
+
+    found = set[str]()
+    for folder in (each for name in SEARCH_PATHS for each in searched_folders(env, name)):
+        if may_open(folder) and not (has_mounts and _has_own_files(folder, walls)):
+            for path in filter(may_open, (folder, *_needed_beside(Path(folder), homes))):
+                found.update(only_replaced([os.path.realpath(path)], has_mounts=has_mounts))
+                if has_mounts and _own_place(path, walls):  # The way to it may be a hidden link.
+                    found.add(path)
+    return sorted(path for path in found if not any(is_within(path, x) for x in found - {path}))
+
+
+def _with_real(paths: set[str]) -> set[str]:
+    return paths | set(map(os.path.realpath, paths))
+
+
+def _needed_beside(folder: Path, homes: list[str]) -> Iterator[str]:
+    prefix = folder.resolve().parent
+    # These are no installation's own: `pip install --user` writes to ~/.local/lib.
+    common = _with_real({"/tmp", "/var/tmp", *homes, *(f"{home}/.local" for home in homes)})
+    if folder.name not in ("bin", "sbin") or str(prefix) in common:
+        return
+    is_environment = any(os.path.exists(prefix / each) for each in _SIGNS_OF_ENVIRONMENT)
+    for name in (*_LIBRARIES, *(_OF_ENVIRONMENT if is_environment else ())):
+        if os.path.exists(prefix / name) and not os.path.islink(prefix / name):
+            yield str((folder.parent if folder.parent.resolve() == prefix else prefix) / name)
+
+
+def _own_place(path: str, walls: Walls) -> str:
+    """Returns the team's own path that appears at this one, or ""."""
+    for own, replaced in walls.replacing:  # Homes come first, and may be below /tmp.
+        if path.startswith(f"{replaced}/"):
+            return own + path.removeprefix(replaced)
+    return ""
+
+
+def _has_own_files(folder: str, walls: Walls) -> bool:
+    """What a team has installed at that path stays visible. Empty files are mount points."""
+    with suppress(OSError), os.scandir(_own_place(folder, walls)) as entries:
+        return any(x.is_symlink() or (x.is_file() and x.stat().st_size) for x in entries)
+    return False
