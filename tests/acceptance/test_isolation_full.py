@@ -142,7 +142,7 @@ def test_nothing_else_is_at_a_path_in_silence(top, monkeypatch):
         client.models.add("etl_fare", "fare:predict")
         ground.env |= {
             "GRAMPUS_SERVER": ground.node.url,
-            "GRAMPUS_TOKEN": (ground.data / "token").read_text().strip(),
+            "GRAMPUS_TOKEN": client.tokens.create("test", user="anna").token,
         }
         score = ("model", "score", "etl_fare", f"{top}/code/rows.csv", "--wait", "--out")
         done = ground.cli(*score, f"{top}/home/scored")

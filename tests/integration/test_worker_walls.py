@@ -150,7 +150,7 @@ def test_paths_that_no_mount_keeps_closed(tmp_path, monkeypatch, closed, team_pa
 
 
 def test_a_new_warden_deletes_old_temporary_files(tmp_path):
-    (folders := TeamFolders(tmp_path, "etl_*")).create()
+    (folders := TeamFolders(tmp_path / "worker", "etl_*")).create()
     (folders.tmp / "old").touch()
     os.utime(folders.tmp / "old", (0, 0))
 

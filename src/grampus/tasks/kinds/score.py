@@ -43,8 +43,10 @@ def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
                     f"{path!r} is relative to the folder of this attempt, which is deleted: give a"
                     " full path, or the task a `cwd`"
                 )
-    is_command = os.environ.get("GRAMPUS_WORKFLOW", "").startswith("score_")
-    check_target(target, is_command=is_command and task.name == f"part_{action.part + 1}")
+    workflow = os.environ.get("GRAMPUS_WORKFLOW", "")
+    # These are the names that `model score` gives.
+    has_name = workflow.startswith("score_") or workflow.endswith("_score")
+    check_target(target, is_command=has_name and task.name == f"part_{action.part + 1}")
     action = replace(action, params=evaluate(action.params, scope))
     version = "@".join(os.environ.get(f"GRAMPUS_MODEL_{each}", "") for each in ("NAME", "VERSION"))
     return score_tables(action, folder, source, target, scope["run"]["id"], task.name, version)
