@@ -27,10 +27,10 @@ exec {program} "$@"
 """
 
 
-def with_ssh(env: Mapping[str, str], folder: Path, closed: Container[str]) -> Mapping[str, str]:
+def with_ssh(env: Mapping[str, str], folder: Path, unusable: Container[str]) -> Mapping[str, str]:
     """Returns the variables of tasks, with `folder` in their PATH if they need the scripts.
-    `closed` has the homes that they can't read."""
-    if _has_home(closed) or not (ssh := shutil.which("ssh", path=env["PATH"])):
+    They do if the account's home is missing, or one of `unusable`."""
+    if _has_home(unusable) or not (ssh := shutil.which("ssh", path=env["PATH"])):
         return env
     try:
         _write_launchers(folder, Path(ssh).parent)
@@ -41,12 +41,17 @@ def with_ssh(env: Mapping[str, str], folder: Path, closed: Container[str]) -> Ma
     return {**env, "PATH": os.pathsep.join(path)}
 
 
-def _has_home(closed: Container[str]) -> bool:
+def refuses_machines_settings() -> bool:
+    """In a user namespace, root doesn't own the files that these include, as on Debian 13."""
+    return os.geteuid() != 0 and any(Path("/etc/ssh/ssh_config.d").glob("*.conf"))
+
+
+def _has_home(unusable: Container[str]) -> bool:
     try:
         home = pwd.getpwuid(os.geteuid()).pw_dir
     except KeyError:  # OpenSSH doesn't run at all then.
         return True
-    return os.path.isdir(home) and os.path.abspath(home) not in closed
+    return os.path.isdir(home) and os.path.abspath(home) not in unusable
 
 
 def _write_launchers(folder: Path, originals: Path) -> None:
