@@ -1,0 +1,1 @@
+"""Runs the same tasks on any release, and collects what they experience."""
