@@ -39,13 +39,13 @@ class _Python:
 
 class _NumPy:
     def read(self) -> bytes:
-        algorithm = type(np.random.get_bit_generator())
+        algorithm = type(np.random.mtrand.get_bit_generator())
         return pickle.dumps((algorithm, np.random.get_state(legacy=False)))
 
     def write(self, state: bytes) -> None:
         algorithm, values = pickle.loads(state)
-        if type(np.random.get_bit_generator()) is not algorithm:
-            np.random.set_bit_generator(algorithm())
+        if type(np.random.mtrand.get_bit_generator()) is not algorithm:
+            np.random.mtrand.set_bit_generator(algorithm())
         np.random.set_state(values)
 
     def reseed(self) -> None:
