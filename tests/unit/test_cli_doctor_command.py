@@ -196,12 +196,12 @@ def test_a_disk_without_exchange_or_leases_is_named(tmp_path, monkeypatch) -> No
     assert found.found == f"{tmp_path} has no atomic exchange and no file leases"
 
 
-@pytest.mark.parametrize(("value", "advice"), [("0", "grampus setup"), ("1", "unconfined = 0")])
-def test_apparmor_may_ignore_the_profile_of_the_unit(tmp_path, monkeypatch, value, advice):
+@pytest.mark.parametrize("value", ["0", "1"])
+def test_setup_is_the_advice_with_either_restriction_of_apparmor(tmp_path, monkeypatch, value):
     prefix = "/proc/sys/kernel/apparmor_restrict_unprivileged_"
     settings = {f"{prefix}userns": "1", f"{prefix}unconfined": value}
     monkeypatch.setattr(machine_checks, "_read", settings.get)
     monkeypatch.setattr(machine_checks, "probe_namespace", lambda: "Permission denied")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     config = load_config({}, {"HOME": str(tmp_path)})
-    assert machine_checks._user_namespaces(config).advice.endswith(advice)
+    assert machine_checks._user_namespaces(config).advice.endswith("grampus setup")
