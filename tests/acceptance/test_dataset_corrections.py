@@ -110,4 +110,4 @@ def test_plans_give_the_command_that_includes_later_writers(ground, client):
         (ground.tmp / "rate").write_text(command)
         plan = grampus(ground, *command.split(), "--dry-run")
         assert "doesn't repeat" not in follow(ground, plan, "To include it", "--wait")
-        assert printed(client, client.runs(workflow="marts")[0].id, "report") == command
+        assert printed(client, next(client.runs(workflow="marts")).id, "report") == command
