@@ -361,6 +361,10 @@ def test_a_task_in_an_image_has_the_same_path(ground):
         "rendered": {"shell": "cat /etc/{{ 'MARKER' | lower }} >> data/log", "after": "plain"},
         "function": {"python": "boxed:look", "after": "rendered"},
         "keeps": {"shell": "touch plot.txt", "cwd": "sub", "files": ["plot.txt"]},
+        "shares": {
+            "shell": "cat data/log && ! touch data/log",
+            "reads": {"shop": {"folder": "data", "read_only": True}},
+        },
     }
     module = "def look():\n    return [__file__, *open('data/log').read().split()]"
     defaults = {"image": "acme/train:7", "writes": {"shop": "data"}}

@@ -10,7 +10,7 @@ import pytest
 from grampus import shell, task, workflow
 from grampus.cli.submit import definition, sent_files
 from grampus.domain.validation.datasets import mapped_writer_hints
-from grampus.domain.workflow import Python, Task
+from grampus.domain.workflow import DatasetRead, Python, Task
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.local import run_local
@@ -36,6 +36,12 @@ def one_task(folder, fields):
 def test_folders_are_normalized_and_survive_an_export(tmp_path, folder):
     found = one_task(tmp_path, f"writes: {{shop: {folder}}}, reads: {{raw: data2, y: 2024}}")
     assert (found.tasks[0].writes, found.tasks[0].reads) == (SHOP, {"raw": "data2", "y": "2024"})
+    assert loaded(tmp_path, to_yaml(found)) == found
+
+
+def test_read_only_survives_an_export(tmp_path):
+    found = one_task(tmp_path, "reads: {shop: {folder: 2024, read_only: true}}")
+    assert found.tasks[0].reads == {"shop": DatasetRead("2024", read_only=True)}
     assert loaded(tmp_path, to_yaml(found)) == found
 
 

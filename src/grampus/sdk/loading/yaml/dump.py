@@ -264,6 +264,8 @@ def _task(task: Task) -> dict[str, Any]:
         shown["pool"] = {claim.pool: claim.places for claim in task.pools}
     if task.airflow is not None:
         shown["airflow"] = msgspec.json.decode(msgspec.json.encode(task.airflow))
+    if task.reads:
+        shown["reads"] = msgspec.to_builtins(task.reads)
     if task.retry != Retry():
         shown["retry"] = _changed(task.retry, Retry())
     return shown
