@@ -83,6 +83,18 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
         assert outcome([20, 30]) == ""
         assert service.info().live_model == "price@5"
 
+        def is_tried_again():
+            http.post("invocations", json={"inputs": {"size": [10.0]}})
+            time.sleep(0.1)
+            return service.info().live_model == "price@5"
+
+        add(most=6, factor=3)  # Nobody calls during its steps.
+        until(lambda: service.info().live_model == "price@6")
+        until(is_tried_again)
+        until(lambda: http.post("invocations", json={"inputs": {"size": [10.0]}}).is_success)
+        assert "requests that the live version handles" in outcome([30])
+        client.models.alias("price", "prod", 5)
+
         apply(f"{UPDATE}\nrecord: true")
 
         def is_recorded():

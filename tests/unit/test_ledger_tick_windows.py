@@ -220,3 +220,11 @@ def nightly():
 def test_a_local_run_is_covered_up_to_its_window():
     run = nightly.local(tick="2026-11-05")
     assert (run.outputs["since"], run.states["check"]) == (4, "SUCCEEDED")
+
+
+def test_a_schedule_that_replaces_two_continues_the_later_one(world):
+    world.plan_by({"early": at(2), "late": at(8)})
+    world.until("11-21 12:00")
+    world.plan_by(at(5))
+    world.until("11-22 12:00")
+    assert world.start_of(world.last()) == tick("11-21 08:00")
