@@ -5,7 +5,7 @@ import tarfile
 import venv
 from pathlib import Path
 
-NEWEST = "dd4689c"
+NEWEST = "1ab573c"
 #: The releases whose behavior is compared with today's, and their programs.
 COMPARED = {"0.4.0": "dd4689c", "0.5.0": "1ab573c"}
 

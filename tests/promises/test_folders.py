@@ -31,6 +31,7 @@ from tests.promises.lasting_data import check_lasting_data
 from tests.promises.make_folders import MODEL, PYTHON, READY, YAML, listen_at, post_order
 from tests.promises.production import check_production, provide_index
 from tests.promises.releases import NEWEST
+from tests.promises.safeguards import check_drafts_and_dates, check_home
 from tests.promises.team import check_team
 
 HERE = Path(__file__).parent
@@ -43,6 +44,7 @@ WITHOUT_TEAM = {*WITHOUT_ALERTS, "cef9340", "277d7d1"}
 WITHOUT_ANALYTICS = {*WITHOUT_TEAM, "ce5ea6d"}
 WITHOUT_PRODUCTION = {*WITHOUT_ANALYTICS, "09e5bd9"}
 WITHOUT_LASTING_DATA = {*WITHOUT_PRODUCTION, "6317416"}
+WITHOUT_SAFEGUARDS = {*WITHOUT_LASTING_DATA, "dd4689c"}
 
 
 def with_marks(releases):
@@ -94,6 +96,9 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
         check_production(client)
     if release not in WITHOUT_LASTING_DATA:
         check_lasting_data(client, ground, is_restored=is_restored)
+    if release not in WITHOUT_SAFEGUARDS:
+        check_drafts_and_dates(client, ground)
+        check_home(client, is_restored=is_restored)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:

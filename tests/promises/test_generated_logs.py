@@ -28,6 +28,9 @@ STORIES = {
     "Datasets": (11, 750),
     "Links": (11, 500),
     "Assets": (11, 375),
+    "Drafts": (12, 750),
+    "Dates": (12, 750),
+    "Holdouts": (12, 375),
 }
 VERSIONS = range(5, RELEASED + 1)
 GENERATE = """
@@ -73,7 +76,7 @@ def compare(release, version, seed):
                 assert today.entries[-1] == released, f"{story} {index}: {tag_of(released.command)}"
 
 
-@pytest.mark.rotates("version")
+@pytest.mark.rotates("version", always=[RELEASED])
 @pytest.mark.parametrize("version", VERSIONS)
 def test_generated_commands_have_the_effects_that_they_had_in_the_release(release, version):
     compare(release, version, seed=0)

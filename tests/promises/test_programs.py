@@ -29,9 +29,9 @@ from tests.promises.releases import install
 
 pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
-RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416", "dd4689c")
+RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416", "dd4689c", "1ab573c")
 #: The releases that come with their servers and workers, and their apply versions.
-COMPLETE = {"373c609": 1, "09e5bd9": 9, "6317416": 10, "dd4689c": 11}
+COMPLETE = {"373c609": 1, "09e5bd9": 9, "6317416": 10, "dd4689c": 11, "1ab573c": 12}
 WITHOUT_DIAGNOSTICS = {"373c609", "09e5bd9", "6317416"}
 
 PROGRAM = """
@@ -228,7 +228,13 @@ def recorded(flag: str):
 @pytest.mark.rotates("release")
 @pytest.mark.parametrize(
     ("release", "client_is_new"),
-    [("09e5bd9", False), ("09e5bd9", True), ("6317416", False), ("dd4689c", False)],
+    [
+        ("09e5bd9", False),
+        ("09e5bd9", True),
+        ("6317416", False),
+        ("dd4689c", False),
+        ("1ab573c", False),
+    ],
 )
 def test_the_calls_that_a_release_has_recorded_are_replayed(
     tmp_path: Path, programs: Path, release: str, client_is_new: bool

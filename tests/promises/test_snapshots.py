@@ -9,9 +9,11 @@ import pytest
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground
 from tests.promises.releases import NEWEST
+from tests.promises.safeguards import check_drafts_and_dates
 from tests.promises.test_folders import check_all, prepare, unpack, with_marks
 from tests.waiting import PATIENCE, until
 
+RELEASES = sorted(file.parent.name for file in Path(__file__).parent.glob("*/snapshot.tar.xz"))
 WITHOUT_RUST = Path(__file__).parents[1] / "acceptance/without_rust.py"
 
 
@@ -30,7 +32,7 @@ def restore(ground, file, *options):
 
 
 @pytest.mark.rotates("release")
-@pytest.mark.parametrize("release", with_marks(["ce5ea6d", "09e5bd9", "6317416", NEWEST]))
+@pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(release, tmp_path):
     unpack(release, "snapshot", tmp_path)
     ground = without_rust(tmp_path / "first")
@@ -56,6 +58,20 @@ def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again
     assert (
         "has a ledger" in ground.cli("cluster", "restore", f"{tmp_path}/again.tar", "--yes").stderr
     )
+
+
+@pytest.mark.rotates("archive")
+@pytest.mark.parametrize("archive", ["node", "cluster"])
+def test_a_released_automatic_backup_restores(archive, tmp_path):
+    unpack(NEWEST, archive, tmp_path)
+    backup = max(tmp_path.glob("*/backups/**/auto-*"))
+    ground = without_rust(tmp_path / "restored")
+    (tmp_path / "index").rename(ground.folder / "index")
+    prepare(ground)
+    restore(ground, backup)
+    with ground.up(), ground.client() as client:
+        client.trust_clock()
+        check_drafts_and_dates(client, ground)
 
 
 @pytest.mark.raft

@@ -1,4 +1,4 @@
-"""Planning a rerun takes a linear number of steps, and gives the plans of the last release."""
+"""Planning a rerun takes a linear number of steps, and gives the plans of 0.4.0."""
 
 import os
 import subprocess
@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks.rerun_plans import SHAPES
 from tests.examples import examples
-from tests.promises.releases import NEWEST, unpack_program
+from tests.promises.releases import unpack_program
 from tests.properties import rerun_cases
 
 #: Apply version 12 keeps identical calls in order when another one moves. Among the seeds of a
@@ -18,8 +18,8 @@ LISTED_SEEDS = 12_000
 CORRECTED = {844, 1813, 2154, 2545, 2640, 2976, 6286, 8270, 8901, 9036}
 
 
-def test_the_plans_are_those_of_the_last_release(tmp_path, monkeypatch):
-    program, count = unpack_program(NEWEST, tmp_path), examples(400)
+def test_the_plans_are_those_of_a_release(tmp_path, monkeypatch):
+    program, count = unpack_program("dd4689c", tmp_path), examples(400)
     command = [sys.executable, rerun_cases.__file__, str(count)]
     env = os.environ | {"PYTHONPATH": str(program)}
     source, *released = subprocess.check_output(command, env=env, text=True).splitlines()

@@ -4,9 +4,12 @@ from contextlib import closing, suppress
 
 from tests.promises.generated.cluster import NothingToDo
 from tests.promises.generated.data_stories import Assets, Datasets, Links
+from tests.promises.generated.safeguard_stories import Dates, Drafts, Holdouts
 from tests.promises.generated.stories import Backfills, Calls, Graphs, Schedules, Services
 
-_STORIES = (Graphs, Schedules, Backfills, Calls, Services, Datasets, Links, Assets)
+_STORIES = (
+    Graphs, Schedules, Backfills, Calls, Services, Datasets, Links, Assets, Drafts, Dates, Holdouts,
+)  # fmt: skip
 
 
 def generate(story, version, seed, length):

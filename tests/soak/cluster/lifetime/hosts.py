@@ -16,8 +16,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.lan import Lan, Machines
 from tests.acceptance.node import Node
 from tests.integration.test_warden_ordinary_user import NOBODY, WITH_OWN_MOUNTS
-from tests.promises.releases import NEWEST, unpack_program
-from tests.promises.test_programs import install
+from tests.promises.releases import NEWEST, install, unpack_program
 from tests.soak.cluster.faults import SERVERS, WORKERS
 from tests.soak.cluster.lifetime import short_retention
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import signal
 import time
 from collections.abc import Iterator
@@ -14,12 +13,6 @@ from tests.soak.cluster.lifetime.causes import Planted, mismatches, read_electio
 from tests.soak.cluster.lifetime.journal import Journal
 from tests.soak.cluster.workload import SECRET
 from tests.waiting import until
-
-#: In 0.4.0, the process for expressions prints this if its server is killed. Only the packed
-#: release has single quotes in that line, so the same traceback from today's code is a problem.
-_FIXED_SINCE_RELEASE = re.compile(
-    r"Traceback(?=.*\n(?:  .*\n)+.*encode\(answer\) \+ b'\\n'\)\nBrokenPipeError)"
-)
 
 
 class Planter:
@@ -70,7 +63,7 @@ class Planter:
         self._journal.counts["elections"] = len(elections)
         found = list(mismatches(elections, self._planted))
         for name, log in logs.items():
-            for number, line in enumerate(_FIXED_SINCE_RELEASE.sub("", log).splitlines(), 1):
+            for number, line in enumerate(log.splitlines(), 1):
                 if "Traceback" in line or SECRET in line:
                     found.append(f"{name}.log:{number} has {line}")
         unanswered = list(self._service.unanswered)

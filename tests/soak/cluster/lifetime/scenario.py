@@ -160,11 +160,9 @@ class Scenario:
         upgrade.upgrade_servers(hosts, self._faults, planter)
         with paused(self._cells):
             self._cells.run_once()
-            # Meanwhile the servers add checksums in turn, and a leader hands over before its turn.
-            with planter.planting("upgrade the workers, and add checksums", (1, 2, 3)):
+            with planter.planting("upgrade the workers"):
                 self._kernel.stop_kernel()
                 upgrade.upgrade_workers(hosts, self._faults)
-                upgrade.wait_for_checksums(hosts)
             with planter.planting("turn isolation on"):
                 upgrade.isolate(hosts, self._service.name, "files", WORKBENCH)
                 self._kernel.start_kernel()

@@ -78,6 +78,7 @@ class Team:
     def begin(self) -> None:
         with self.hosts.client(60) as admin:
             admin.users.add(self.name, "author", f"{self.name}_*", login=False)
+            admin.set_isolation("off")  # It is turned on under load, after the upgrade.
             file = self.hosts.token_file(self.name)
             file.touch(0o600)
             file.write_text(admin.tokens.create("soak", user=self.name).token)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from grampus.ledger.versions import newest
 from tests.promises.releases import NEWEST
 from tests.promises.test_programs import COMPLETE
-from tests.soak.cluster.faults import SERVERS, WORKERS, Faults
+from tests.soak.cluster.faults import WORKERS, Faults
 from tests.soak.cluster.lifetime.hosts import Hosts
 from tests.soak.cluster.lifetime.planting import Planter
 from tests.waiting import PATIENCE, until
@@ -40,13 +40,6 @@ def upgrade_workers(hosts: Hosts, faults: Faults) -> None:
         hosts.install_today(name)
         faults.start_workers(name)
         faults.heal()
-
-
-def wait_for_checksums(hosts: Hosts) -> None:
-    def has_checksums(name: str) -> bool:
-        return "the ledger has got checksums" in hosts.servers[name].said()
-
-    until(lambda: all(map(has_checksums, SERVERS)), 2 * PATIENCE, 1)
 
 
 def isolate(hosts: Hosts, *services: str) -> None:
