@@ -13,6 +13,7 @@ _CHANCE = {
     r"slot\d+": "SLOT",
     r"\b[0-9a-f]{12,}\b": "HASH",
     r"(grampus-[a-z]+)-\w{8}\b": r"\1-RANDOM",
+    r"shm/grampus-[0-9a-f]+\b": "shm/grampus-HASH",
     r"RUN/it-\d+": "RUN/it-NUMBER",
     r"models/HASH\.\w+": "models/HASH",
     r"releases/\w+-HASH": "releases/HASH",
