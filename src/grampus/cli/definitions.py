@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 from grampus.cli.output import note, stdout_to_stderr
 from grampus.errors import InvalidInput, Problem, UsageError
-from grampus.sdk.notices import labeled
 from grampus.system.project_root import is_project
 
 if TYPE_CHECKING:
@@ -21,6 +20,7 @@ def load_all(files: list[str], *, projects: bool = False, format_2: bool = False
     read with its subfolders. `format_2`: projects are read as if they had that format."""
     from grampus.sdk.loading.load import load
     from grampus.sdk.loading.loaded import link_started
+    from grampus.sdk.notices import labeled
 
     loaded: list[Loaded] = []
     problems: list[Problem] = []
@@ -59,6 +59,7 @@ def _load_project(folder: Path, format_2: bool) -> list[Loaded]:
     from grampus.sdk.deploying.format_preview import preview_format_2
     from grampus.sdk.deploying.reading import load_project, open_project
     from grampus.sdk.loading.dag_files import has_airflow_file
+    from grampus.sdk.notices import labeled
 
     project = open_project(folder)
     if has_airflow_file(folder):

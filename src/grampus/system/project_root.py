@@ -69,16 +69,6 @@ def format_2_root(folder: Path) -> Path | None:
         return None
 
 
-def has_new_checks(folder: Path) -> bool:
-    """Returns True if the project around `folder` has `checks: 2`, which no project from before
-    0.6.0 has. It turns the warnings that were new in that release into errors."""
-    root = find_root(Path(os.path.abspath(folder)))
-    try:
-        return root is not None and listed_in(root, "checks") == ["2"]
-    except OSError:
-        return False
-
-
 def listed_in(root: Path, field: str) -> list[str]:
     """Returns the patterns in a field of a project file, without checking them. Raises OSError."""
     value = _fields((root / PROJECT_FILE).read_bytes()).get(field) or []

@@ -26,7 +26,6 @@ from grampus.cli.output import (
 )
 from grampus.domain.definition.canonical_forms import KEEP_ORDER
 from grampus.errors import ConditionFailed, NotFound, Refused, UsageError
-from grampus.sdk.notices import labeled
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ModelInfo, ModelService, ModelVersion
@@ -173,6 +172,7 @@ def add(
     """
     metrics, types = _metrics(metric or []), _types(type_ or [])
     from grampus.cli.model.progress import ProgressLine
+    from grampus.sdk.notices import labeled
 
     with connect() as client, ProgressLine() as progress:
         try:

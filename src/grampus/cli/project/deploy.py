@@ -14,7 +14,6 @@ from grampus.cli.output import escape, note, print_json, stdout_to_stderr
 from grampus.cli.service.options import DEFAULT_TIMEOUT, Timeout
 from grampus.cli.times import parse_timeout
 from grampus.errors import Refused
-from grampus.sdk.notices import labeled
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import Deployment
@@ -97,6 +96,7 @@ def deploy(
     from grampus.errors import UsageError
     from grampus.sdk.deploying.reading import open_project
     from grampus.sdk.loading.dag_files import find_airflow_root
+    from grampus.sdk.notices import labeled
     from grampus.sdk.tracing.strictness import tracing_with
     from grampus.system.project_root import find_root
 

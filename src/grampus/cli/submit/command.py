@@ -13,7 +13,6 @@ from grampus.cli.errors import INTERRUPTED, run_guarded
 from grampus.cli.options import Connect, Format, Output, find_run
 from grampus.cli.output import escape, note, print_data, print_json
 from grampus.errors import UsageError
-from grampus.sdk.notices import WarningNote, labeled
 
 #: Exit code for errors of Grampus, as in `docker run`. Lower ones belong to the job's command.
 OWN_ERROR = 125
@@ -177,6 +176,7 @@ def submit(
     from grampus.cli.publishing import warn_of_groups
     from grampus.cli.submit import definition, job_project, resuming, sent_files
     from grampus.cli.submit.follow import follow_job, warn_if_impossible
+    from grampus.sdk.notices import WarningNote, labeled
 
     resources = {
         "cpu": definition.number(cpu), "memory": memory, "max_memory": max_memory,

@@ -25,14 +25,13 @@ from grampus.domain.definition.requirements import (
     is_path,
 )
 from grampus.errors import InvalidInput, Problem
-from grampus.sdk.notices import WarningNote
+from grampus.sdk.notices import WarningNote, has_new_checks
 from grampus.sdk.tracing.conda_files import read_conda
 from grampus.sdk.tracing.project_files import PDM_EXPORT, POETRY_EXPORT, UV_EXPORT, read_project
 from grampus.sdk.tracing.uv_projects import (
     check_project,
     locked_requirements,
 )
-from grampus.system.project_root import has_new_checks
 from grampus.system.text_files import decode_text, display_path
 
 #: Maximum size of a file in bytes. Neither people nor `pip freeze` write longer lists.
