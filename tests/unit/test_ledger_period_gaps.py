@@ -59,7 +59,7 @@ def test_a_failure_outlasts_its_run(world):
     failed = fail_morning(world)
     report(world)
     world.do(DeleteRun(world.now, failed))
-    assert "run start load --tick 2026-11-02T05:00" in warning(world)
+    assert "run start load --tick 2026-11-02T05:00:00+00:00)" in warning(world)
 
 
 def test_a_tick_that_has_caught_up_is_a_repair(world):
@@ -144,3 +144,9 @@ def test_both_options_need_a_current_cluster_and_exclude_each_other():
     for others in ({}, {"tick": "all", "period": "today"}):
         (problem,) = finish(Workflow("w", waiting("load", newest=True, **others)))[1]
         assert problem.field.endswith("wait.newest")
+
+
+def test_it_also_warns_before_all_servers_are_upgraded(monkeypatch):
+    monkeypatch.setattr(Loads, "first_version", 12)
+    world = Loads(monkeypatch)
+    assert fail_morning(world) in warning(world)

@@ -228,3 +228,21 @@ def test_a_schedule_that_replaces_two_continues_the_later_one(world):
     world.plan_by(at(5))
     world.until("11-22 12:00")
     assert world.start_of(world.last()) == tick("11-21 08:00")
+
+
+def test_a_tick_that_no_schedule_has_any_more_keeps_its_window(world):
+    world.plan_by({"early": at(2), "late": at(8)})
+    world.until("11-21 12:00")
+    world.plan_by({"early": at(2), "late": at(9)})
+    assert world.start_of(world.by_hand("2026-11-21T08:00")) == tick("11-20 08:00")
+
+
+def test_missed_ticks_keep_their_windows_and_are_not_covered(world):
+    world.plan_by(at(2, missed="none"))
+    world.until("11-21 12:00")
+    world.finish()
+    world.go(tick("11-24 12:00"), 9 * DAY)
+    world.plan_by(at(5))
+    world.until("11-25 12:00")
+    assert world.start_of(world.last()) == tick("11-24 02:00")
+    assert world.covered(world.last()) == tick("11-21 02:00")
