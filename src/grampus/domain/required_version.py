@@ -37,9 +37,10 @@ from grampus.domain.schedules.schedule_params import uses_request
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.strict_rules import has_conditions, reads_cleaned
 from grampus.domain.task_options import TASK_OPTIONS, is_set
+from grampus.domain.templates.covered import COVERED
 from grampus.domain.templates.expressions.date_filters import DATE_FILTERS
 from grampus.domain.templates.expressions.dolphinscheduler.values import DOLPHIN_FILTERS
-from grampus.domain.templates.references import COVERED, ITEM, NEW_TICK_FIELDS, TemplateError
+from grampus.domain.templates.references import ITEM, NEW_TICK_FIELDS, TemplateError
 from grampus.domain.templates.template import is_template, may_contain, references, texts_in
 from grampus.domain.templates.zip_lists import ZIP
 from grampus.domain.workflow import (

@@ -11,6 +11,7 @@ from typing import Literal
 from msgspec import Struct
 
 from grampus.domain.scalars.suggestions import did_you_mean
+from grampus.domain.templates.covered import COVERED
 from grampus.domain.templates.marks import Path
 from grampus.domain.templates.moment import MOMENT_FIELDS
 from grampus.domain.templates.value_text import UnwritableError, text_of
@@ -25,10 +26,6 @@ ROOTS = ("params", "tasks", "tick", "run", *SECRET_ROOTS, ITEM)
 TASK_FILES, FILES_INPUT = "tasks.files", ".files"
 #: `tick.end` is the tick itself, and `tick.start` is the previous tick of its schedule.
 NEW_TICK_FIELDS = ("start", "end")
-#: `tick.covered` is where the unbroken successes before the tick end.
-COVERED = "covered"
-TICK_COVERED = f"tick.{COVERED}"
-COVERED_ADVICE = "`tick.covered` is only known once the run starts: use it in a task"
 _TICK_MOMENTS = (*NEW_TICK_FIELDS, COVERED)
 TICK_FIELDS = (*MOMENT_FIELDS, *_TICK_MOMENTS)
 RUN_FIELDS = ("id", "workflow", "version")

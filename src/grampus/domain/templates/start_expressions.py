@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from jinja2 import nodes
 
 from grampus.domain.scalars.suggestions import did_you_mean
+from grampus.domain.templates.covered import COVERED, COVERED_ADVICE
 from grampus.domain.templates.expressions import expression_checks
 from grampus.domain.templates.expressions.jinja import error_at, parse, path_of
-from grampus.domain.templates.references import COVERED, COVERED_ADVICE, TICK_FIELDS
+from grampus.domain.templates.references import TICK_FIELDS
 
 
 def check(text: str, known: frozenset[str]) -> None:

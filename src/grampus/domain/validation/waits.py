@@ -9,7 +9,8 @@ from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.scalars.duration import UNITS, format_duration
 from grampus.domain.schedules.awaited_tick import ALL, check_move
 from grampus.domain.schedules.periods import reference_time, spans_of
-from grampus.domain.templates.references import TICK_COVERED, TemplateError
+from grampus.domain.templates.covered import TICK_COVERED
+from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, is_template, references
 from grampus.domain.validation.requests import Fault
 from grampus.domain.workflow import Python, Retry, Shell, Task, Wait, Workflow

@@ -22,7 +22,8 @@ from grampus.domain.params import PARAMS_LIMIT, default_value
 from grampus.domain.scalars.duration import MAX_DURATION_MS, format_duration
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.brace_checks import Names, check_braces, check_keys
-from grampus.domain.templates.references import COVERED_ADVICE, TICK_COVERED, TemplateError
+from grampus.domain.templates.covered import COVERED_ADVICE, TICK_COVERED
+from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, references_in, texts_in, tick_scope
 from grampus.domain.validation.airflow import check_airflow
 from grampus.domain.validation.approvals import check_approvals

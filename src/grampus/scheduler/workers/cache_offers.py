@@ -21,7 +21,7 @@ from grampus.domain.datasets.formats import cache_key_of
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.graph import references_of
 from grampus.domain.scalars.duration import format_duration
-from grampus.domain.templates.references import TICK_COVERED
+from grampus.domain.templates.covered import TICK_COVERED
 from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput
