@@ -212,7 +212,7 @@ def called(day: date):
 
 @workflow(dynamic=True)
 def recorded(flag: str):
-    print(task.__code__.co_filename)
+    print("today" if task.__doc__ else "packed release")
     made = make()
     file = same(made)[0]
     try:
@@ -253,7 +253,7 @@ def test_the_calls_that_a_release_has_recorded_are_replayed(
             assert done.returncode == 0, done.stderr
             run = client.start("recorded", {"flag": str(flag)}, wait=True)
             assert client.task(run, "check.1").state == "FAILED"
-            assert any(release in line.text for line in client.logs(run, "recorded"))
+            assert any("packed release" in line.text for line in client.logs(run, "recorded"))
             tried = ground.cli(
                 "run", "start", str(ground.write("warned.py", WARNED)), "--trial", "--wait"
             )
