@@ -43,6 +43,8 @@ export interface components {
             undone: components["schemas"]["UndoneDateAnswer"][];
             /** @default 0 */
             undone_count: number;
+            /** @default [] */
+            undone_runs: components["schemas"]["UndoneRunAnswer"][];
             version: number;
             /** @default  */
             warning: string;
@@ -699,12 +701,32 @@ export interface components {
         DatasetParts: {
             hashes: string[];
         };
+        DatasetRead: {
+            folder: string;
+            /** @default false */
+            read_only: boolean;
+        };
+        DatasetReversal: {
+            latest: number;
+            name: string;
+            to: number;
+        };
         DatasetTask: {
             /** Format: date-time */
             at: string;
             run: string;
             task: string;
             workflow: string;
+        };
+        DatasetUndo: {
+            datasets: components["schemas"]["DatasetReversal"][];
+            run: string;
+            /** @default [] */
+            undone: components["schemas"]["UndoneDateAnswer"][];
+            /** @default 0 */
+            undone_count: number;
+            /** @default [] */
+            undone_runs: components["schemas"]["UndoneRunAnswer"][];
         };
         DatasetUseAnswer: {
             is_draft: boolean;
@@ -3391,7 +3413,7 @@ export interface components {
             python: string | null;
             /** @default {} */
             reads: {
-                [key: string]: string;
+                [key: string]: string | components["schemas"]["DatasetRead"];
             };
             /** @default [] */
             requires: string[];
@@ -3640,6 +3662,11 @@ export interface components {
             schedule: string;
             tick: string;
         };
+        UndoneRunAnswer: {
+            remaining: string[];
+            run: string;
+            workflow: string;
+        };
         UnlockAnswer: {
             opened: number;
         };
@@ -3770,6 +3797,8 @@ export interface components {
             allow_missing: boolean;
             /** @default null */
             file: string | null;
+            /** @default false */
+            newest: boolean;
             /** @default false */
             order_only: boolean;
             /** @default null */

@@ -1,4 +1,4 @@
--- The ledger's schema at apply version 12. Written by `make generate`; don't edit it.
+-- The ledger's schema at apply version 13. Written by `make generate`; don't edit it.
 -- The scripts in src/grampus/ledger/*/schema*.sql explain the columns.
 
 CREATE TABLE accepted_time (
@@ -304,6 +304,18 @@ CREATE TABLE dataset_seen (
 
 CREATE TABLE dataset_shortage (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
 
+CREATE TABLE dataset_skip (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, version INTEGER NOT NULL,
+    PRIMARY KEY (run, idx, name)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE dataset_snapshot (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, trial TEXT NOT NULL,
+    version INTEGER NOT NULL, warning TEXT NOT NULL,
+    PRIMARY KEY (run, idx, name)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_snapshot_by_version ON dataset_snapshot (name, trial, version);
+
 CREATE TABLE dataset_upgrade (revision INTEGER PRIMARY KEY, run_seq INTEGER NOT NULL) STRICT;
 
 CREATE TABLE dataset_use (
@@ -416,6 +428,14 @@ CREATE INDEX expiry_notice_by_time ON expiry_notice (at);
 CREATE TABLE failing (
     workflow TEXT PRIMARY KEY, run TEXT NOT NULL, since INTEGER NOT NULL
 ) WITHOUT ROWID;
+
+CREATE TABLE file_changes (
+    old_bundle TEXT NOT NULL, new_bundle TEXT NOT NULL, at INTEGER NOT NULL,
+    changed BLOB NOT NULL, removed BLOB NOT NULL, PRIMARY KEY (old_bundle, new_bundle)
+) STRICT;
+CREATE INDEX file_changes_by_time ON file_changes (at);
+
+CREATE TABLE file_dates (hash TEXT PRIMARY KEY, dates BLOB NOT NULL) STRICT;
 
 CREATE TABLE files_version (
     workflow TEXT NOT NULL, version INTEGER NOT NULL, run_seq INTEGER NOT NULL,
@@ -785,6 +805,10 @@ CREATE TABLE run_callee (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX run_callee_by_callee ON run_callee (callee, callee_version);
 
+CREATE TABLE run_coverage (
+    run TEXT PRIMARY KEY, schedule TEXT NOT NULL, start INTEGER, covered INTEGER
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE run_deadline (
     run TEXT PRIMARY KEY, due INTEGER, late TEXT NOT NULL
 ) WITHOUT ROWID;
@@ -862,7 +886,7 @@ CREATE TABLE service_failure (
 ) WITHOUT ROWID;
 
 CREATE TABLE service_probation (
-    service TEXT NOT NULL, version INTEGER NOT NULL, previous INTEGER NOT NULL,
+    service TEXT NOT NULL, version INTEGER NOT NULL, previous INTEGER NOT NULL, is_repeated INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (service, version)
 ) STRICT, WITHOUT ROWID;
 
@@ -953,10 +977,17 @@ CREATE INDEX tick_link_stale ON tick_link (schedule, tick, last) WHERE stale > 0
 CREATE TABLE tick_version (
     used TEXT NOT NULL, date INTEGER NOT NULL, schedule TEXT NOT NULL, name TEXT NOT NULL,
     version INTEGER NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL, top TEXT NOT NULL,
-    is_late INTEGER NOT NULL, run TEXT NOT NULL,
+    is_late INTEGER NOT NULL, run TEXT NOT NULL, before_reload INTEGER,
     PRIMARY KEY (used, date, schedule, name, workflow)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX tick_version_by_version ON tick_version (name, version);
+
+CREATE TABLE tick_window (
+    schedule TEXT NOT NULL, tick INTEGER NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL,
+    start INTEGER, was_due INTEGER NOT NULL DEFAULT 0, loaded_from INTEGER, reach INTEGER,
+    PRIMARY KEY (schedule, tick)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX tick_window_reach ON tick_window (schedule, tick, reach) WHERE reach IS NOT NULL;
 
 CREATE TABLE topic_event (
     revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
@@ -1013,6 +1044,13 @@ CREATE TABLE version_callee (
     FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX version_callee_by_callee ON version_callee (callee, callee_version);
+
+CREATE TABLE version_dates (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, hash TEXT NOT NULL,
+    PRIMARY KEY (workflow, version),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+CREATE INDEX version_dates_by_hash ON version_dates (hash);
 
 CREATE TABLE version_origin (
     workflow TEXT NOT NULL, version INTEGER NOT NULL, source TEXT NOT NULL, file TEXT NOT NULL,
