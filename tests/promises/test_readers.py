@@ -17,7 +17,8 @@ from tests.promises.readers.player import Report, play
 from tests.promises.releases import COMPARED, unpack_program
 
 LOADERS = "appends", "replaces"
-SHORT = [(seed, loader) for seed in range(12) for loader in LOADERS]
+#: Seed 29 is the first in which a report gets the writer of a run by hand that then fails.
+SHORT = [(seed, loader) for seed in (*range(12), 29) for loader in LOADERS]
 LONG = [(seed, x) for seed in range(200 * int(os.environ.get("SOAK", "1"))) for x in LOADERS]
 HISTORIES = [
     pytest.param(SHORT, id="short"),
