@@ -61,12 +61,12 @@ class Model:
             self.of_task[newest] = success
 
     def skip(self, date):
-        """A skipped date leaves what was there, without the later dates that came just before."""
+        """A skipped date leaves what was there, before the loads went on to later dates."""
         base = len(self.writes) - 1
         for position, write in reversed(list(enumerate(self.writes))):
             if write.is_after(date):
                 base = position - 1
-            elif write.kind != "put":
+            elif write.date is not None:
                 break
         self.of_run[date] = Success(base, "skipped")
         self.of_task.pop(date, None)

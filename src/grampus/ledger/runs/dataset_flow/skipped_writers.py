@@ -14,8 +14,9 @@ from grampus.storage.sqlite import Database
 _MAX_WRITES = 1_000
 _OF_WORKFLOW = "FROM dataset_write w WHERE w.name = ?1 AND w.workflow = ?2"
 _FIRST_OF_LATER_DATES = f"""
-SELECT min(version) {_OF_WORKFLOW} AND NOT is_undone AND version > coalesce((
-    SELECT version {_OF_WORKFLOW} AND NOT (tick > ?3 AND {IS_DATED}) ORDER BY version DESC LIMIT 1
+SELECT min(version) {_OF_WORKFLOW} AND NOT is_undone AND {IS_DATED} AND version > coalesce((
+    SELECT version {_OF_WORKFLOW} AND NOT is_undone AND tick <= ?3 AND {IS_DATED}
+    ORDER BY version DESC LIMIT 1
 ), 0)
 """
 _LAST_TICK = f"SELECT tick {_OF_WORKFLOW} AND version <= ?3 ORDER BY version DESC LIMIT 1"
@@ -25,7 +26,7 @@ SELECT version, tick, {IS_DATED} {_OF_WORKFLOW} AND version > ?3 ORDER BY 1 LIMI
 
 
 def before_later_dates(db: Database, name: str, workflow: str, tick: int) -> int | None:
-    """If a workflow's last writes were for later dates, returns the version before them."""
+    """If the last dates that a workflow wrote were later ones, returns the version before them."""
     first: int | None = db.value(_FIRST_OF_LATER_DATES, (name, workflow, tick))
     return None if first is None else first - 1
 
