@@ -19,11 +19,13 @@ from grampus.storage.sqlite import Database
 
 _MAX_NAMED = 3
 #: The last write of each run, and each put. ?3 has the reader's date for each workflow before it.
+#: Going back adds no data, so it only counts if it goes back beyond the reader's version.
 _NOT_LATER_DATES = f"""
 SELECT max(w.version), w.workflow, w.top, w.tick - d.value, {IS_DATED}, w.repair, w.backfill,
-    (SELECT created FROM run WHERE id = w.top)
+    (SELECT created FROM run WHERE id = w.top), nullif(w.parent, w.version - 1)
 FROM dataset_write w LEFT JOIN json_each(?3) d ON d.key = w.workflow
 WHERE w.name = ?1 AND w.version > ?2 AND NOT w.is_undone
+AND w.parent NOT BETWEEN ?2 AND w.version - 2
 AND (d.value IS NULL OR w.tick <= d.value OR NOT {IS_DATED})
 GROUP BY iif(w.top = '', w.version, w.top) ORDER BY 1
 """
@@ -42,6 +44,8 @@ class _Write(NamedTuple):
     backfill: str
     #: When its run was created, or None if that is gone.
     created: int | None
+    #: The version that it has gone back to, if any. 0 is an empty folder.
+    restored: int | None
 
 
 def why_passed_over(db: Database, inputs: Inputs, before: Sequence[Input], key: VersionKey) -> str:
@@ -56,7 +60,7 @@ def why_passed_over(db: Database, inputs: Inputs, before: Sequence[Input], key: 
     if not writes:
         return ""
     named = [
-        f"{version_name(key.name, each.version)} ({_describe(db, each)})"
+        f"{version_name(key.name, each.version)} ({_describe(db, key.name, each)})"
         for each in writes[:_MAX_NAMED]
     ]
     if more := len(writes) - len(named):
@@ -88,8 +92,11 @@ def _without_siblings(
     return [each for each in writes if not is_sibling(each)]
 
 
-def _describe(db: Database, write: _Write) -> str:
+def _describe(db: Database, name: str, write: _Write) -> str:
     """It names no workflow, because the reader's viewers may have no role on that."""
+    if not write.run and write.restored is not None:
+        target = version_name(name, write.restored) if write.restored else "an empty folder"
+        return f"which went back to {target}"
     if not write.run:
         return "which was put"
     if write.offset is None:
