@@ -354,7 +354,7 @@ REMOVALS = {
     "stale drafts are dropped": (7, "runs.apply.reruns.drafts._why_unusable", lambda *_: ""),
     "trials are private": (3, "runs.apply.runs.record_trial", lambda *_, **__: None),
     "runs can be undone": (5, "datasets.expiry.read_undo_points", lambda *_: set()),
-    "undone dates are outdated": (0, "datasets.handlers.update_undone", lambda *_: None),
+    "undone dates are outdated": (0, "datasets.handlers.update_undone", lambda *_: []),
 }
 
 

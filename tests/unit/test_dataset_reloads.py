@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from grampus.domain.flow.calls import Call, Changes, NewCall
-from grampus.domain.workflow import Python, Schedule, StartWorkflow, Task
+from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteRun, SubmitRun
@@ -52,6 +52,39 @@ def test_a_reload_counts_once_it_has_succeeded(is_atomic):
     assert (mailed(site, 1), site.outdated()) == (("good", ""), [])
 
 
+@pytest.mark.parametrize("how", ["still running", "retry", "rerun"])
+@pytest.mark.parametrize("check", [None, FAILED])
+def test_a_reload_can_end_before_the_run_of_its_date(how, check):
+    site = load_and_mail(writer(), CHECK)
+    run = play(site, "w", 1, "bad", *([] if how == "still running" else [FAILED]))
+    by_hand(site, "good", check)
+    if how == "retry":
+        retry(site, run)
+    site.end(site.rerun(run, "+unfinished") if how == "rerun" else run)
+    text, warning = mailed(site, 1)
+    assert (text, bool(warning)) == (("bad", True) if check else ("good", False))
+    assert site.outdated() == []
+
+
+@pytest.mark.parametrize(("region", "expected"), [(b"eu", "new"), (b"us", "old")])
+def test_a_param_that_the_date_did_not_have_needs_its_default(region, expected):
+    site = load_and_mail()
+    play(site, "w", 1, "old")
+    site.publish("w", writer(), params=(Param("region", default="eu"),))
+    site.do(SubmitRun(site.now, "hand", "w", 2, b'{"region":"%s"}' % region, "x", 0, site.now))
+    site.end("hand", change("new"))
+    assert mailed(site, 1)[0] == expected
+
+
+def test_going_back_only_warns_the_readers_whose_data_it_took_back():
+    site = load_and_mail()
+    for date in (1, 2, 3, 4):
+        play(site, "w", date, f"day{date}")
+    site.go_back(2)
+    assert [mailed(site, date) for date in (1, 2)] == [("day1", ""), ("day2", "")]
+    assert "shop@5 (which went back to shop@2)" in mailed(site, 3)[1]
+
+
 def test_a_reload_that_changes_nothing_outdates_nothing():
     site = load_and_mail()
     play(site, "w", 1, "good")
@@ -69,6 +102,17 @@ def test_a_reload_outlives_its_run_and_a_rerun_that_reuses_the_writer():
         site.do(DeleteRun(site.now, play(site, "w", date, f"day{date}", None)))
     site.expire_all()
     assert mailed(site, 1) == ("good", "")
+
+
+def test_undoing_a_reload_outdates_the_dates_that_used_it():
+    site = load_and_mail()
+    play(site, "w", 1, "good")
+    by_hand(site, "bad")
+    mailed(site, 1)
+    for version, text in ((1, "good"), (2, "bad")):
+        site.go_back(version)
+        assert site.outdated() == [("mail", 1)]
+        assert (mailed(site, 1), site.outdated()) == ((text, ""), [])
 
 
 def test_undoing_a_reload_does_not_undo_its_date():
@@ -175,6 +219,20 @@ def test_a_skipped_date_gets_the_date_before_it_in_a_parallel_backfill():
     site.end(first, change("first"))
     site.end(third, change("third"))
     assert mailed(site, 2) == ("first", "")
+
+
+@pytest.mark.parametrize("since", ["a reload", "an undone date"])
+def test_a_skipped_date_does_not_get_a_later_one_after_other_writes(since):
+    site = load_and_mail(writer(optional=True))
+    play(site, "w", 1, "first")
+    play(site, "w", 4, "fourth")
+    if since == "a reload":
+        by_hand(site, "fourth again")
+    else:
+        play(site, "w", 2, "second")
+        site.go_back(2)
+    play(site, "w", 3, FAILED)
+    assert mailed(site, 3)[0] == "first"
 
 
 @pytest.mark.parametrize("how", ["retry", "rerun"])

@@ -48,6 +48,7 @@ from grampus.ledger.runs.dataset_rows import (
     why_read_only,
 )
 from grampus.ledger.subject import Subject
+from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
 
 #: `put` refuses to create more datasets than this.
 MAX_DATASETS = 10_000
@@ -123,7 +124,7 @@ def _put(
         return base.version, False
     if not trial and tx.version >= DATASET_FLOW_VERSION:
         if source.restored:
-            update_undone(tx, name)
+            outdate_users_of_reloads(tx, name, update_undone(tx, name))
         else:  # The response to the upload has the warning.
             db.execute("DELETE FROM dataset_shortage WHERE name = ?", (name,))
     warn_holders(tx, name, command.sender, "a put changed")

@@ -12,6 +12,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_blobs, read_content
 from grampus.ledger.subject import Subject
+from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
 
 
 def undo_writes(tx: RunTransaction, command: UndoWrites) -> Refusal | None:
@@ -30,7 +31,7 @@ def undo_writes(tx: RunTransaction, command: UndoWrites) -> Refusal | None:
         content = read_content(db, before) or command.empty
         source = Source(command.at, author=command.by, restored=each.to)
         add_version(tx, each.name, "", content, read_blobs(db, before), source, is_undo=True)
-        update_undone(tx, each.name)
+        outdate_users_of_reloads(tx, each.name, update_undone(tx, each.name))
         warn_holders(tx, each.name, command.sender, "an undo changed")
     return None
 

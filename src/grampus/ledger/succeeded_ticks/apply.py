@@ -47,7 +47,7 @@ from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
-from grampus.ledger.succeeded_ticks.reloads import record_reload
+from grampus.ledger.succeeded_ticks.reloads import record_early_reloads, record_reload
 from grampus.ledger.tick_windows import coverage
 from grampus.ledger.tick_windows.succession import continue_schedules
 from grampus.storage.sqlite import Database
@@ -104,6 +104,8 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
                 run, (of_run, has_written) = event.run, _read_tick(tx, event.run)
             if of_run is not None:
                 _on_change(tx, event, of_run, follow)
+                if has_written and isinstance(event, RunFinished):
+                    record_early_reloads(tx, event, of_run.workflow, of_run.tick)
             elif has_written and not isinstance(event, RunRetried):
                 record_reload(tx, event)
         elif isinstance(event, RunSubmitted):
@@ -149,15 +151,16 @@ def _update_coverage(tx: RunTransaction, event: object) -> None:
 
 
 def _read_tick(tx: RunTransaction, run: str) -> tuple[RunTick | None, bool]:
-    """For a run without a tick, the same statement says whether it has written a dataset."""
+    """The same statement says whether the run has written a dataset."""
     if (row := tx.db.one(_PRESENT_TICK if tx.version >= DATE_VERSION else _TICK, (run,))) is None:
         return None, False
     workflow, tick, schedule, backfill = row[:4]
     if tx.version >= DATE_VERSION:
         tx.has_periods[run] = row[4]
+    has_written = tx.version >= RELOAD_VERSION and row[5]
     if tick is None:
-        return None, tx.version >= RELOAD_VERSION and row[5]
-    return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill), False
+        return None, has_written
+    return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill), has_written
 
 
 def _keep_tick(tx: RunTransaction, event: RunSubmitted, tick: int) -> RunTick:

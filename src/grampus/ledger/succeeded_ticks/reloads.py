@@ -10,6 +10,7 @@ import msgspec
 
 from grampus.domain.flow.reused_results import changed_params
 from grampus.domain.run import RunState, TaskState
+from grampus.ledger.apply_versions import RELOAD_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import reload_date
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
@@ -18,7 +19,6 @@ from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunFinished, TaskFinished
 from grampus.ledger.runs.former_names import lives_of, workflow_of_run
 from grampus.ledger.succeeded_ticks.tick_links import names_of, stamp
-from grampus.storage.sqlite import Database
 
 _NEWEST_DATE = """
 SELECT max(tick) FROM (SELECT max(tick) AS tick FROM run_tick WHERE workflow = ?1 AND tick <= ?2
@@ -29,7 +29,22 @@ _PARAMS = """
 SELECT r.params, max(r.seq) FROM run_tick t CROSS JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND r.version > ? AND r.version <= ? AND t.tick = ? GROUP BY t.schedule
 """
+_RELOADED_BY = """
+SELECT used, date FROM tick_version WHERE name = ? AND version = ? AND before_reload < version
+"""
 _END_OF_TIME = 2**62
+#: How many runs that have overtaken a date's own are looked at. Readers warn about any others.
+_MAX_OVERTAKING = 20
+#: The successful runs without a date that have written a dataset since a given run did.
+_OVERTAKING = f"""
+SELECT w.top FROM (
+    SELECT name, max(version) AS version FROM dataset_left WHERE run = ? AND trial = '' GROUP BY 1
+) l CROSS JOIN dataset_write w ON w.name = l.name AND w.workflow = ? AND w.version > l.version
+CROSS JOIN run r ON r.id = w.top
+WHERE r.state = 'SUCCEEDED' AND NOT w.is_undone
+AND NOT EXISTS (SELECT 1 FROM run_tick WHERE run = r.id)
+GROUP BY r.seq ORDER BY r.seq LIMIT {_MAX_OVERTAKING}
+"""
 
 
 def record_reload(tx: RunTransaction, event: RunFinished | TaskFinished) -> None:
@@ -43,22 +58,47 @@ def record_reload(tx: RunTransaction, event: RunFinished | TaskFinished) -> None
         names = [name for name in names if name == f"{workflow}/{event.task}"]
     if not names or is_unpublished(db, run) or trial_of(db, run):
         return
-    if how_started(db, run) != "by hand" or (date := _find_date(db, run, workflow)) is None:
+    if how_started(db, run) == "by hand" and (date := _find_date(tx, run, workflow)) is not None:
+        _reload(tx, run, date, names, event.revision)
+
+
+def record_early_reloads(tx: RunTransaction, event: RunFinished, workflow: str, date: int) -> None:
+    """Call it at the end of a date's run that has written a dataset. It may have been reloaded
+    while it was still running, or before it was retried."""
+    if event.state != RunState.SUCCEEDED:
         return
+    for (run,) in tx.db.query(_OVERTAKING, (event.run, workflow)):
+        if how_started(tx.db, run) == "by hand" and _find_date(tx, run, workflow) == date:
+            _reload(tx, run, date, names_of(tx.db, workflow), event.revision)
+
+
+def outdate_users_of_reloads(tx: RunTransaction, dataset: str, versions: list[int]) -> None:
+    """Call it for versions that were undone or brought back. If one was a reload, its date still
+    stands, but has other data now."""
+    if tx.version >= RELOAD_VERSION:
+        for version in versions:
+            for name, date in tx.db.query(_RELOADED_BY, (dataset, version)):
+                stamp(tx, name, date, tx.batch.revision)
+
+
+def _reload(tx: RunTransaction, run: str, date: int, names: list[str], revision: int) -> None:
     for name in names:
         if reload_date(tx, run, date, name):
-            stamp(tx, name, date, event.revision)
+            stamp(tx, name, date, revision)
 
 
-def _find_date(db: Database, run: str, workflow: str) -> int | None:
+def _find_date(tx: RunTransaction, run: str, workflow: str) -> int | None:
     """Returns the last date before a run, if that had the same params. Dates in the future only
-    count if there are no others."""
-    tick, params = db.one("SELECT tick, params FROM run WHERE id = ?", (run,))
+    count if there are no others. A param that has been added since needs its default."""
+    db, sql = tx.db, "SELECT tick, params, workflow, version FROM run WHERE id = ?"
+    tick, params, *definition = db.one(sql, (run,))
+    defaults = {each.name: each.default for each in tx.graph(*definition).workflow.params}
     date: int | None = db.value(_NEWEST_DATE, (workflow, tick))
     if date is None:
         date = db.value(_NEWEST_DATE, (workflow, _END_OF_TIME))
     for life in lives_of(db, workflow):
         for of_date, _ in db.query(_PARAMS, (*life, date)):
-            if not changed_params(msgspec.json.decode(of_date), msgspec.json.decode(params)):
+            expected = defaults | msgspec.json.decode(of_date)
+            if not changed_params(expected, msgspec.json.decode(params)):
                 return date
     return None

@@ -32,8 +32,9 @@ _KEY = "name, tick, schedule, via, used"
 _Mark = tuple[str, int, str, str, str]
 
 
-def update_undone(tx: RunTransaction, name: str) -> None:
-    """Call it when a dataset has gone back or forward, or has been deleted."""
+def update_undone(tx: RunTransaction, name: str) -> list[int]:
+    """Call it when a dataset has gone back or forward, or has been deleted. Returns the versions
+    that this has undone or brought back."""
     db, ancestor = tx.db, latest_key(tx.db, name, "").version
     sql = "SELECT version, parent, is_undone FROM dataset_write WHERE name = ? ORDER BY 1 DESC"
     changed = []
@@ -51,6 +52,7 @@ def update_undone(tx: RunTransaction, name: str) -> None:
     sql = f"DELETE FROM tick_link WHERE ({_KEY}) = (?, ?, ?, ?, ?)"
     db.executemany(sql, sorted(set(old) - marks))
     _add(tx, marks)
+    return [version for _, _, version in changed]
 
 
 def mark_if_undone(tx: RunTransaction, used: str, tick: int) -> None:
