@@ -206,3 +206,12 @@ def test_only_a_whole_real_run_that_has_ended_can_be_undone(site):
         site.end(inner, change(text))
     site.do(undoing(site, outer))
     assert site.latest()[1] == "seed"
+
+
+def test_the_plan_for_a_trial_never_advises_changing_the_real_data(site):
+    source = play(site, "w", 1, "raw", "done")
+    site.trial("t", PLAIN)
+    # A trial that reuses a real run's writers has copies of these rows.
+    site.ledger.database.execute("UPDATE dataset_left SET run = 't' WHERE run = ?", (source,))
+    (note,) = rerun_notes(site.queries(), "t", ["shop"])
+    assert "grampus dataset" not in note

@@ -127,7 +127,8 @@ def rerun_notes(queries: RunQueries, run: str, written: list[str]) -> list[str]:
         )
     for name in written[:_MAX_NOTES]:
         if row := db.one(_BASE, (run, name)):
-            notes.append(_on_top([name]) + _how_to_go_back(db, VersionKey(name, *row), "the run"))
+            way_back = _how_to_go_back(db, VersionKey(name, *row), "the run")
+            notes.append(_on_top([name]) + ("" if trial_of(db, run) else way_back))
         elif other := db.value(_SAME_DATE, (run, name)):
             notes.append(f"Run {other} has already written this date. {_on_top([name])}")
     return notes

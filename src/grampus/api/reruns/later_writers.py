@@ -39,6 +39,9 @@ def advise_rerun(later: list[str], asked: RerunPlanRequest, run: str) -> list[st
         command = f"grampus run retry {run}{'' if asked.in_place else ' --latest'}"
     else:
         command = f"grampus run start --like {run}"
+        command += f" --version {asked.version}" if asked.version else ""
+        command += " --keep-results" * asked.keep_results
+    command += " --dependents" * asked.dependents
     if asked.params or asked.definitions:
         command = "repeat your command with"
     return _advise(later, f"{command} --from {tasks}")
@@ -46,8 +49,10 @@ def advise_rerun(later: list[str], asked: RerunPlanRequest, run: str) -> list[st
 
 def advise_backfill(later: list[str], asked: BackfillRequest) -> list[str]:
     words = ["grampus", "backfill", "start", asked.workflow]
-    for option, value in (("--from", asked.first), ("--to", asked.last)):
-        words += [option, value] if value else []
+    options = {"--from": asked.first, "--to": asked.last, "--version": asked.version}
+    for option, value in options.items():
+        words += [option, str(value)] if value else []
+    words += ["--only", asked.only] if asked.only != "missing" else []
     words += ["--dependents"] * asked.dependents + ["--reverse"] * asked.reverse
     is_plain = asked.without_run == "stop" and not (asked.params or asked.from_failure)
     command = shlex.join(words) if is_plain else "repeat your command with"
