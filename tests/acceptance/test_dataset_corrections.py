@@ -72,7 +72,7 @@ def test_a_retry_keeps_the_files_that_its_first_try_took(ground, client, tmp_pat
         assert f"--run {run}@1" in ground.cli("dataset", "show", "raw", "--run", name).stderr
 
 
-def test_going_back_lists_its_runs_and_takes_back_their_other_datasets(ground, client):
+def test_going_back_lists_its_runs_and_takes_back_their_other_datasets(ground, client, tmp_path):
     script = 'n=$(ls cursor | wc -l); touch "cursor/$n" "rows/$n"'
     fetch = {"shell": script, "writes": {"rows": "rows", "cursor": "cursor"}}
     deploy(ground, client, "crawl", {"fetch": fetch}, atomic=True)
@@ -80,13 +80,18 @@ def test_going_back_lists_its_runs_and_takes_back_their_other_datasets(ground, c
     said = grampus(ground, "dataset", "put", "rows", "rows@1")
     assert re.findall(r"(\w+)  crawl  still has writes in cursor", said) == later
     assert said.count("dataset undo") == 1
-    assert "would undo what 2 runs" in follow(ground, said, "cursor too", "--dry-run")
-    assert files(client, "cursor") == ["0", "1", "2"]
+    (tmp_path / "upload").touch()
+    client.datasets.put("cursor", tmp_path)
+    plan = follow(ground, said, "cursor too", "--dry-run")
+    assert "would undo what 2 runs" in plan
+    assert "would undo 1 upload: cursor@4\n" in plan
+    assert files(client, "cursor") == ["upload"]
     follow(ground, said, "cursor too")
     succeed(client, "crawl")
     assert files(client, "rows") == ["0", "1"]
     plan = grampus(ground, "run", "retry", first, "--from", "fetch", "--dry-run")
-    assert "to an empty folder" in follow(ground, plan, "all later writes")
+    said = follow(ground, plan, "all later writes")
+    assert ("to an empty folder" in said, "upload" in said) == (True, False)
     assert "nothing to undo" in grampus(ground, "dataset", "undo", first)
     succeed(client, "crawl")
     assert files(client, "rows") == ["0"]
@@ -102,12 +107,14 @@ def test_plans_give_the_command_that_includes_later_writers(ground, client):
     (ground.tmp / "rate").write_text("old")
     client.wait(client.submit("marts", tick="2021-01-01"))
     for command in (
-        "run retry last --from load",
+        "run retry last --dependents --from load",
         "run retry last --latest --from load",
-        "run start --like last --from load",
-        "backfill start marts --from 2021-01-01 --to 2021-01-01 --task load",
+        "run start --like last --version 1 --keep-results --from load",
+        "backfill start marts --from 2021-01-01 --to 2021-01-01 --version 1 --only all --task load",
     ):
         (ground.tmp / "rate").write_text(command)
         plan = grampus(ground, *command.split(), "--dry-run")
+        assert f"{command.split('last ')[-1]},build" in plan
         assert "doesn't repeat" not in follow(ground, plan, "To include it", "--wait")
-        assert printed(client, next(client.runs(workflow="marts")).id, "report") == command
+        *_, last_attempt = client.logs(next(client.runs(workflow="marts")).id, "report")
+        assert last_attempt.text == command

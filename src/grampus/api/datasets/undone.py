@@ -10,7 +10,7 @@ from grampus.api.schemas.datasets import UndoneDateAnswer, UndoneRunAnswer, Undo
 from grampus.domain.access.visible import Visible
 from grampus.ledger.datasets.commands import Reversal
 from grampus.ledger.datasets.history import UndoneDate, read_undone_dates
-from grampus.ledger.datasets.undo_plan import read_undone_runs
+from grampus.ledger.datasets.undo_plan import read_undone_runs, read_undone_uploads
 
 _MAX_DATES = 1_000
 
@@ -31,4 +31,5 @@ async def describe_undone(
         ],
         undone_count=len(dates),
         undone_runs=[UndoneRunAnswer.of(each) for each in runs],
+        undone_uploads=await backend.reads.query(read_undone_uploads, reversals),
     )

@@ -126,6 +126,9 @@ class UndoneWork(Answer):
     undone_runs: list[UndoneRunAnswer] = Field(
         default=[], description="The runs whose writes going back has undone."
     )
+    undone_uploads: list[str] = Field(
+        default=[], description="The uploaded versions that it has undone, such as `stock@3`."
+    )
 
 
 class DatasetReversal(Answer):

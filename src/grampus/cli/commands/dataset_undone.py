@@ -19,6 +19,8 @@ def note_undone(answer: DatasetPut | DatasetUndo, verb: str = "undoes") -> None:
     for run in runs:
         kept = f"  still has writes in {', '.join(run.remaining)}" if run.remaining else ""
         note(f"  {run.run}  {run.workflow}{kept}" if run.run else "  a run that you may not see")
+    if uploads := answer.undone_uploads:
+        note(f"this {verb} {count_text(len(uploads), 'upload')}: {', '.join(uploads)}")
     # Undoing a run also undoes the later ones in its datasets.
     covered = set[str]()
     for run in runs:

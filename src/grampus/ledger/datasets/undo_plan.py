@@ -115,16 +115,33 @@ def read_undone_runs(
         return []
     workflows, lost = dict[str, str](), set[tuple[str, int]]()
     for each in reversals:
-        writes = {version: _Write(*rest) for version, *rest in db.query(_WRITES, (each.name,))}
-        for version in sorted(_ancestry(writes, each.latest) - _ancestry(writes, each.to)):
+        for version, write in _read_lost(db, each).items():
             lost.add((each.name, version))
-            if run := writes[version].run:
-                workflows[run] = writes[version].workflow
+            if write.run:
+                workflows[write.run] = write.workflow
     shown = {run: UndoneRun(run, name, []) for run, name in workflows.items() if visible.has(name)}
     for run, name, first in db.query(_STILL_WRITTEN, (msgspec.json.encode([*shown]).decode(),)):
         if (name, first) not in lost and visible.has(name):
             shown[run].remaining.append(name)
     return [shown.get(run, UndoneRun("", "", [])) for run in workflows]
+
+
+def read_undone_uploads(queries: RunQueries, reversals: Iterable[Reversal]) -> list[str]:
+    """Returns the undone versions that no run has written, except those that only went back."""
+    if not has_dataset_flow(queries.database):
+        return []
+    return [
+        version_name(each.name, version)
+        for each in reversals
+        for version, write in _read_lost(queries.database, each).items()
+        if not write.run and write.parent == version - 1
+    ]
+
+
+def _read_lost(db: Database, reversal: Reversal) -> dict[int, _Write]:
+    writes = {version: _Write(*rest) for version, *rest in db.query(_WRITES, (reversal.name,))}
+    lost = _ancestry(writes, reversal.latest) - _ancestry(writes, reversal.to)
+    return {version: writes[version] for version in sorted(lost)}
 
 
 def _ancestry(writes: dict[int, _Write], version: int) -> set[int]:

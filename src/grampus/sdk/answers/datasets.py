@@ -108,12 +108,14 @@ class DatasetUndo(Struct, frozen=True, kw_only=True):
     """What taking back a run's datasets has undone.
 
     `undone_runs`: that run, and those that have written the same datasets since.
+    `undone_uploads`: the uploaded versions that are undone too, such as `stock@3`.
     `undone`: the first 1,000 of the `undone_count` dates that are now outdated.
     """
 
     run: str
     datasets: tuple[DatasetReversal, ...]
     undone_runs: tuple[UndoneRun, ...] = ()
+    undone_uploads: tuple[str, ...] = ()
     undone: tuple[UndoneDate, ...] = ()
     undone_count: int = 0
 
@@ -135,6 +137,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     `undone`: after going back, the first 1,000 of the `undone_count` dates that are now outdated.
     `warning`: says if older versions have expired early to make room.
     `undone_runs`: the runs whose writes going back has undone.
+    `undone_uploads`: the uploaded versions that are undone too, such as `stock@3`.
     """
 
     name: str
@@ -146,6 +149,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     undone_count: int = 0
     warning: str = ""
     undone_runs: tuple[UndoneRun, ...] = ()
+    undone_uploads: tuple[str, ...] = ()
 
 
 class DatasetUse(Struct, frozen=True, kw_only=True):
