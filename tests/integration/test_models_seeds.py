@@ -59,6 +59,14 @@ def test_any_order_of_seeds_and_draws_gives_the_numbers_of_one_process(models):
     assert [ask(each, "RATE") for each in models] == [2, 3]
 
 
+def test_seeds_work_with_a_numpy_that_has_only_one_global_algorithm(models, monkeypatch):
+    for name in ("get_bit_generator", "set_bit_generator"):  # NumPy 1.24 added them.
+        monkeypatch.delattr(np.random.mtrand, name)
+    np.random.seed(0)
+    drawn = [ask(models[0], "np.random.rand()"), np.random.rand()]
+    assert drawn == list(np.random.RandomState(0).rand(2))
+
+
 def test_loading_draws_once_however_often_the_process_starts(tmp_path):
     code = "import numpy as np\nW = np.random.rand()\ndef predict(code): return np.array([W])"
     write(tmp_path, "own_noise.py", code)

@@ -39,17 +39,21 @@ class _Python:
 
 class _NumPy:
     def read(self) -> bytes:
-        algorithm = type(np.random.mtrand.get_bit_generator())
-        return pickle.dumps((algorithm, np.random.get_state(legacy=False)))
+        return pickle.dumps((self._algorithm(), np.random.get_state(legacy=False)))
 
     def write(self, state: bytes) -> None:
         algorithm, values = pickle.loads(state)
-        if type(np.random.mtrand.get_bit_generator()) is not algorithm:
+        if self._algorithm() is not algorithm:
             np.random.mtrand.set_bit_generator(algorithm())
         np.random.set_state(values)
 
     def reseed(self) -> None:
         np.random.seed()
+
+    def _algorithm(self) -> type[np.random.BitGenerator]:
+        if not hasattr(np.random.mtrand, "get_bit_generator"):  # NumPy 1.24 added the choice.
+            return np.random.MT19937
+        return type(np.random.mtrand.get_bit_generator())
 
 
 class _PyTorch:
