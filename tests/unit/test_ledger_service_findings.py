@@ -186,3 +186,14 @@ def test_notes_rejections_and_earlier_rules_raise_no_warning():
     assert alerts_after(Book(), "a note")() == []
     assert alerts_after(Book(), "warning: far", "reject")() == []
     assert alerts_after(Book(version=12), "warning: far")() == []
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_warning_that_is_found_after_it_went_live_raises_one_alert(version):
+    book = Book()
+    alerts = alerts_after(book, "a note", "admit" if version == 2 else "reject")
+    for _ in range(2):
+        book.do(RecordFindings(book.at, "web", version, None, "warning: late", ()))
+    (text,) = alerts()
+    assert text.startswith(f"revision {version} (m@{version}) went live with a warning: late")
+    assert ("rollback" in text) == (version == 2)

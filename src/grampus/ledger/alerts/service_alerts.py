@@ -164,7 +164,8 @@ def _report_warning(tx: RunTransaction, event: ServiceChanged) -> None:
     """Long findings are cut, so that the command always fits."""
     service = event.service
     text = f"{_revision(tx, service, event.version)} went live with a warning: {event.reason}"
-    advice = f". To go back: grampus service rollback {service}"
+    first = tx.db.value("SELECT first FROM service WHERE name = ?", (service,))
+    advice = "" if event.version == first else f". To go back: grampus service rollback {service}"
     if len(text) > (room := MAX_TEXT - len(advice)):
         text = text[: room - 1] + "…"
     raise_alert(tx, event.at, "warning", workflow=service, text=text + advice, subject=UPDATE)

@@ -57,6 +57,8 @@ def record_findings(tx: RunTransaction, command: RecordFindings) -> str:
         return "stale"
     if command.text not in list_findings(tx.db, name, version, command.since or 0):
         record_change(tx, command.at, name, CHECKED, reason=command.text)
+        if version == tx.db.value("SELECT live FROM service WHERE name = ?", (name,)):
+            _note_warnings(tx, command.at, name, [command.text])
     return "done"
 
 
@@ -73,10 +75,14 @@ def note_live_warnings(tx: RunTransaction, at: int, name: str, version: int) -> 
     if tx.version < LIVE_WARNING_VERSION:
         return
     since = tx.db.value("SELECT step_since FROM service WHERE name = ?", (name,))
+    _note_warnings(tx, at, name, list_findings(tx.db, name, version, since))
+
+
+def _note_warnings(tx: RunTransaction, at: int, name: str, findings: list[str]) -> None:
     warnings = [
         warning
-        for text in list_findings(tx.db, name, version, since)
+        for text in findings
         for warning in (FINDINGS_SEPARATOR + text).split(FINDINGS_SEPARATOR + WARNING_PREFIX)[1:]
     ]
-    if warnings:
+    if warnings and tx.version >= LIVE_WARNING_VERSION:
         record_change(tx, at, name, WARNED, reason=FINDINGS_SEPARATOR.join(warnings))
