@@ -65,6 +65,7 @@ def test_a_failure_outlasts_its_run(world):
 def test_a_tick_that_has_caught_up_is_a_repair(world):
     fail_morning(world, CATCHING_UP)
     assert not warning(world)
+    assert not warning(world, tick="all")
 
 
 def test_only_the_awaited_task_counts(world):
@@ -150,3 +151,47 @@ def test_it_also_warns_before_all_servers_are_upgraded(monkeypatch):
     monkeypatch.setattr(Loads, "first_version", 12)
     world = Loads(monkeypatch)
     assert fail_morning(world) in warning(world)
+
+
+def skip_noon(world, task):
+    world.add("load", Schedule("0 6,12,18 21 * *", tz="Europe/Paris"), task)
+    for time in ("13:00", "19:00"):
+        world.until(f"11-21 {time}")
+        world.finish()
+
+
+def test_a_skipped_tick_counts_until_it_has_run(world):
+    skip_noon(world, LOAD)
+    assert "--from 2026-11-21T12:00 --to 2026-11-21T12:00)" in warning(world, day="11-22")
+    assert not warning(world, day="11-22", allow_missing=True)
+    assert not warning(world, day="11-22", newest=True)
+    world.run("load", "11-21 12:00")
+    assert not warning(world, day="11-22")
+
+
+@pytest.mark.parametrize("tick", [None, "all"])
+def test_a_later_tick_can_load_a_skipped_one(world, tick):
+    skip_noon(world, CATCHING_UP)
+    assert not warning(world, day="11-22", tick=tick)
+
+
+@pytest.mark.parametrize("on_failure", ["stop", "continue"])
+@pytest.mark.parametrize("repair", ["retry", "again"])
+def test_a_parent_counts_if_it_fails_before_its_call(world, repair, on_failure):
+    world.add("load")
+    call = Task("call", StartWorkflow("load"), after=("load",))
+    mail = Task("mail", Shell("x"), after=("call",))
+    world.add("parent", None, LOAD, call, mail, on_failure=on_failure)
+    world.fail(parent := world.run_for("parent", "11-02 06:00"))
+    world.on_attempt = lambda workflow, tick, task: task != "mail"
+    world.run("parent", "11-02 18:00")
+    assert f"grampus run retry {parent}" in warning(world)
+    patient = report(world, "all")
+    assert parent in world.ready(patient)[1]
+    if repair == "retry":
+        world.retry(parent)
+    else:
+        world.run_for("parent", "11-02 06:00")
+    world.finish()
+    assert world.state(patient) == "SUCCEEDED"
+    assert not warning(world)

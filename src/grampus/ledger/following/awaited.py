@@ -36,6 +36,8 @@ class Awaited(NamedTuple):
     need: Need | None = None
     #: For the waiting run, if the wait is done.
     warning: str = ""
+    #: Without a `run`: the workflow that has to start the awaited one.
+    caller: str = ""
 
 
 def look_at_awaited(

@@ -1,4 +1,4 @@
-"""Finds the runs of a period that haven't succeeded, and that nothing has made up for."""
+"""Finds a period's runs and ticks that haven't succeeded, and that nothing has made up for."""
 
 from __future__ import annotations
 
@@ -6,15 +6,17 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
 
+from grampus.domain.flow.elements import task_index
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading
-from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import COVERAGE_VERSION, DATE_VERSION
+from grampus.domain.workflow import StartWorkflow, Task
+from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.dates.period_runs import UNDONE
 from grampus.ledger.following.tick_history import TickHistory
+from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.failing import no_trial
-from grampus.ledger.runs.former_names import lives_of, present_name, with_workflow
+from grampus.ledger.runs.former_names import lives_of, present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 
@@ -46,6 +48,24 @@ SELECT r.state != 'SUCCEEDED'
     AND EXISTS (SELECT 1 FROM data WHERE name = t.workflow AND tick = t.tick AND at >= r.ended)
 FROM line CROSS JOIN run_tick t ON t.run = line.id CROSS JOIN run r ON r.id = line.id
 """
+_FAILED_VERSIONS = """
+SELECT DISTINCT workflow, version FROM run
+WHERE state IN ('FAILED', 'CANCELLED') AND tick BETWEEN ? AND ?
+"""
+#: How many stretches of skipped ticks are examined, and how many ticks of each.
+_MAX_SKIPPED = 1_000
+#: Until an imported schedule is resumed, the old system runs its ticks.
+_SKIPPED = f"""
+SELECT max(tick, ?2), min(last, ?3), iif(reason = '', outcome, reason) FROM tick
+WHERE workflow = ?1 AND last >= ?2 AND tick <= ?3 AND outcome != 'run'
+AND reason != 'schedule paused by {NEVER_RESUMED}' ORDER BY tick LIMIT {_MAX_SKIPPED}
+"""
+
+
+class SkippedTick(NamedTuple):
+    schedule: str
+    tick: int
+    reason: str
 
 
 class PeriodRun(NamedTuple):
@@ -91,14 +111,53 @@ class PeriodGaps:
             f" AND tick BETWEEN ? AND ? AND {no_trial(DATE_VERSION)}",
             (self._period.first, self._period.last),
         ):
-            if id not in own and self._may_call(workflow, version):
+            if id not in own and self._calls_in(workflow, version):
                 return str(id)
         return None
 
-    def _may_call(self, workflow: str, version: int) -> bool:
+    def failed_callers(self) -> Iterator[tuple[TickHistory, PeriodRun]]:
+        """Yields the runs that have ended before their task could start the workflow, each with
+        the history of that task."""
+        period = self._period
+        calls = {
+            (present_name(self._db, workflow), task)
+            for workflow, version in self._db.query(_FAILED_VERSIONS, (period.first, period.last))
+            for task in self._calls_in(workflow, version)
+        }
+        for name, task in sorted(calls):
+            if caller := newest_version(self._queries, name):
+                history = TickHistory(self._queries, caller, task)
+                for run in PeriodGaps(self._queries, history, period).runs():
+                    if run.ended and self._has_missed_call(run, task):
+                        yield history, run
+
+    def skipped_ticks(self) -> Iterator[SkippedTick]:
+        """Yields the ticks that a schedule has reached without starting a run."""
+        history, period = self._history, self._period
+        for schedule in history.schedules:
+            for first, last, why in self._db.query(_SKIPPED, (schedule, period.first, period.last)):
+                for tick in history.planned_between(first, last, _MAX_SKIPPED):
+                    is_missing = history.lacking(tick) and not history.runs(tick)
+                    if is_missing and not history.is_caught_up(tick, period.last):
+                        yield SkippedTick(schedule, tick, why)
+
+    def _has_missed_call(self, run: PeriodRun, task: str) -> bool:
+        graph = self._queries.graph(run.workflow, run.version)
+        if graph is None or task not in graph.index:
+            return False
+        started = self._db.query(
+            "SELECT idx FROM origin WHERE owner = ? AND owner != ''", (run.id,)
+        )
+        return graph.index[task] not in {task_index(index) for (index,) in started}
+
+    def _calls_in(self, workflow: str, version: int) -> list[str]:
+        """Returns the tasks that start the awaited workflow, directly or through others."""
         graph = self._queries.graph(workflow, version)
         tasks = [] if graph is None else [graph.tasks[index] for index in graph.starts]
-        called = set[str]()
+        return [task.name for task in tasks if self._may_call(task)]
+
+    def _may_call(self, task: Task) -> bool:
+        tasks, called = [task], set[str]()
         while tasks:
             if isinstance(action := tasks.pop().action, StartWorkflow):
                 name = present_name(self._db, action.name)
@@ -149,19 +208,9 @@ class PeriodGaps:
         values = self._history.target, run.tick, self._name, reading, run.ended
         if self._db.one(_IS_ACCEPTED, values):
             return True
-        return self._is_repeated(run) if run.schedule is None else self._is_caught_up(run)
-
-    def _is_caught_up(self, run: PeriodRun) -> bool:
-        """Returns True if a later tick has loaded its window, from `tick.covered`."""
-        if not self._queries.has_version(COVERAGE_VERSION):
-            return False
-        definition = self._db.one(
-            "SELECT workflow, version FROM tick_window"
-            " WHERE schedule = ?1 AND tick > ?2 AND loaded_from < ?2 LIMIT 1",
-            (with_workflow(run.schedule or self._name, self._name), run.tick),
-        )
-        graph = definition and self._queries.graph(*definition)
-        return bool(graph and graph.uses_covered)
+        if run.schedule is None:
+            return self._is_repeated(run)
+        return self._history.is_caught_up(run.tick, self._period.last)
 
     def _is_repeated(self, run: PeriodRun) -> bool:
         """A rerun takes a run's place, and so does a later success of the same work."""

@@ -3,6 +3,7 @@ runs only once these newest ones have succeeded."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime
 from itertools import islice
 from typing import NamedTuple
@@ -81,29 +82,44 @@ class PeriodWait:
 
     def _look_at_others(self) -> Awaited | None:
         if run := next(self._gaps.runs(), None):
-            return Awaited("later", f"for {self._describe_run(run)}", run.id)
+            return Awaited("later", f"for {self._describe_run(self._history, run)}", run.id)
         if caller := self._gaps.find_caller(self._wait.run):
             return Awaited("later", f"for run {caller}, which may still start {self._name}", caller)
+        for history, run in self._gaps.failed_callers():
+            text = f"for {self._describe_run(history, run)}"
+            return Awaited("later", text, caller=workflow_of(history.target))
         return None
 
+    def _describe_gaps(self) -> Iterator[str]:
+        history = self._history
+        for run in self._gaps.runs():
+            yield self._describe_run(history, run)
+        for of_caller, run in self._gaps.failed_callers():
+            yield self._describe_run(of_caller, run)
+        if not self._wait.wait.allow_missing:
+            for schedule, tick, reason in self._gaps.skipped_ticks():
+                what = describe_tick(history.target, tick, self._wait.tz)
+                command = history.command_for(schedule, tick, tick, tick)
+                yield f"{what}, which got no run: {reason} (to run it: {command})"
+
     def _warn_of_others(self) -> str:
-        runs = list(islice(self._gaps.runs(), _MAX_NAMED + 1))
-        if not runs:
+        gaps = list(islice(self._describe_gaps(), _MAX_NAMED + 1))
+        if not gaps:
             return ""
-        named = "; ".join(map(self._describe_run, runs[:_MAX_NAMED]))
-        more = "; and others" if runs[_MAX_NAMED:] else ""
+        named = "; ".join(gaps[:_MAX_NAMED])
+        more = "; and others" if gaps[_MAX_NAMED:] else ""
         return (
             f"it went on without {named}{more}. To wait for every run of the period, set"
             " `tick: all`. If only the newest matters, set `newest: true`"
         )
 
-    def _describe_run(self, run: PeriodRun) -> str:
-        what = describe_tick(self._history.target, run.tick, self._wait.tz)
+    def _describe_run(self, history: TickHistory, run: PeriodRun) -> str:
+        what = describe_tick(history.target, run.tick, self._wait.tz)
         if run.ended is None:
             return f"{what}, whose run {run.id} is {run.state}"
-        command = self._start_command(run.tick)
+        command = self._start_command(run.tick, workflow_of(history.target))
         if run.state == RunState.FAILED:
-            command = self._history.retry_command(run.id)
+            command = history.retry_command(run.id)
         elif run.schedule is None:
             command += f" --like {run.id}"
         return f"{what}, which didn't succeed in run {run.id} (to run it again: {command})"
@@ -191,9 +207,9 @@ class PeriodWait:
         text = f"for {self._describe(last)}, which has no run (if it was done elsewhere: {command})"
         return Awaited("later", text)
 
-    def _start_command(self, tick: int) -> str:
+    def _start_command(self, tick: int, workflow: str = "") -> str:
         when = datetime.fromtimestamp(tick / 1000, ZoneInfo(self._wait.tz))
-        return f"grampus run start {self._name} --tick {when.isoformat()}"
+        return f"grampus run start {workflow or self._name} --tick {when.isoformat()}"
 
     def _describe(self, span: Span) -> str:
         return f"{self._history.target} of {span.name.replace('T', ' ')}"

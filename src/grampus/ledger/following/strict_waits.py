@@ -135,6 +135,8 @@ class _StrictWait:
             return None
         found, done = Awaited("done"), self._history.surely_done(start + 1, end)
         for tick in (tick for tick in ticks if tick not in done):
+            if self._history.is_caught_up(tick, end):
+                continue
             one = self._look_at_tick(tick, tick + 1, is_first=False)
             if one.outcome != "done":
                 return self._needing(one, start + 1, end)

@@ -19,7 +19,7 @@ from grampus.domain.schedules.schedule_names import is_named, schedules_of
 from grampus.domain.schedules.tick_names import tick_argument
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.apply_versions import COVERAGE_VERSION, LINK_VERSION
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
 from grampus.ledger.runs.former_names import lives_of, with_workflow
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -41,6 +41,10 @@ SELECT 1 FROM run_tick t CROSS JOIN run r ON r.id = t.run
 WHERE t.workflow = ?1 AND t.tick BETWEEN ?2 AND ?3 AND t.backfill = '' AND r.ended IS NULL
 UNION ALL SELECT 1 FROM data WHERE name = ?1 AND tick BETWEEN ?2 AND ?3 AND follows
 AND revision > (SELECT seen FROM follower WHERE schedule = ?4)
+"""
+_CATCHES_UP = """
+SELECT 1 FROM tick_window
+WHERE schedule = ?1 AND tick > ?2 AND tick <= ?3 AND loaded_from < min(?2, start) LIMIT 1
 """
 
 
@@ -123,6 +127,12 @@ class TickHistory:
         if by_user or "" in succeeded:
             return []
         return [each for each in planners if each not in succeeded | recorded]
+
+    def is_caught_up(self, tick: int, until: int) -> bool:
+        """Returns True if a later tick, up to `until`, has loaded this one from `tick.covered`."""
+        return self._queries.has_version(COVERAGE_VERSION) and all(
+            self._db.one(_CATCHES_UP, (schedule, tick, until)) for schedule in self.lacking(tick)
+        )
 
     def surely_done(self, first: int, last: int) -> set[int]:
         """Returns ticks for which `lacking` would return nothing. That takes one search for all."""

@@ -34,7 +34,7 @@ class Looked(NamedTuple):
     decision: WaitDecision
     #: False if the ledger has the same decision already.
     is_new: bool
-    #: The workflow, and the run of its tick, whose events can end the wait; "" for none.
+    #: The workflow, and its tick's run or its caller, whose events can end the wait; "" for none.
     workflow: str
     run: str
     #: What it has used, or is waiting for. Propose it before the decision.
@@ -75,7 +75,7 @@ def _look(queries: RunQueries, wait: OpenWait, now: int, outdated: _FirstOutdate
         return Looked(WaitDecision(*key, outcome, found.reason), True, "", "", link)
     decision = WaitDecision(*key, "later", found.reason, gives_up)
     is_new = (wait.due, wait.reason) != (gives_up, found.reason)
-    return Looked(decision, is_new, name, found.run, link)
+    return Looked(decision, is_new, name, found.run or found.caller, link)
 
 
 def _link(
