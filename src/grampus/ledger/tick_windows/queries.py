@@ -68,13 +68,16 @@ class WindowHistory:
 
     def for_backfill(self, *, is_first: bool, repeats_all: bool) -> Window:
         """The ticks of a backfill meet each other, so only its earliest looks further back. One
-        that `repeats_all` under a changed schedule divides its time anew."""
+        that `repeats_all` under a changed schedule divides its time anew, without shortening it."""
         own = self._own()
         if own is None:
             return self.for_user() if is_first else self._of_followed() or self._window
-        if repeats_all and not (is_first and self._has_present_ticks(own)):
+        if repeats_all and not is_first:
             return self._window
-        return self.for_user()
+        kept = self.for_user()
+        if repeats_all and not self._has_present_ticks(own):
+            return min(kept, self._window, key=lambda window: window.begin)
+        return kept
 
     def for_user(self) -> Window:
         window, own = self._window, self._own()
