@@ -351,15 +351,16 @@ def test_a_run_for_another_day_waits_for_what_is_not_there(ground: Ground, clien
 
 
 INCREMENTAL = """
-from grampus import context, cron, shell, task, workflow
+from datetime import datetime
+from grampus import cron, shell, task, template, workflow
 
 @task(cache=True)
-def since():
-    return f"{context().tick_covered:%Y %H}"
+def since(time: datetime):
+    return f"{time:%Y %H}"
 
 @workflow(schedule=cron("0 HOUR 1 1 *"))
 def incremental():
-    since()
+    since(template("{{ tick.covered }}"))
     shell(
         "echo {{ tick.start.hour }} {{ tick.covered.year }}; test {{ tick.year }} != 2022",
         name="load",

@@ -1,12 +1,14 @@
 """Windows meet across a change of schedule, and `tick.covered` stops at the first gap."""
 
+from datetime import datetime
+
 import pytest
 
-from grampus import context, cron, shell, task, workflow
+from grampus import cron, shell, task, template, workflow
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.workflow import finish
 from grampus.domain.worker_task import needed_definitions
-from grampus.domain.workflow import Param, Schedule, StartWorkflow, Task, Wait, Workflow
+from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
 from grampus.ledger.tick_windows import rows
@@ -61,6 +63,12 @@ def test_repeating_all_dates_under_a_coarser_schedule_leaves_out_no_hour(world):
     world.plan_by(at(2))
     starts = load(world, "11-02", "11-03", selected="all")
     assert starts == [tick("11-01 02:00"), tick("11-02 02:00")]
+
+
+def test_repeating_all_dates_under_a_finer_schedule_leaves_out_no_hour(world):
+    load(world, "11-01", "11-03")
+    world.plan_by(Schedule("0 2,14 * * *", tz="Europe/Paris"))
+    assert load(world, "11-02", selected="all") == [tick("11-01 02:00"), tick("11-02 02:00")]
 
 
 def test_a_time_that_a_user_chose_is_no_previous_tick(world):
@@ -207,13 +215,13 @@ def test_it_is_refused_where_it_has_no_value(fields):
 
 
 @task
-def since():
-    return context().tick_covered.day
+def since(time: datetime):
+    return time.day
 
 
 @workflow(schedule=cron("0 2 * * *"))
 def nightly():
-    since()
+    since(template("{{ tick.covered }}"))
     shell("test {{ tick.covered.day }} = 4", name="check", when="{{ tick.covered.day == 4 }}")
 
 
@@ -246,3 +254,28 @@ def test_missed_ticks_keep_their_windows_and_are_not_covered(world):
     world.until("11-25 12:00")
     assert world.start_of(world.last()) == tick("11-24 02:00")
     assert world.covered(world.last()) == tick("11-21 02:00")
+
+
+@pytest.mark.parametrize("action", [Python("m:f"), StartWorkflow("inner")])
+def test_a_success_without_the_template_closes_no_gap(world, action):
+    world.add("inner")
+    world.plan_by(at(2), Task("load", action))
+    load(world, "11-01")
+    load(world, "11-03")
+    world.plan_by(at(2))
+    assert covered_at(world, "11-04") == tick("11-01 02:00")
+
+
+def test_a_repair_that_reuses_a_nested_load_closes_the_gap(world):
+    world.add("inner", None, CATCHING_UP)
+    world.add("middle", None, Task("call", StartWorkflow("inner")))
+    mail = Task("mail", LOAD.action, after=("call",))
+    world.add("load", at(2), Task("call", StartWorkflow("middle")), mail)
+    load(world, "11-01")
+    world.on_attempt = lambda workflow, tick, task: task != "mail"
+    load(world, "11-03")
+    world.on_attempt = lambda *_: True
+    world.by_hand(like=world.last(), **{"from": "mail"})
+    world.finish()
+    world.plan_by(at(2))
+    assert covered_at(world, "11-04") == tick("11-03 02:00")

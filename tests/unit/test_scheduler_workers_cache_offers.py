@@ -115,9 +115,10 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
     in_key = (
         "member_files spec params tick tick_start tz inputs files states secrets outlined datasets"
     )
+    in_key += " tick_covered"
     # These count only if the task uses them. The worker checks that.
     in_record = "run workflow version task attempt fencing_token bundle gpus"
-    in_record += " result_is_read files_are_read pins later_uses tick_covered"
+    in_record += " result_is_read files_are_read pins later_uses"
     # These belong to tasks that can't be cached, or have no effect on a result.
     neither = "endpoint model api refusal seen memory members rank checkpoints holds_leftovers home"
     neither += " checkpoint_origin earlier_files lost_attempts cache passes_exception splits_files"

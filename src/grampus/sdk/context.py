@@ -38,8 +38,6 @@ class Context:
     `tick`: the time that the run was scheduled for, or when you started it by hand, in the
         schedule's time zone.
     `tick_start`: the previous tick, like `tick.start` in templates, or `tick` if there is none.
-    `tick_covered`: how far earlier ticks have succeeded without a gap, like `tick.covered`. It can
-        be None in a program that a shell task starts, so pass the template to those.
     `params`: the run's params, as JSON values.
     `secrets`: the values of the task's declared secrets, by name.
     `connections`: in a notebook, its connections by name, each with `url`, `header`, `user`,
@@ -65,7 +63,6 @@ class Context:
     gpus: tuple[str, ...] = ()
     rank: int = 0
     nodes: int = 1
-    tick_covered: datetime.datetime | None = None
 
     @property
     def checkpoints(self) -> Path:
@@ -124,7 +121,6 @@ def context() -> Context:
         # Programs that a shell task starts have no spec, and older workers set no such variables.
         tz = env.get("GRAMPUS_TICK_TZ") or str(spec.get("tz", "UTC"))
         start = env.get("GRAMPUS_TICK_START") or spec.get("tick_start") or env["GRAMPUS_TICK"]
-        covered = spec.get("tick_covered")
         return Context(
             run=env["GRAMPUS_RUN"],
             workflow=env["GRAMPUS_WORKFLOW"],
@@ -134,7 +130,6 @@ def context() -> Context:
             fencing_token=int(env["GRAMPUS_FENCING_TOKEN"]),
             tick=at_tick(int(env["GRAMPUS_TICK"]), tz),
             tick_start=at_tick(int(start), tz),
-            tick_covered=None if covered is None else at_tick(covered, tz),
             params=dict(spec.get("params", {})),
             secrets=CellSecrets(offered) if is_in_cell() else Secrets(held().secrets()),
             connections=CellConnections(offered),

@@ -524,7 +524,6 @@ class _Worker:
             fencing_token=0,
             tick=at_tick(self.window.end, self.window.tz),
             tick_start=self.window.scope()["start"].when,
-            tick_covered=self.window.scope()["start"].when,
             params=dict(self.local.params),
             secrets=Secrets(secrets.secrets()),
         )

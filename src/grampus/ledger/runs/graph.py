@@ -200,10 +200,8 @@ class Graph:
 
     @cached_property
     def can_read_covered(self) -> bool:
-        """Python code and sub-workflows can read that value without a template here."""
-        actions = (task.action for task in self.tasks if task.airflow is None)
-        has_code = any(isinstance(each, Python | Notebook | StartWorkflow) for each in actions)
-        return has_code or self.uses_covered
+        """A sub-workflow can read that value without a template here."""
+        return bool(self.starts) or self.uses_covered
 
     def with_rules(self, rules: FlowRules) -> Graph:
         """Returns a copy with the edges of `rules`."""

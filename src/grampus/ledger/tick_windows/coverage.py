@@ -1,6 +1,7 @@
 """Gives each run its `tick.covered`, and records what the runs of ticks have loaded.
 
-A success counts from `tick.covered` if its workflow can read that value, else from `tick.start`.
+A success counts from `tick.covered` if a template of the run or of a sub-run uses that value, else
+from `tick.start`.
 """
 
 from __future__ import annotations
@@ -23,6 +24,16 @@ FROM run r LEFT JOIN run_coverage c ON c.run = r.id WHERE r.id = ? AND r.round =
 _FIX = """
 INSERT INTO run_coverage (run, schedule, covered) VALUES (?1, '', ?2)
 ON CONFLICT DO UPDATE SET covered = coalesce(covered, ?2)
+"""
+_LOAD_FROM_COVERED = """
+WITH RECURSIVE line (id) AS (
+    SELECT ? UNION SELECT owner FROM line CROSS JOIN origin ON run = id AND owner != ''
+) UPDATE run_coverage SET start = covered WHERE run IN line AND covered IS NOT NULL
+"""
+#: A rerun may reuse the sub-run that has loaded from `tick.covered`.
+_HAS_SOURCE_LOADED = """
+SELECT 1 FROM rerun r CROSS JOIN run_coverage c ON c.run = r.source
+WHERE r.run = ? AND c.start = c.covered
 """
 
 
@@ -54,11 +65,13 @@ def on_started(tx: RunTransaction, event: RunStarted) -> None:
         covered = min((end for end in ends if end is not None), default=None)
     if covered is not None:
         db.execute(_FIX, (event.run, covered))
+        if graph.uses_covered or db.one(_HAS_SOURCE_LOADED, (event.run,)):
+            db.execute(_LOAD_FROM_COVERED, (event.run,))
 
 
 def on_success(tx: RunTransaction, run: str, schedule: str, tick: int) -> None:
     """`schedule` only counts for a run from before apply version 13."""
-    sql = "SELECT schedule, coalesce(covered, start) FROM run_coverage WHERE run = ?"
+    sql = "SELECT schedule, start FROM run_coverage WHERE run = ?"
     schedule, loaded_from = tx.db.one(sql, (run,)) or (schedule, None)
     if schedule:
         rows.record_success(tx.db, schedule, tick, loaded_from)

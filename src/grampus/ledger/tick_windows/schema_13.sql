@@ -12,7 +12,7 @@ CREATE TABLE tick_window (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX tick_window_reach ON tick_window (schedule, tick, reach) WHERE reach IS NOT NULL;
 
--- schedule: whose coverage the run's success extends, or ''. start: of its window, if known.
+-- schedule: whose coverage the run's success extends, or ''. start: of what it loads, if known.
 -- covered: its `tick.covered`; NULL if that is the start of its window, or it hasn't started yet.
 CREATE TABLE run_coverage (
     run TEXT PRIMARY KEY, schedule TEXT NOT NULL, start INTEGER, covered INTEGER

@@ -9,6 +9,7 @@ from dataclasses import dataclass, fields
 from typing import Any, Protocol
 
 from grampus.sdk.declare import Duration
+from grampus.sdk.tracing.trace import current_trace
 
 
 class Declared(Protocol):
@@ -184,12 +185,14 @@ def after(
 
 
 def template(text: str) -> Any:
-    """Marks a param's default as a template, which each run evaluates for its own tick.
+    """Marks a param's default or a Python task's argument as a template that each run evaluates.
 
         @workflow(schedule=cron("0 3 * * *"))
         def report(day: date = template("{{ tick.yesterday }}")):
-            ...
+            load(since=template("{{ tick.covered }}"))
 
-    The plain string works too, but type checkers reject it unless the param is a `str`.
+    A default can also be a plain string, but type checkers reject that unless the param is a `str`.
     """
+    if (trace := current_trace()) is not None:
+        trace.templates.add(text)
     return text

@@ -119,6 +119,8 @@ class Trace:
         self.added = AddedTasks(self)
         #: What `repr` has returned for placeholders. No task may get such a text.
         self.reprs: set[str] = set()
+        #: The texts given to `template()`, which are templates even for Python tasks.
+        self.templates: set[str] = set()
         #: Params that earlier releases refused, and that therefore always keep their types.
         self.typed_params: set[str] = set()
         #: Params without an annotation, to which a calling workflow can pass anything.
@@ -479,10 +481,11 @@ class Trace:
             case str():
                 if fault := json_fault(value):
                     self.add_problem(field, fault)
+                templates = templates or value in self.templates
                 if not templates and (found := _RUN_TEMPLATE.search(value)):
                     text = (
                         f"{found[0]} is passed literally, because arguments of Python tasks are not"
-                        ' templates. Pass a param instead, such as day: date = "{{ tick.date }}"'
+                        " templates. To fill it in, wrap the string in grampus.template()"
                     )
                     self.warn(text)
                 return value if templates else escape(str.__str__(value))
