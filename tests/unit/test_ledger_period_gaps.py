@@ -176,12 +176,14 @@ def test_a_later_tick_can_load_a_skipped_one(world, tick):
 
 
 @pytest.mark.parametrize("on_failure", ["stop", "continue"])
-@pytest.mark.parametrize("repair", ["retry", "again"])
+@pytest.mark.parametrize("repair", ["retry", "again", "accept"])
 def test_a_parent_counts_if_it_fails_before_its_call(world, repair, on_failure):
     world.add("load")
     call = Task("call", StartWorkflow("load"), after=("load",))
     mail = Task("mail", Shell("x"), after=("call",))
-    world.add("parent", None, LOAD, call, mail, on_failure=on_failure)
+    world.add(
+        "parent", Schedule("0 6 * * *", tz="Europe/Paris"), LOAD, call, mail, on_failure=on_failure
+    )
     world.fail(parent := world.run_for("parent", "11-02 06:00"))
     world.on_attempt = lambda workflow, tick, task: task != "mail"
     world.run("parent", "11-02 18:00")
@@ -190,6 +192,8 @@ def test_a_parent_counts_if_it_fails_before_its_call(world, repair, on_failure):
     assert parent in world.ready(patient)[1]
     if repair == "retry":
         world.retry(parent)
+    elif repair == "accept":
+        world.accept("parent", "2026-11-02", "2026-11-02")
     else:
         world.run_for("parent", "11-02 06:00")
     world.finish()

@@ -127,8 +127,10 @@ class PeriodGaps:
         for name, task in sorted(calls):
             if caller := newest_version(self._queries, name):
                 history = TickHistory(self._queries, caller, task)
+                whole = TickHistory(self._queries, caller, "")
                 for run in PeriodGaps(self._queries, history, period).runs():
-                    if run.ended and self._has_missed_call(run, task):
+                    is_open = run.schedule is None or whole.lacking(run.tick)
+                    if run.ended and is_open and self._has_missed_call(run, task):
                         yield history, run
 
     def skipped_ticks(self) -> Iterator[SkippedTick]:
