@@ -9,6 +9,7 @@ from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.workflow import finish
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
+from grampus.errors import UsageError
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
 from grampus.ledger.tick_windows import rows
@@ -279,3 +280,8 @@ def test_a_repair_that_reuses_a_nested_load_closes_the_gap(world):
     world.finish()
     world.plan_by(at(2))
     assert covered_at(world, "11-04") == tick("11-03 02:00")
+
+
+def test_the_template_is_refused_where_nothing_would_render_it():
+    with pytest.raises(UsageError, match="env="):
+        template("{{ tick.covered }}")

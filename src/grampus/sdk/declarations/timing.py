@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, Protocol
 
+from grampus.errors import UsageError
 from grampus.sdk.declare import Duration
 from grampus.sdk.tracing.trace import current_trace
 
@@ -192,7 +193,13 @@ def template(text: str) -> Any:
             load(since=template("{{ tick.covered }}"))
 
     A default can also be a plain string, but type checkers reject that unless the param is a `str`.
+    In a dynamic workflow, arguments are never templates, so use a param or the task's `env`.
     """
     if (trace := current_trace()) is not None:
         trace.templates.add(text)
+    elif "tick.covered" in text:
+        raise UsageError(
+            "`tick.covered` has no value here: call template() in the body of a workflow that isn't"
+            ' dynamic, or declare the task with env={"SINCE": "{{ tick.covered }}"}'
+        )
     return text

@@ -485,7 +485,7 @@ class Trace:
                 if not templates and (found := _RUN_TEMPLATE.search(value)):
                     text = (
                         f"{found[0]} is passed literally, because arguments of Python tasks are not"
-                        " templates. To fill it in, wrap the string in grampus.template()"
+                        " templates. To fill it in, wrap the argument in grampus.template()"
                     )
                     self.warn(text)
                 return value if templates else escape(str.__str__(value))
