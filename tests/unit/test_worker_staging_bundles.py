@@ -243,3 +243,14 @@ def test_tasks_still_run_on_a_disk_that_rounds_times(tmp_path, monkeypatch, capl
     monkeypatch.setattr(os, "utime", lambda path, ns: utime(path, (0, ns[1] // 10**9)))
     assert file_tree.is_unmodified(unpack_dated(tmp_path).path)
     assert "get no dates" in caplog.text
+
+
+def test_each_workflow_hears_once_that_its_new_files_have_no_dates(tmp_path, monkeypatch) -> None:
+    store = Bundles(tmp_path / "store")
+    assert store.take_date_warnings(unpack_dated(tmp_path), "load") == ()
+    monkeypatch.setattr(bundles, "_keeps_dates", lambda folder: False)
+    for deployment in (tmp_path / "first", tmp_path / "second"):
+        deployment.mkdir()
+        tree = unpack_dated(deployment)
+        warnings = [store.take_date_warnings(tree, name) for name in ("load", "report", "load")]
+        assert list(map(len, warnings)) == [1, 1, 0]

@@ -45,6 +45,11 @@ MAX_NAME_BYTES = 255
 MAX_BUNDLES = 32
 _SUFFIX = ".tree"
 _PIECE_BYTES = 1024 * 1024
+_NO_DATES = (
+    "its deployed files are all dated 2001, because the worker's disk rounds the times of files."
+    " Tools that compare times, such as make, may miss your edits. To fix that, move the worker's"
+    " data folder to a disk that keeps nanoseconds"
+)
 
 
 class BadBundle(GrampusError):
@@ -68,6 +73,8 @@ class Bundles:
         #: The folders that this process has unpacked or compared, by name.
         self._trees: dict[str, CheckedTree] = {}
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
+        #: By workflow: the last folder whose missing dates it was warned about.
+        self._warned: dict[str, str] = {}
         self._count = 0
         for path in sorted(folder.iterdir()):
             # Older versions used the hash alone as the name. Their attempts may still be running,
@@ -124,6 +131,15 @@ class Bundles:
             tree = self._trees[name] = await asyncio.to_thread(_open, *places, may_keep=old is None)
             await self._remove_old()
             return tree
+
+    def take_date_warnings(self, tree: CheckedTree, workflow: str) -> tuple[str, ...]:
+        """For a bundle that should have dates. If it has none, this warns once after each change
+        of a workflow's files, which is when a tool can miss an edit."""
+        contents = tree.contents
+        if contents.times or not contents.files or self._warned.get(workflow) == tree.path:
+            return ()
+        self._warned[workflow] = tree.path
+        return (_NO_DATES,)
 
     def release(self, bundle: str) -> None:
         """Removes a user."""

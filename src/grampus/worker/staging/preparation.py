@@ -551,6 +551,10 @@ class Preparation:
             return PrepareFailed(staged.n, AttemptState.FAILED, str(error))
         if staged.process.spec is not None:
             _require_space(self._folder)
+        if staged.unpacked is not None and staged.invocation and staged.invocation.file_dates:
+            staged.file_warnings += self._bundles.take_date_warnings(
+                staged.unpacked, staged.invocation.workflow
+            )
         return True
 
     async def _wait_for_spark(self, staged: StagedAttempt) -> None:

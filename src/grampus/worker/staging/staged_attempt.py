@@ -92,7 +92,7 @@ class StagedAttempt(Struct):
     #: The folder of its checkpoints, or "", and the warning if they may be incomplete.
     checkpoints: str = ""
     checkpoint_warning: str = ""
-    #: Warnings about the files that it gets from a gang.
+    #: Warnings about its deployed files, and those that it gets from a gang.
     file_warnings: tuple[str, ...] = ()
     #: For a task with `cache`: why it has to run.
     miss: Miss | None = None
