@@ -69,7 +69,7 @@ OPTION_SECTIONS = {
         " --env --secret --cwd --spark",
         "Resources": "--gpu --gpu-type --gpu-memory --cpu --memory --max-memory --no-enforce"
         " --nodes --label --group --slots --pool --priority",
-        "Datasets": "--reads --writes",
+        "Datasets": "--reads --read-only --writes",
         "Results": "--mlflow --files --max-kept",
         "Failures and restarts": "--retry --timeout --stall --grace --checkpoints --resume"
         " --preemptible --lease --max-lost",
