@@ -323,3 +323,25 @@ def test_a_retry_sees_a_correction_and_names_the_reader_that_did_not():
     site.end(mixed)
     assert retry(site, whole, "a") == ""
     assert (read_during_publishing(site), site.warnings(whole)) == (["corrected"] * 2, [])
+
+
+@pytest.mark.parametrize(("date", "calls", "warns"), [(2, 1, True), (4, 1, False), (2, 2, False)])
+def test_a_function_that_never_calls_its_writer_warns_of_a_later_date(date, calls, warns):
+    site, driver = Site(), Task("main", Python("m:main"), dynamic="driver", slots=0)
+    load_and_mail(driver, writer(dynamic="called"), reader(dynamic="called"), site=site)
+
+    def run_function(date, names):
+        run = site.start("w", date)
+        token = site.attempts[site.attempt_of(run)].token
+        for number, name in enumerate(names):
+            call = NewCall(Call(name, "", number), data=b"{}")
+            site.do(AddCalls(site.now, run, token, Changes(number, (call,))))
+            site.report_on(site.attempts.popitem()[0], change(f"day{date}"))
+        site.end(run)
+        return run
+
+    for each in (1, 3):
+        run_function(each, ["load"])
+    run = run_function(date, ["report", "load"][:calls])
+    assert ("a later date" in str(site.warnings(run))) == warns
+    assert mailed(site, date)[0] == f"day{date if calls == 2 else date - 1}"

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from grampus.domain.datasets.versions import version_name
 from grampus.ledger.apply_versions import RELOAD_VERSION
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.skipped_writers import before_later_dates
@@ -13,6 +16,11 @@ from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.former_names import workflow_of_run
 from grampus.ledger.runs.graph import Graph
+
+_SEEN_WITHOUT_WRITER = """
+SELECT idx, version FROM dataset_seen WHERE run = ?1 AND name = ?2 AND version > ?3
+AND NOT EXISTS (SELECT 1 FROM dataset_left WHERE run = ?1 AND name = ?2) ORDER BY idx LIMIT 1
+"""
 
 
 def leave_bases(tx: RunTransaction, run: str, graph: Graph, ended: Collection[int]) -> None:
@@ -30,6 +38,21 @@ def leave_bases(tx: RunTransaction, run: str, graph: Graph, ended: Collection[in
                     bases[name] = _find_base(tx, run, name)
                 sql = "INSERT OR REPLACE INTO dataset_skip VALUES (?, ?, ?, ?)"
                 db.execute(sql, (*key, bases[name]))
+    if graph.is_dynamic and bases and not line_of(db, run, above=True):
+        for name, base in bases.items():
+            _warn_of_later_date(tx, run, name, base)
+
+
+def _warn_of_later_date(tx: RunTransaction, run: str, name: str, base: int) -> None:
+    """Until a function returns, it may still call its writer, so its readers get the latest."""
+    if seen := tx.db.one(_SEEN_WITHOUT_WRITER, (run, name, base)):
+        index, version = seen
+        text = (
+            f"the run didn't write {name}, so this read {version_name(name, version)}, which a"
+            " later date has written. To get its own date's data, read it in a workflow that"
+            f" follows this one. If runs only add to it, use {name}@latest in `reads`"
+        )
+        add_warning(tx, run, text, index=index, counts=False)
 
 
 def _find_base(tx: RunTransaction, run: str, name: str) -> int:
