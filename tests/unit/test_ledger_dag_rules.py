@@ -312,7 +312,7 @@ def test_resuming_recovers_from_a_clock_that_was_ahead():
 def test_the_runs_of_a_backfill_have_its_type(airflow, named):
     workflow = workflow_of(HOURLY, airflow)
     plan, view = TickPlan(workflow.schedule, workflow.params, airflow), Mock(tasks="", params={})
-    params, _ = backfill_planner._params(None, view, plan, hour(2))
+    params, _ = backfill_planner._params(None, view, plan, lambda _: None, hour(2))
     dates = dates_of(hour(2), msgspec.json.decode(params), True, airflow)
     assert dates[:2] == (f"backfill__{iso(named)}", "backfill")
     assert dates.logical_date.isoformat() == iso(1)
