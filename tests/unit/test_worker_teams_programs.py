@@ -102,3 +102,11 @@ def test_what_stays_hidden_is_named(home, has_mounts):
     shared = home.parent / "shared"
     assert (f"can't list {shared}," in said("", f"hr_*={shared}/hr")) != has_mounts
     assert said("", f"*={shared}/hr:ro") == ""
+
+
+def test_naming_them_lists_no_teams_folder(home, monkeypatch):
+    """The guard of those folders only starts with the first team."""
+    listed, scandir = [], os.scandir
+    monkeypatch.setattr(os, "scandir", lambda path: listed.append(path) or scandir(path))
+    find_surprises({"PATH": f"{home}/bin"}, paths.NodePaths(), home / "w", has_mounts=True)
+    assert listed == [f"{home}/bin"]

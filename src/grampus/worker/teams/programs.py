@@ -28,9 +28,10 @@ def searched_folders(env: Mapping[str, str], variable: str) -> list[str]:
 
 
 def find_program_paths(
-    env: Mapping[str, str], node: NodePaths, walls: Walls, *, has_mounts: bool
+    env: Mapping[str, str], node: NodePaths, walls: Walls, *, has_mounts: bool, is_team: bool = True
 ) -> list[str]:
-    """Returns the paths to add to `walls.read_only`. `env` has the variables of tasks."""
+    """Returns the paths to add to `walls.read_only`. `env` has the variables of tasks. Without
+    `is_team`, the walls are only an example, and it doesn't look into their folders."""
     homes = account_homes()
     granted, denied = split_team_paths(node.team_paths, "")
     restricted = {*set(walls.closed).difference(homes), *node.list_closed(), *denied}
@@ -48,7 +49,7 @@ def find_program_paths(
 
     found = set[str]()
     for folder in (each for name in SEARCH_PATHS for each in searched_folders(env, name)):
-        if may_open(folder) and not (has_mounts and _has_own_files(folder, walls)):
+        if may_open(folder) and not (is_team and has_mounts and _has_own_files(folder, walls)):
             for path in filter(may_open, (folder, *_needed_beside(Path(folder), homes))):
                 found.update(only_replaced([os.path.realpath(path)], has_mounts=has_mounts))
                 if has_mounts and _own_place(path, walls):  # The way to it may be a hidden link.

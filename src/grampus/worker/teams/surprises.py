@@ -26,7 +26,7 @@ def find_surprises(
     """Returns a text for each kind, with its remedy. `env` has the variables of tasks."""
     folders = TeamFolders(worker, STRANGER)
     walls = walls_for_tasks(node, folders, (), ())
-    programs = find_program_paths(env, node, walls, has_mounts=has_mounts)
+    programs = find_program_paths(env, node, walls, has_mounts=has_mounts, is_team=False)
     view = TeamView(folders, has_mounts=has_mounts)
     view.update(replace(walls, read_only=(*walls.read_only, *programs)), ())
     texts = []
