@@ -12,7 +12,7 @@ from grampus.worker.teams.surprises import find_surprises
 FOLDERS = """
     bin lib .ssh .local/bin .local/lib .cargo/bin .cargo/share conda/bin conda/lib conda/share
     conda/etc conda/conda-meta app/bin app/lib/data/bin teams/hr/bin teams/etl/bin odd/bin
-    ../usr/bin ../shared/hr
+    ../usr/bin ../shared/hr .pyenv/shims venv/bin venv/pyvenv.cfg venv/ssl conda/ssl
 """
 LINKS = {
     "keys/bin": ".ssh", "all/home": "", "to_hr/bin": "teams/hr/bin", "to_data": "app/lib/data",
@@ -48,7 +48,8 @@ def opened(home, entry, variable="PATH", data="app/lib/data"):
         ("bin/", "bin"),
         (".local/bin", ".local/bin"),
         (".cargo/bin", ".cargo/bin"),
-        ("conda/bin", "conda/bin conda/lib conda/share"),
+        ("conda/bin", "conda/bin conda/lib conda/share conda/ssl"),
+        ("venv/bin", "venv/bin venv/pyvenv.cfg"),
         ("app/bin", "app/bin"),
         ("odd/bin", "odd/bin"),
         ("current/bin", ".cargo/bin current/bin"),
@@ -64,7 +65,7 @@ def test_programs_open_with_their_libraries(home, entry, expected):
 @pytest.mark.parametrize(
     "entry",
     [
-        *("", "..", "bin/..", "all/home", "keys/bin", "missing", "../usr/bin"),
+        *("", "..", "bin/..", "all/home", "keys/bin", "missing", "../usr/bin", ".pyenv/shims"),
         *("app", "app/lib/data", "app/lib/data/bin", "to_data/bin"),
         *("teams", "teams/hr", "teams/hr/bin", "to_hr/bin", "teams/etl/bin"),
     ],

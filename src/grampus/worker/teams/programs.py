@@ -17,9 +17,10 @@ from grampus.worker.teams.paths import NodePaths, account_homes, only_replaced, 
 SEARCH_PATHS = ("PATH", "LD_LIBRARY_PATH")
 #: What the programs in a `bin` need beside it. The rest of its parent may hold logins.
 _LIBRARIES = ("lib", "lib64", "libexec")
-_SIGNS_OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
-#: What the programs of an environment also need.
-_OF_ENVIRONMENT = ("pyvenv.cfg", "share", "ssl")
+#: The sign of each kind of environment, and what its programs also need.
+_OF_ENVIRONMENT = {"pyvenv.cfg": ("pyvenv.cfg", "share"), "conda-meta": ("share", "ssl")}
+#: A version manager's scripts. Without its other files they fail, or run another version.
+_SHIMS = "shims"
 
 
 def searched_folders(env: Mapping[str, str], variable: str) -> list[str]:
@@ -43,6 +44,7 @@ def find_program_paths(
         spellings = _with_real({path})
         return (
             len(set(map(os.path.basename, spellings))) == 1
+            and os.path.basename(path) != _SHIMS
             and not any(is_within(each, folder) for each in spellings for folder in decided)
             and not any(is_within(folder, each) for each in spellings for folder in closed)
         )
@@ -67,8 +69,8 @@ def _needed_beside(folder: Path, homes: list[str]) -> Iterator[str]:
     common = _with_real({"/tmp", "/var/tmp", *homes, *(f"{home}/.local" for home in homes)})
     if folder.name not in ("bin", "sbin") or str(prefix) in common:
         return
-    is_environment = any(os.path.exists(prefix / each) for each in _SIGNS_OF_ENVIRONMENT)
-    for name in (*_LIBRARIES, *(_OF_ENVIRONMENT if is_environment else ())):
+    signs = [sign for sign in _OF_ENVIRONMENT if os.path.exists(prefix / sign)]
+    for name in (*_LIBRARIES, *(each for sign in signs for each in _OF_ENVIRONMENT[sign])):
         if os.path.exists(prefix / name) and not os.path.islink(prefix / name):
             yield str((folder.parent if folder.parent.resolve() == prefix else prefix) / name)
 
