@@ -90,10 +90,14 @@ def test_required_work_waits_until_nothing_is_exposed(top):
 PATHS = """
 workflow: etl_paths
 tasks:
+  cached: {shell: nproc, cache: true}
   early:
+    after: [cached]
     shell: |
       test "$(tool)" = mine && test ! -e ~/tools/login && test ! -w ~/tools/bin || exit 1
       if command -v ssh > /dev/null; then ssh -TG git | grep -q "$HOME/.ssh/known" || exit 2; fi
+      test "$(nproc)" = mine && ! touch "$(command -v nproc)" || exit 3
+      install -D /bin/echo ~/.local/bin/nproc && test "$(env nproc own)" = own || exit 4
       echo up; until test -e TOP/mounted; do sleep 0.05; done
       ! touch TOP/disks/new/m
   late: {after: [early], shell: "cat TOP/disks/new/m && ! touch TOP/disks/new/m"}
@@ -105,6 +109,7 @@ def test_nothing_else_is_at_a_path_in_silence(top, monkeypatch):
     files = {
         "home/tools/bin/tool": "#!/bin/sh\ncat ~/tools/lib/text",
         "home/tools/lib/text": "mine",
+        "home/.local/bin/nproc": "#!/bin/sh\necho mine",
         "home/tools/login": "",
         "home/.config/grampus/grampus.toml": '[team_paths]\nbackup_dir = "/nas"',
         "disks/new/rows.csv": "",
@@ -115,8 +120,10 @@ def test_nothing_else_is_at_a_path_in_silence(top, monkeypatch):
         (top / name).parent.mkdir(parents=True, exist_ok=True)
         (top / name).write_text(text)
         (top / name).chmod(0o755)
+    for name in (".local", ".local/bin/nproc"):
+        os.chown(top / "home" / name, NOBODY, NOBODY)
     variables = {
-        "PATH": f"{top}/home/tools/bin:/usr/bin:/bin:{top}/home",
+        "PATH": f"{top}/home/tools/bin:{top}/home/.local/bin:/usr/bin:/bin:{top}/home",
         "GRAMPUS_TEAM_PATHS": f"*={top}/disks:ro",
         "XDG_CONFIG_HOME": f"{top}/home/.config",
     }
@@ -135,6 +142,7 @@ def test_nothing_else_is_at_a_path_in_silence(top, monkeypatch):
         on_machine(f"cd {top}/disks; mount -t tmpfs new new; install -m 666 /dev/null new/m")
         (top / "mounted").touch()
         assert client.wait(run, PATIENCE).state == "SUCCEEDED", client.tasks(run)
+        assert "not cached" not in str(list(client.tasks(run)))
         until(lambda: f"Teams can't see {top}/home," in client.workers()[0].isolation_gap)
         until(lambda: "misplaced_setting" in str(client.health()))
 

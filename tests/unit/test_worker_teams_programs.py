@@ -1,6 +1,7 @@
 """Which of the worker's programs a team gets, and what is said about the others."""
 
 import os
+import shutil
 
 import pytest
 
@@ -79,11 +80,13 @@ def test_a_home_that_is_the_data_folder_stays_closed(home):
 
 
 def test_a_team_keeps_the_programs_that_it_has_installed(home):
-    (own := TeamFolders(home / "app/lib/data", "etl_*").home / ".local/bin").mkdir(parents=True)
+    (own := TeamFolders(home / "app/lib/data", "etl_*").home / "bin").mkdir(parents=True)
     (own / "mount point").touch()
-    assert opened(home, ".local/bin") == ".local/bin"
+    assert opened(home, "bin") == "bin"
     (own / "tool").write_text("#!/bin/sh")
-    assert opened(home, ".local/bin") == ""
+    assert opened(home, "bin") == ""
+    shutil.copytree(own, own.parent / ".local/bin")
+    assert opened(home, ".local/bin") == ".local/bin"  # The team finds it at another path.
 
 
 @pytest.mark.parametrize("has_mounts", [True, False])

@@ -11,6 +11,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from grampus.worker.process.isolation.walls import Walls, is_within
 from grampus.worker.teams.paths import NodePaths, account_homes, only_replaced, split_team_paths
 
@@ -49,14 +51,47 @@ def find_program_paths(
             and not any(is_within(folder, each) for each in spellings for folder in closed)
         )
 
-    found = set[str]()
+    found, moved = set[str](), _moved_folders()
     for folder in (each for name in SEARCH_PATHS for each in searched_folders(env, name)):
-        if may_open(folder) and not (is_team and has_mounts and _has_own_files(folder, walls)):
+        hides_own = is_team and has_mounts and folder not in moved
+        if may_open(folder) and not (hides_own and _has_own_files(folder, walls)):
             for path in filter(may_open, (folder, *_needed_beside(Path(folder), homes))):
                 found.update(only_replaced([os.path.realpath(path)], has_mounts=has_mounts))
                 if has_mounts and _own_place(path, walls):  # The way to it may be a hidden link.
                     found.add(path)
     return sorted(path for path in found if not any(is_within(path, x) for x in found - {path}))
+
+
+def with_programs(walls: Walls, programs: list[str], *, has_mounts: bool) -> Walls:
+    """Adds the result of `find_program_paths` to the walls of tasks."""
+    places = _moved_folders() if has_mounts else {}
+    return replace(
+        walls,
+        read_only=(*walls.read_only, *(path for path in programs if path not in places)),
+        moved=tuple((path, places[path]) for path in programs if path in places),
+    )
+
+
+def with_moved_folders(env: Mapping[str, str]) -> dict[str, str]:
+    """Returns variables that search each moved folder right after the team's own."""
+    places, changed = _moved_folders(), dict(env)
+    for variable in env.keys() & SEARCH_PATHS:
+        entries = []
+        for entry in env[variable].split(os.pathsep):
+            place = places.get(os.path.normpath(entry))
+            entries += [entry, place] if place else [entry]
+        changed[variable] = os.pathsep.join(entries)
+    return changed
+
+
+def _moved_folders() -> dict[str, str]:
+    """A team installs its own programs in these, so it finds the account's at another path."""
+    return {
+        f"{spelling}/.local/{name}": f"{os.path.realpath(home)}/.local/worker/{name}"
+        for home in account_homes()
+        for spelling in _with_real({home})
+        for name in ("bin", "lib")
+    }
 
 
 def _with_real(paths: set[str]) -> set[str]:

@@ -30,7 +30,7 @@ from grampus.worker.teams.paths import (
     walls_for_installers,
     walls_for_tasks,
 )
-from grampus.worker.teams.programs import find_program_paths
+from grampus.worker.teams.programs import find_program_paths, with_moved_folders, with_programs
 from grampus.worker.teams.reach import set_view
 from grampus.worker.teams.view import TeamView
 
@@ -93,8 +93,8 @@ class Surroundings:
             node, folders, only_replaced(settings, has_mounts=has_mounts), self._checkpoints
         )
         programs = find_program_paths(self._common.tasks, node, walls, has_mounts=has_mounts)
-        walls = replace(walls, read_only=(*walls.read_only, *programs))
-        building = walls_for_installers(walls, folders, [uv] if uv else [])
+        building = walls_for_installers(walls, folders, [*programs, uv] if uv else programs)
+        walls = with_programs(walls, programs, has_mounts=has_mounts)
         self._cluster = node.cluster
         self._read_only = read_only_paths(node, folders.team) if has_mounts else []
         mounted = mounts_within(self._read_only) if self._read_only else []
@@ -156,6 +156,8 @@ class Surroundings:
         # Tasks can't store bytecode in their environment, so each would compile its imports again.
         installers.setdefault("UV_COMPILE_BYTECODE", "1")
         tasks = self._with_home(common.tasks, folders.home)
+        if self._method == MOUNTS:
+            tasks = with_moved_folders(tasks)
         return Variables(tasks, self._with_home(common.kernels, folders.home), installers)
 
     def _with_home(self, given: Mapping[str, str], home: Path) -> dict[str, str]:

@@ -29,6 +29,7 @@ class TeamView:
             places |= {os.path.realpath(x): os.path.realpath(own) for own, x in walls.replacing}
         opened = {path: os.path.realpath(path) for path in (*walls.read_only, *walls.writable)}
         places |= {real: real for real in opened.values()}
+        opened |= {path: os.path.realpath(folder) for folder, path in walls.moved}
         self._real_places = {**places, **opened}
         self._places = places | {path: path for path in opened}
         self._own = {opened[path] for path in walls.writable if is_team_path(path)}

@@ -45,6 +45,8 @@ def mount_walls(walls: Walls, mount: Mount) -> None:
 
         named = filter(os.path.exists, (*walls.read_only, *walls.writable, _CGROUPS))
         real = {path: os.path.realpath(path) for path in named}
+        in_place = set(real.values())
+        real |= {path: os.path.realpath(x) for x, path in walls.moved if os.path.exists(x)}
         sources = {path: pin(path) for path in real.values()}
         replaced = {os.path.realpath(path): pin(_own(own)) for own, path in walls.replacing}
         writable = {real.get(path) for path in walls.writable}
@@ -68,12 +70,12 @@ def mount_walls(walls: Walls, mount: Mount) -> None:
 
         outermost = [x for x in replaced if not _is_below(x, replaced) and x not in sources]
         shown = [(path, replaced[path]) for path in sorted(outermost)]
-        shown += sorted((replaced | sources).items())
+        shown += sorted((replaced | {path: sources[path] for path in in_place}).items())
         shown += sorted((path, sources[target]) for path, target in real.items() if path != target)
         for path, source in shown:
             if os.path.exists(path) and os.path.samefile(source, path):
                 continue
-            own = [] if _is_below(path, sources) else list(replaced)
+            own = [] if _is_below(path, in_place) else list(replaced)
             _make_mount_point(path, own, is_folder=os.path.isdir(source))
             found = os.readlink(point := pin(path))
             if found != path and not _is_below(found, (*replaced, *closed)):

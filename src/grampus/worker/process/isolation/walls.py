@@ -24,6 +24,8 @@ class Walls(Struct, frozen=True, array_like=True):
     replacing: tuple[tuple[str, str], ...] = ()
     #: Inodes and times of change. A shim's walls miss what is created or replaced after its start.
     inodes: tuple[int, ...] = ()
+    #: Only with mounts: a folder of the machine, and the other path at which the team can read it.
+    moved: tuple[tuple[str, str], ...] = ()
 
 
 class HiddenPaths(Struct, frozen=True):
