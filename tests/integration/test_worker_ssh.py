@@ -21,7 +21,8 @@ def home(tmp_path):
 
 @pytest.fixture
 def variables(home, tmp_path, monkeypatch):
-    def variables(entry="/nonexistent", closed=()):
+    def variables(entry="/nonexistent", closed=(), has_includes=False):
+        monkeypatch.setattr(launchers, "_may_refuse_includes", lambda: has_includes)
         monkeypatch.setattr(launchers.pwd, "getpwuid", lambda _: SimpleNamespace(pw_dir=entry))
         given = {"PATH": f"/first:{os.environ['PATH']}", "HOME": str(home)}
         return launchers.with_ssh(given, tmp_path / "launchers", closed)
@@ -68,3 +69,13 @@ def test_an_account_with_a_usable_home_needs_no_launchers(home, variables):
     assert "launchers" not in variables(str(home))["PATH"]
     path = variables(str(home), [str(home)])["PATH"]
     assert (path.startswith("/first:"), "launchers" in path) == (True, True)
+
+
+@pytest.mark.parametrize("owner", [0, 65534])
+def test_with_a_home_they_only_act_where_root_seems_not_to_own_the_includes(home, variables, owner):
+    (home / "stat").write_text(f"#!/bin/sh\necho {owner}")
+    (home / "stat").chmod(0o755)
+    (home / ".ssh/config").write_text("Port 4")
+    env = variables(str(home), has_includes=True)
+    env["PATH"] = f"{home}:{env['PATH']}"
+    assert ("port 4" in settings("git", env=env)) == (owner != 0)

@@ -45,7 +45,7 @@ from grampus.worker.staging.environments.installer_cache import repair_cache
 from grampus.worker.staging.kept_folders import discard_suspects
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
-from grampus.worker.staging.ssh.launchers import refuses_machines_settings, with_ssh
+from grampus.worker.staging.ssh.launchers import with_ssh
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts, split_stem
 from grampus.worker.staging.task_home import with_installer_cache, with_task_home
@@ -167,7 +167,7 @@ class Workspace:
             around.refresh(self.areas.paths)
             view, variables = around.view, around.variables()
         contact, copies = ContactFile(given / "contact"), own / COPIES_FOLDER
-        breaks_ssh = view is not None and (not view.has_mounts or refuses_machines_settings())
+        breaks_ssh = view is not None and not view.has_mounts
         for_tasks = with_ssh(variables.tasks, given / "ssh", account_homes() if breaks_ssh else ())
         env = {**for_tasks, COPIES_VARIABLE: str(copies), CONTACT_VARIABLE: str(contact.path)}
         settings = LaunchSettings(

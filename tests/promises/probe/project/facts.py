@@ -121,8 +121,9 @@ def of_operations(folder):
 
 def of_machine(folder):
     """Returns the conditions that `needs` can name in `differences.toml`."""
-    is_homeless = bool(shutil.which("ssh")) and not _can_list_home()
-    return {"overlay": _is_overlay(folder), "ssh without a home": is_homeless}
+    has_includes = os.geteuid() != 0 and any(Path("/etc/ssh/ssh_config.d").glob("*.conf"))
+    needs_help = bool(shutil.which("ssh")) and (has_includes or not _can_list_home())
+    return {"overlay": _is_overlay(folder), "ssh that fails": needs_help}
 
 
 def _can_list_home():

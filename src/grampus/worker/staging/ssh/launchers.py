@@ -22,18 +22,24 @@ _PROGRAMS = ("ssh", "scp", "sftp")
 _WRITER = Path(__file__).with_name("settings.py").read_bytes()
 _SCRIPT = """#!/bin/sh
 # OpenSSH ignores HOME, so Grampus points it at $HOME/.ssh.
-_settings=$({writer}) && set -- -F "$_settings" "$@"
+{condition}_settings=$({writer}) && set -- -F "$_settings" "$@"
 exec {program} "$@"
 """
+#: In a user namespace, root doesn't own the machine's settings, so OpenSSH refuses their includes.
+_IN_NAMESPACE = '[ "$(stat -Lc %u /etc/ssh)" != 0 ] && '
 
 
 def with_ssh(env: Mapping[str, str], folder: Path, unusable: Container[str]) -> Mapping[str, str]:
     """Returns the variables of tasks, with `folder` in their PATH if they need the scripts.
-    They do if the account's home is missing, or one of `unusable`."""
-    if _has_home(unusable) or not (ssh := shutil.which("ssh", path=env["PATH"])):
+    They do if the account's home is missing, or one of `unusable`. They also may if the machine's
+    settings include files, as on Debian 13."""
+    has_home = _has_home(unusable)
+    if has_home and not _may_refuse_includes():
+        return env
+    if not (ssh := shutil.which("ssh", path=env["PATH"])):
         return env
     try:
-        _write_launchers(folder, Path(ssh).parent)
+        _write_launchers(folder, Path(ssh).parent, _IN_NAMESPACE if has_home else "")
     except (OSError, FolderError):  # A full disk mustn't keep the worker from starting.
         return env
     path = env["PATH"].split(os.pathsep)
@@ -41,8 +47,7 @@ def with_ssh(env: Mapping[str, str], folder: Path, unusable: Container[str]) -> 
     return {**env, "PATH": os.pathsep.join(path)}
 
 
-def refuses_machines_settings() -> bool:
-    """In a user namespace, root doesn't own the files that these include, as on Debian 13."""
+def _may_refuse_includes() -> bool:
     return os.geteuid() != 0 and any(Path("/etc/ssh/ssh_config.d").glob("*.conf"))
 
 
@@ -54,14 +59,16 @@ def _has_home(unusable: Container[str]) -> bool:
     return os.path.isdir(home) and os.path.abspath(home) not in unusable
 
 
-def _write_launchers(folder: Path, originals: Path) -> None:
+def _write_launchers(folder: Path, originals: Path, condition: str) -> None:
     folder.mkdir(mode=0o700, exist_ok=True)
     writer = folder / "settings.py"
     command = shlex.join([sys.executable, "-I", "-S", str(writer)])
     _update(writer, _WRITER, 0o600)
     for name in _PROGRAMS:
         if (program := originals.absolute() / name).exists():
-            script = _SCRIPT.format(writer=command, program=shlex.quote(str(program)))
+            script = _SCRIPT.format(
+                condition=condition, writer=command, program=shlex.quote(str(program))
+            )
             _update(folder / name, os.fsencode(script), 0o700)
 
 
