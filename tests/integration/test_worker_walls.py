@@ -152,12 +152,21 @@ def test_paths_that_no_mount_keeps_closed(tmp_path, monkeypatch, closed, team_pa
 def test_a_new_warden_deletes_old_temporary_files(tmp_path):
     (folders := TeamFolders(tmp_path / "worker", "etl_*")).create()
     (folders.tmp / "old").touch()
-    os.utime(folders.tmp / "old", (0, 0))
+    # No file can be given an old time of change, so this warden has no patience.
+    (python := tmp_path / "python").write_text(
+        f"#!{sys.executable}\n"
+        "import sys\n"
+        "from grampus.worker.warden import main, old_temporary_files\n"
+        "old_temporary_files.MAX_AGE_S = 0\n"
+        "del sys.argv[: sys.argv.index('grampus.worker.warden')]\n"
+        "sys.exit(main.main())\n"
+    )
+    python.chmod(0o755)
 
     async def story(ground):
         assert os.listdir(folders.tmp) == []
 
-    play(story, tmp_path, "subreaper", slots=1)
+    play(story, tmp_path, "subreaper", slots=1, python=str(python))
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -32,7 +33,7 @@ def test_workers_share_a_teams_memory_until_the_last_one_leaves(tmp_path, monkey
     assert os.listdir(memory) == []
 
 
-def test_only_files_that_nobody_has_used_for_long_are_deleted(tmp_path):
+def test_only_files_that_nobody_has_used_for_long_are_deleted(tmp_path, monkeypatch):
     (team := TeamFolders(tmp_path, "etl_*")).create()
     for name in ("old/deep/file", "mixed/old", "mixed/new", "read", "../home/file"):
         (team.tmp / name).parent.mkdir(parents=True, exist_ok=True)
@@ -41,7 +42,14 @@ def test_only_files_that_nobody_has_used_for_long_are_deleted(tmp_path):
     (team.tmp / "empty").mkdir()
     for name in ("old/deep/file", "old/deep", "old", "mixed/old", "mixed", "../home/file"):
         os.utime(team.tmp / name, (0, 0))
-    os.utime(team.tmp / "read", (team.tmp.stat().st_mtime - 29 * 86_400, 0))
+    remove_old_temporary_files(str(tmp_path))
+    assert (team.tmp / "old/deep/file").exists()  # It may just have been unpacked.
+
+    later = int(team.tmp.stat().st_mtime) + 31 * 86_400
+    monkeypatch.setattr(time, "time_ns", lambda: later * 10**9)
+    for name in ("empty", "link", "mixed/new"):
+        os.utime(team.tmp / name, (later, later), follow_symlinks=False)
+    os.utime(team.tmp / "read", (later - 29 * 86_400, 0))
     remove_old_temporary_files(str(tmp_path))
     assert sorted(os.listdir(team.tmp)) == ["empty", "link", "mixed", "read"]
     assert (os.listdir(team.tmp / "mixed"), os.listdir(team.home)) == (["new"], ["file"])

@@ -44,5 +44,6 @@ def _clean(folder: str, used_before: float, deadline: float) -> None:
                     _clean(entry.path, used_before, deadline)
                     if status.st_mtime < used_before:
                         os.rmdir(entry)
-                elif max(status.st_mtime, status.st_atime) < used_before:
+                # A file from an archive or from `cp -p` is new only by its time of change.
+                elif max(status.st_mtime, status.st_atime, status.st_ctime) < used_before:
                     os.unlink(entry)
