@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 import pytest
 
 from grampus.domain.workflow import StepwiseUpdate
+from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.services.queries.requests import list_probations
 from grampus.ledger.services.queries.services import list_endpoints, list_updates
 from grampus.protocol import Traffic, VersionTraffic
@@ -18,17 +19,19 @@ class Rollout(Book):
     """The ledger and the leader's rules in virtual time, with a gateway's way of counting. The new
     version refuses a share of the valid requests, and both refuse the `invalid` ones."""
 
-    def __init__(self, refuses, invalid=0.0, **more):
-        super().__init__(StepwiseUpdate(steps=(50, 100), each=3_000, least=40), **more)
+    def __init__(self, refuses, invalid=0.0, shares=(50, 100), **more):
+        super().__init__(StepwiseUpdate(steps=shares, each=3_000, least=40), **more)
         self.refuses, self.invalid, self.chance = refuses, 0.0, random.Random(1)
         self.counts, self.totals = TrafficCounts(), defaultdict(Counter)
         self.has_opinions, self.replicas_start = True, True
         self.play(1, rate=0)
         self.play(1, rate=4)
         self.invalid = invalid
+        self.do(AddAlertRule(self.at, ("warning",), "*", "team", "ann"))
         self.set(2)
         self.settle()
-        self.do(self.verdict("admit"))
+        if self.repeat:
+            self.do(self.verdict("admit"))
 
     def request(self, versions):
         """Returns True if a valid request was refused."""
@@ -59,6 +62,9 @@ class Rollout(Book):
                 self.settle()
         return failed
 
+    def alerts(self):
+        return [text for (text,) in self.queries.database.query("SELECT text FROM alert")]
+
     def outcome(self):
         assert (self.service().updating, list_probations(self.queries)) == (False, [])
         return self.served()
@@ -76,6 +82,7 @@ def test_the_verdict_is_the_same_whenever_the_callers_come(delay, rate, invalid,
     rollout = Rollout(refuses, invalid)
     rollout.play(delay, rate=0)
     rollout.play(10 + 400 // rate, rate)
+    assert rollout.alerts() == []
     assert rollout.outcome() == {served}
 
 
@@ -127,3 +134,17 @@ def test_it_goes_on_serving_if_its_predecessor_never_starts():
     rollout.play(1)
     rollout.settle()
     assert (rollout.service().live, rollout.served()) == (2, {2})
+    rollout.play(60)
+    (text,) = rollout.alerts()
+    assert "predecessor didn't start" in text
+
+
+@pytest.mark.parametrize("settings", [{"repeat": False}, {"shares": (100,)}])
+@pytest.mark.parametrize("refuses", [0, 0.5, 1])
+def test_refusals_raise_one_alert_if_the_steps_cannot_be_repeated(settings, refuses):
+    rollout = Rollout(refuses, **settings)
+    rollout.play(40, rate=0)
+    rollout.play(30)
+    assert rollout.served() == {2}
+    assert ["unusually many" in text for text in rollout.alerts()] == [True] * bool(refuses)
+    assert bool(list_probations(rollout.queries)) == (refuses == 1)

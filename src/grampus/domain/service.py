@@ -17,6 +17,10 @@ ENDPOINT_TASK = "main"
 MAX_STEP_TIMES = 10
 #: The change of a service whose revision went live with warnings, and how such a finding begins.
 WARNED, WARNING_PREFIX = "warned", "warning: "
+_REFUSES = "it refused or returned NaN for unusually many requests"
+#: Warnings about a model on probation whose refusals get no second opinion.
+UNCHECKED_REFUSALS = f"{WARNING_PREFIX}{_REFUSES}, and its predecessor can't be asked about them"
+NO_PREDECESSOR = f"{_REFUSES}, and its predecessor didn't start in time to check them"
 #: Stands for the version in the counts of requests that have reached no replica.
 NO_VERSION = 0
 #: Prefixes of the keys with the addresses of endpoints. Only `apply` writes below them.

@@ -8,8 +8,14 @@ repeatedly is rejected.
 
 from __future__ import annotations
 
+from grampus.domain.service import NO_PREDECESSOR, WARNED
 from grampus.domain.workflow import Service
-from grampus.ledger.apply_versions import MODEL_VERSION, PREFLIGHT_VERSION, ROLLBACK_VERSION
+from grampus.ledger.apply_versions import (
+    MODEL_VERSION,
+    PREFLIGHT_VERSION,
+    REPEATED_STEPS_VERSION,
+    ROLLBACK_VERSION,
+)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, RepeatSteps
@@ -131,6 +137,8 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
             share = share_of(service, step)
             assert share is not None
             record_change(tx, at, name, "step", command.by, share=share, reason=command.reason)
+            if tx.version >= REPEATED_STEPS_VERSION and command.reason == NO_PREDECESSOR:
+                record_change(tx, at, name, WARNED, reason=command.reason)
             tx.changed_services[name] = None
         case _:
             return Refusal("conflict", f"an update cannot {command.action}")

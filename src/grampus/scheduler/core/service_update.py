@@ -18,9 +18,19 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.latency import bucket_limit, quantile
 from grampus.domain.cluster.significance import is_above
-from grampus.domain.service import MAX_STEP_TIMES, finish_command
+from grampus.domain.service import (
+    MAX_STEP_TIMES,
+    NO_PREDECESSOR,
+    UNCHECKED_REFUSALS,
+    finish_command,
+)
 from grampus.domain.workflow import StepwiseUpdate
-from grampus.ledger.services.commands import ControlUpdate, EndProbation, RepeatSteps
+from grampus.ledger.services.commands import (
+    ControlUpdate,
+    EndProbation,
+    RecordFindings,
+    RepeatSteps,
+)
 from grampus.ledger.services.queries.views import Probation, UpdateInStep
 from grampus.protocol import VersionTraffic
 from grampus.scheduler.core.answer_gate import (
@@ -104,7 +114,7 @@ def decide(
     is_overdue = elapsed >= limit and watched >= min(limit, LEAST_WATCHED_MS)
     may_give_up = is_overdue and not update.paused
     if update.awaits_live:
-        return command("continue", "its predecessor didn't start") if may_give_up else None
+        return command("continue", NO_PREDECESSOR) if may_give_up else None
     is_cleared = following.predictions >= MIN_CLEARING or following.repeated > following.missed
     if update.is_repeated and may_give_up and not is_cleared:
         return command("reject", f"it refused requests, and too few came to check that{advice}")
@@ -143,16 +153,17 @@ def decide(
 
 def judge_probations(
     probations: Sequence[Probation], counts: TrafficCounts, now: int
-) -> list[EndProbation | RepeatSteps]:
-    """Returns the commands that end probations, or repeat their steps."""
+) -> list[EndProbation | RepeatSteps | RecordFindings]:
+    """Returns the commands that end probations, repeat their steps, or warn of refusals."""
     counts.follow_probations((each.service, each.version) for each in probations)
-    commands: list[EndProbation | RepeatSteps] = []
+    commands: list[EndProbation | RepeatSteps | RecordFindings] = []
     for each in probations:
         its, before = (
             counts.in_probation(each.service, each.version, version)
             for version in (each.version, each.previous)
         )
-        unchecked = count_unchecked(without_pinned(before), its) if each.may_repeat_steps else 0
+        may_act = each.may_repeat_steps or each.may_warn
+        unchecked = count_unchecked(without_pinned(before), its) if may_act else 0
         # The same period is the fairer comparison, because an outage hits both versions.
         if _count_telling(before) < each.rules.least / 2:
             before = counts.total(each.service, each.previous)
@@ -160,9 +171,13 @@ def judge_probations(
         has_failed = command is not None and not command.has_passed
         chance = EARLY_CHANCE if command is None else FINAL_CHANCE
         if not has_failed and is_unusual(unchecked, its, before, chance):
-            if each.is_live:
+            if each.is_live and each.may_repeat_steps:
                 why = f"{_describe_unchecked(unchecked, its)} on probation, so it is compared again"
                 commands.append(RepeatSteps(now, each.service, each.version, why))
+            elif each.may_roll_back:
+                commands.append(
+                    RecordFindings(now, each.service, each.version, None, UNCHECKED_REFUSALS, ())
+                )
         elif command is not None:
             commands.append(command)
     return commands

@@ -11,7 +11,11 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.preflights import checks_answers, compares_answers
-from grampus.ledger.services.queries.second_opinions import has_repeated_steps, may_repeat_steps
+from grampus.ledger.services.queries.second_opinions import (
+    has_repeated_steps,
+    may_repeat_steps,
+    may_warn_of_refusals,
+)
 from grampus.ledger.services.queries.views import Probation, RetiringReplica, WatchedService
 
 #: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
@@ -81,6 +85,7 @@ def list_probations(queries: RunQueries) -> list[Probation]:
                     sleeps=service.scaling is not None and not service.scaling.min,
                     compares_answers=compares_answers(queries, name, version),
                     may_repeat_steps=has_canary and may_repeat_steps(queries, name, version),
+                    may_warn=may_warn_of_refusals(queries, name, version),
                 )
             )  # fmt: skip
     return found

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from grampus.domain.service import UNCHECKED_REFUSALS
 from grampus.ledger.apply_versions import PREFLIGHT_VERSION, REPEATED_STEPS_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.findings import list_findings
 from grampus.ledger.services.queries.preflights import compares_answers
 
 
@@ -18,6 +20,15 @@ def has_repeated_steps(queries: RunQueries, name: str, version: int) -> bool:
     sql = "SELECT is_repeated FROM service_probation WHERE service = ? AND version = ?"
     is_known = queries.has_version(REPEATED_STEPS_VERSION)
     return is_known and bool(queries.database.value(sql, (name, version)))
+
+
+def may_warn_of_refusals(queries: RunQueries, name: str, version: int) -> bool:
+    return (
+        queries.has_version(REPEATED_STEPS_VERSION)
+        and compares_answers(queries, name, version)
+        and not has_repeated_steps(queries, name, version)
+        and UNCHECKED_REFUSALS not in list_findings(queries.database, name, version)
+    )
 
 
 def may_repeat_steps(queries: RunQueries, name: str, version: int) -> bool:

@@ -89,6 +89,8 @@ class Probation(Struct, frozen=True):
     compares_answers: bool = False
     #: True if it can return to its first step for second opinions, once it is live.
     may_repeat_steps: bool = False
+    #: True if its refusals have been neither compared again nor reported.
+    may_warn: bool = False
 
 
 class WatchedService(Struct, frozen=True):
