@@ -261,6 +261,10 @@ def uses_covered(workflow: Workflow) -> bool:
     return COVERED.encode() in msgspec.json.encode(workflow.tasks) and _mentions(workflow, _COVERED)
 
 
+def text_uses_covered(text: str) -> bool:
+    return _has_newer(text, _COVERED)
+
+
 def _has_keys(workflow: Workflow) -> bool:
     return any(param.keys or param.json_schema for param in workflow.params)
 

@@ -186,20 +186,26 @@ def after(
 
 
 def template(text: str) -> Any:
-    """Marks a param's default or a Python task's argument as a template that each run evaluates.
+    """Marks a param's default as a template, which each run evaluates for its own tick.
 
         @workflow(schedule=cron("0 3 * * *"))
         def report(day: date = template("{{ tick.yesterday }}")):
             load(since=template("{{ tick.covered }}"))
 
     A default can also be a plain string, but type checkers reject that unless the param is a `str`.
-    In a dynamic workflow, arguments are never templates, so use a param or the task's `env`.
+    A Python task's argument is only filled in if it uses `tick.covered`, which params can't.
+    In a dynamic workflow, put that value in the task's `env` instead.
     """
-    if (trace := current_trace()) is not None:
-        trace.templates.add(text)
-    elif "tick.covered" in text:
+    if "covered" not in text:  # Saves most tasks a slow import.
+        return text
+    from grampus.domain.required_version import text_uses_covered
+
+    if not text_uses_covered(text):
+        return text
+    if (trace := current_trace()) is None:
         raise UsageError(
             "`tick.covered` has no value here: call template() in the body of a workflow that isn't"
             ' dynamic, or declare the task with env={"SINCE": "{{ tick.covered }}"}'
         )
+    trace.templates.add(text)
     return text

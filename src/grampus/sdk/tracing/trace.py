@@ -119,7 +119,7 @@ class Trace:
         self.added = AddedTasks(self)
         #: What `repr` has returned for placeholders. No task may get such a text.
         self.reprs: set[str] = set()
-        #: The texts given to `template()`, which are templates even for Python tasks.
+        #: The `template()` texts with `tick.covered`, which are filled in even for Python tasks.
         self.templates: set[str] = set()
         #: Params that earlier releases refused, and that therefore always keep their types.
         self.typed_params: set[str] = set()
@@ -483,9 +483,12 @@ class Trace:
                     self.add_problem(field, fault)
                 templates = templates or value in self.templates
                 if not templates and (found := _RUN_TEMPLATE.search(value)):
+                    advice = 'Pass a param instead, such as day: date = "{{ tick.date }}"'
+                    if found[1].startswith("tick.covered"):
+                        advice = "To fill it in, wrap the argument in grampus.template()"
                     text = (
                         f"{found[0]} is passed literally, because arguments of Python tasks are not"
-                        " templates. To fill it in, wrap the argument in grampus.template()"
+                        f" templates. {advice}"
                     )
                     self.warn(text)
                 return value if templates else escape(str.__str__(value))
