@@ -10,6 +10,7 @@ from grampus.domain.validation.workflow import finish
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import UsageError
+from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
 from grampus.ledger.tick_windows import rows
@@ -285,3 +286,84 @@ def test_a_repair_that_reuses_a_nested_load_closes_the_gap(world):
 def test_the_template_is_refused_where_nothing_would_render_it():
     with pytest.raises(UsageError, match="env="):
         template("{{ tick.covered }}")
+
+
+@task
+def echo(text: str):
+    return text
+
+
+@pytest.mark.parametrize("text", ["{{ tick.date }}", "{{ name }}", "tick.covered {{ 1 }}", "{{"])
+def test_other_templates_reach_a_python_task_as_they_are(text):
+    @workflow
+    def literal():
+        echo(template(text))
+
+    assert literal.local().outputs["echo"] == template(text) == text
+
+
+def warnings_of(world, run):
+    return [each.text for each in world.queries().run(run).warnings]
+
+
+@pytest.fixture(params=[CATCHING_UP, Task("call", StartWorkflow("inner"))], ids=["own", "nested"])
+def failed(world, request):
+    """The failed run of 2 November, which follows a success."""
+    world.add("inner", None, CATCHING_UP)
+    world.plan_by(at(2), request.param)
+    load(world, "11-01")
+    world.on_attempt = lambda *_: False
+    run = world.by_hand("2026-11-02")
+    world.finish()
+    world.on_attempt = lambda *_: True
+    return run
+
+
+OVERLAP = "from 2026-11-01 01:00:00 UTC to 2026-11-02 01:00:00 UTC"
+
+
+@pytest.mark.parametrize("how", ["retry", "backfill"])
+def test_repeating_a_tick_that_was_caught_up_warns(world, failed, how):
+    load(world, "11-03")
+    assert warnings_of(world, world.last()) == []
+    world.do(AddAlertRule(world.now, ("warning",), "*", "team", "ann"))
+    if how == "retry":
+        world.retry(failed)
+        assert OVERLAP in warnings_of(world, failed)[0]
+        world.finish()
+    else:
+        load(world, "11-02")
+    (text,) = warnings_of(world, failed if how == "retry" else world.last())
+    assert f"{OVERLAP}, which the tick of 2026-11-03" in text
+    if how == "retry":  # The runs of a backfill raise no alerts of their own.
+        assert world.ledger.database.value("SELECT text FROM alert") == text
+
+
+def test_a_failure_cautions_against_a_late_retry_but_a_prompt_one_is_fine(world, failed):
+    assert "only retry" in warnings_of(world, failed)[0]
+    world.retry(failed)
+    world.finish()
+    load(world, "11-03")
+    assert not any(warnings_of(world, run.id) for run in world.of("load"))
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("loader", [CATCHING_UP, LOAD])
+def test_of_two_concurrent_ticks_the_second_to_succeed_warns(world, loader, order):
+    world.plan_by(at(2), loader)
+    load(world, "11-01")
+    first, second = [world.by_hand("2026-11-02"), world.by_hand("2026-11-03")][::order]
+    world.end_run(first)
+    world.end_run(second)
+    assert warnings_of(world, first) == []
+    expected = [True] if loader is CATCHING_UP else []
+    assert [OVERLAP in text for text in warnings_of(world, second)] == expected
+
+
+def test_a_parent_of_other_workflows_gets_no_warning(world):
+    world.add("inner")
+    world.plan_by(at(2), Task("call", StartWorkflow("inner")))
+    load(world, "11-01", "11-03")
+    world.plan_by(at(5), Task("call", StartWorkflow("inner")))
+    load(world, "11-02", selected="all")
+    assert not any(warnings_of(world, run.id) for run in world.of("load"))

@@ -33,7 +33,7 @@ from grampus.cli.run.rerun_plan import (
     selected_tasks,
     summarize_plan,
 )
-from grampus.cli.run.summary import print_retry_advice
+from grampus.cli.run.summary import print_retry_advice, print_warnings
 from grampus.cli.task_names import task_name
 from grampus.domain.run import FINAL_TASK
 from grampus.errors import GrampusError, UsageError
@@ -231,6 +231,8 @@ def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Ret
         print_notes(plan.notes)
         if task and not dependents:
             name_outdating(plan)
+    if view.warnings:  # The retry may have withdrawn or replaced them.
+        print_warnings(find_run(client, view.id))
     if retried.tasks:
         _name_newer_version(client, view, task)
     if view.parent is not None:

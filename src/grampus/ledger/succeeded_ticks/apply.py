@@ -49,6 +49,7 @@ from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
 from grampus.ledger.succeeded_ticks.reloads import record_early_reloads, record_reload
 from grampus.ledger.tick_windows import coverage
+from grampus.ledger.tick_windows.overlaps import warn_of_overlap
 from grampus.ledger.tick_windows.succession import continue_schedules
 from grampus.storage.sqlite import Database
 
@@ -191,6 +192,8 @@ def _on_change(
                 tick_links.keep_links(tx, event.run, schedule, of_run.tick, name)
             _record(tx, event, name, of_run)
         return
+    if tx.version >= COVERAGE_VERSION:
+        warn_of_overlap(tx, event)
     if isinstance(event, RunFinished) and event.state == RunState.SUCCEEDED:
         if tx.version >= LINK_VERSION:
             tick_links.keep_links_of_run(tx, event.run, schedule, of_run.tick)

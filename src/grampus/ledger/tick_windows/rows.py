@@ -13,7 +13,7 @@ from grampus.storage.sqlite import Database
 
 #: The most ticks that are kept of one schedule, besides the one at which its coverage ends.
 MAX_TICKS = 10_000
-_NO_END = 2**62
+NO_END = 2**62
 _ROW = "schedule = ?1 AND tick = ?2"
 _WITH_REACH = (
     "FROM tick_window INDEXED BY tick_window_reach WHERE reach IS NOT NULL AND schedule = ?1"
@@ -106,7 +106,7 @@ def _extend(db: Database, schedule: str, first: int, last: int) -> None:
     for tick, loaded_from, own_reach in db.query(
         "SELECT tick, loaded_from, reach FROM tick_window WHERE schedule = ? AND tick >= ?"
         " AND tick < ? AND coalesce(loaded_from, reach) IS NOT NULL ORDER BY tick",
-        (schedule, first, _NO_END if end is None else end),
+        (schedule, first, NO_END if end is None else end),
     ):
         if loaded_from is None:
             reach = own_reach

@@ -6,7 +6,7 @@ from grampus.domain.flow.elements import task_index
 from grampus.domain.run_warnings import MAX_RUN_WARNINGS, MAX_TASK_WARNINGS, TOO_MANY_WARNINGS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
-_WHOLE_RUN = -1
+WHOLE_RUN = -1
 _PARENT = "SELECT owner, idx FROM origin WHERE run = ? AND owner != ''"
 _OF_SUB_RUN = "its sub-run has warnings: grampus run show {}"
 
@@ -26,12 +26,12 @@ def add_warning(
     if definition is None:
         return
     graph = tx.graph(*definition)
-    task, label = (_WHOLE_RUN, "") if index is None else (task_index(index), graph.label(index))
+    task, label = (WHOLE_RUN, "") if index is None else (task_index(index), graph.label(index))
     rows = tx.db.query("SELECT task, text, number FROM run_warning WHERE run = ?", (run,))
     known = {(row[0], row[1]): row[2] for row in rows}
     if (task, text) not in known:
         if len(known) >= MAX_RUN_WARNINGS:
-            task, label, attempt, text = _WHOLE_RUN, "", 0, TOO_MANY_WARNINGS
+            task, label, attempt, text = WHOLE_RUN, "", 0, TOO_MANY_WARNINGS
         elif sum(other == task for other, _ in known) >= MAX_TASK_WARNINGS:
             text = TOO_MANY_WARNINGS
     if (task, text) not in known:
