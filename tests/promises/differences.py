@@ -18,6 +18,8 @@ class Difference(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     reason: str
     changelog: str = ""
     needs: str = ""
+    today: str = ""
+    restores: str = ""
 
 
 class _File(msgspec.Struct, forbid_unknown_fields=True):

@@ -7,13 +7,14 @@ result, or a pure addition, gets an entry in `differences.toml`.
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from fnmatch import fnmatchcase
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 
 import grampus
-from tests.promises.differences import patterns_for, unexplained, unused
+from tests.promises.differences import patterns_for, read_differences, unexplained, unused
 from tests.promises.probe.cases import FULL, SHORT, TEAM
 from tests.promises.probe.comparing import compared_keys, lacking_conditions
 from tests.promises.probe.running import ProbedSite
@@ -61,9 +62,20 @@ def observe(sources, echo, tmp_path):
     return observe_all
 
 
+def find_wrong_values(facts):
+    """Without this, an entry would excuse any value of its keys."""
+    for each in read_differences():
+        for key, value in facts["today"].items() if each.today or each.restores else ():
+            differs = any(facts[release].get(key) != value for release in each.releases)
+            if differs and any(fnmatchcase(key, pattern) for pattern in each.keys):
+                expected = each.today or facts[each.restores].get(key.replace(f"/{TEAM}", "/", 1))
+                if value != expected:
+                    yield f"{key}: {value} today, but {expected} is listed"
+
+
 def check(facts, *, is_complete):
     """Unless all cases have run, a listed difference may be about one that hasn't."""
-    problems, today = [], facts["today"]
+    problems, today = list(find_wrong_values(facts)), facts["today"]
     for release in COMPARED:
         released = facts[release]
         keys = compared_keys(released, today)

@@ -63,7 +63,7 @@ def of_tree(folder):
         found[name] = {
             "mode": stat.filemode(seen.st_mode),
             "is own": seen.st_uid == os.getuid(),
-            "time": "recent" if seen.st_mtime > RECENT else int(seen.st_mtime),
+            "time": "recent" if RECENT < seen.st_mtime < time.time() + 1 else int(seen.st_mtime),
         }
         if stat.S_ISREG(seen.st_mode):
             found[name] |= {"size": seen.st_size, "links": seen.st_nlink}
