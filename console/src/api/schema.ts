@@ -45,6 +45,8 @@ export interface components {
             undone_count: number;
             /** @default [] */
             undone_runs: components["schemas"]["UndoneRunAnswer"][];
+            /** @default [] */
+            undone_uploads: string[];
             version: number;
             /** @default  */
             warning: string;
@@ -727,6 +729,8 @@ export interface components {
             undone_count: number;
             /** @default [] */
             undone_runs: components["schemas"]["UndoneRunAnswer"][];
+            /** @default [] */
+            undone_uploads: string[];
         };
         DatasetUseAnswer: {
             is_draft: boolean;
