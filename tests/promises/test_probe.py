@@ -62,6 +62,10 @@ def observe(sources, echo, tmp_path):
     return observe_all
 
 
+def without_team_folders(value):
+    return value.replace("teams/team-HASH/own/", "").replace('"/tmp/', '"SITE/tmp/')
+
+
 def find_wrong_values(facts):
     """Without this, an entry would excuse any value of its keys."""
     for each in read_differences():
@@ -69,7 +73,7 @@ def find_wrong_values(facts):
             differs = any(facts[release].get(key) != value for release in each.releases)
             if differs and any(fnmatchcase(key, pattern) for pattern in each.keys):
                 expected = each.today or facts[each.restores].get(key.replace(f"/{TEAM}", "/", 1))
-                if value != expected:
+                if without_team_folders(value) != expected:
                     yield f"{key}: {value} today, but {expected} is listed"
 
 
