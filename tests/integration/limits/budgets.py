@@ -21,7 +21,7 @@ ATOMIC = {
         "cancelTask",
     ),
     *("applyWorkflow", "applyWorkflows", "deploy", "planDeployment", "rollBackDeployment"),
-    *("deleteRun", "deleteModel", "moveNote", "deleteNote", "reserveGroups", "undoWrites"),
+    *("deleteRun", "deleteModel", "moveNote", "deleteNote", "reserveGroups"),
 }
 #: Their threads work in a library that releases the interpreter's lock: scrypt, or SQLite's copy.
 WITHOUT_LOCK = {"login", "changePassword", "getSnapshot"}

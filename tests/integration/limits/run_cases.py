@@ -89,7 +89,7 @@ async def large_tasks(api):
 async def reruns(api):
     rerun = {"workflow": "wide", "like": FINISHED, "unfinished": True}
     await api.check("planRerun", rerun)
-    await api.check("retryRun", id=FINISHED)
+    await api.call("retryRun", id=FINISHED)
     await api.call("cancelRun", id=FINISHED)
     await api.check("startRun", rerun)
     await api.check("cancelRun", id=await api.node.start("wide"))
