@@ -241,7 +241,7 @@ def test_params_are_measured_before_they_are_checked(params, expected):
 def test_an_oversized_configuration_is_refused(text, expected, tmp_path):
     (tmp_path / "config.toml").write_text(text)
     problems = []
-    assert config._read_file(tmp_path / "config.toml", problems, in_data=False) == []
+    assert config._read_file(tmp_path / "config.toml", problems, [], in_data=False) == []
     (problem,) = problems
     assert expected in problem.message
 
