@@ -144,7 +144,7 @@ def test_undoing_a_run_needs_the_author_role_on_each_of_its_datasets(tmp_path, m
         await anna.do("POST", "/runs", {"workflow": "etl_a"})
         for role, expected, files in (("operator", 403, 1), ("author", 200, 0)):
             await root.do("POST", "/grants", {"who": "anna", "role": role, "pattern": "hr_*"})
-            assert await status(anna, "POST", "/runs/last/undo-writes") == expected
+            assert await status(anna, "POST", "/runs/last/undo-writes", {}) == expected
             assert (await anna.do("GET", "/datasets/etl_own"))["latest"]["files"] == files
 
     play(tmp_path, scenario)

@@ -732,6 +732,10 @@ export interface components {
             /** @default [] */
             undone_uploads: string[];
         };
+        DatasetUndoRequest: {
+            /** @default false */
+            dry_run: boolean;
+        };
         DatasetUseAnswer: {
             is_draft: boolean;
             name: string;

@@ -142,7 +142,7 @@ async def undone_runs(api):
     multiply(api, "dataset_write", "name = 'tiny'", 9999, workflow="loader", **writes)
     execute(api, f"UPDATE dataset_write SET top = '{run}' WHERE name = 'tiny' AND version = 2")
     execute(api, "UPDATE dataset_version SET version = 10000 WHERE version = 1001")
-    await api.check("undoWrites", id=run)
+    await api.check("undoWrites", {"dry_run": False}, id=run)
 
 
 async def models(api):

@@ -137,6 +137,10 @@ class DatasetReversal(Answer):
     to: int = Field(description="The version whose content it gets, or 0 if it becomes empty.")
 
 
+class DatasetUndoRequest(Request):
+    dry_run: bool = Field(default=False, description="Only say what this would undo.")
+
+
 class DatasetUndo(UndoneWork):
     run: str
     datasets: list[DatasetReversal]

@@ -185,8 +185,8 @@ class Datasets:
 
         `dry_run`: only returns which datasets and runs this would affect.
         """
-        path, query = f"/runs/{quote(run, safe='')}/undo-writes", {"dry_run": dry_run}
-        return self._api.post(path, DatasetUndo, None, query=query, idempotent=dry_run)
+        path, body = f"/runs/{quote(run, safe='')}/undo-writes", {"dry_run": dry_run}
+        return self._api.post(path, DatasetUndo, body, idempotent=dry_run)
 
     def delete(self, name: str) -> None:
         """Deletes a dataset with all its versions. Raises NotFound, and Refused while a run uses

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from fastapi import Query
-
 from grampus.api.datasets.undone import describe_undone
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.author import TheAuthor
+from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.datasets.senders import TheSender
 from grampus.api.routes.runs.runs import RunId, find_run
-from grampus.api.schemas.datasets import DatasetReversal, DatasetUndo
+from grampus.api.schemas.datasets import DatasetReversal, DatasetUndo, DatasetUndoRequest
 from grampus.datasets.index import write_index
 from grampus.domain.datasets.versions import Content
 from grampus.errors import Refused
@@ -42,7 +41,7 @@ async def undo_writes(
     id: RunId,
     sender: TheSender,
     author: TheAuthor,
-    dry_run: Annotated[bool, Query(description="Only say what this would undo.")] = False,
+    asked: Annotated[DatasetUndoRequest, json_body()],
 ) -> DatasetUndo:
     run = await find_run(backend, rights, id)
     await require_version(backend, UNDO_VERSION, "undoing a run")
@@ -51,10 +50,10 @@ async def undo_writes(
         rights.require(each.name)
     if why := await backend.reads.query(find_obstacle, reversals):
         raise Refused(f"can't undo run {run}: {why}")
-    if reversals and not dry_run:
+    if reversals and not asked.dry_run:
         root, _ = write_index([], {}, b"", None)
         empty = Content(content_hash(root), root, 0, 0)
         command = UndoWrites(backend.clock.now(), run, tuple(reversals), empty, author, sender)
         await propose_newer(backend, command, lambda _: "undoing a run needs a newer version")
-    undone = await describe_undone(backend, reversals, rights.visible, is_done=not dry_run)
+    undone = await describe_undone(backend, reversals, rights.visible, is_done=not asked.dry_run)
     return DatasetUndo(run=run, datasets=list(map(DatasetReversal.of, reversals)), **dict(undone))
