@@ -345,3 +345,24 @@ def test_a_function_that_never_calls_its_writer_warns_of_a_later_date(date, call
     run = run_function(date, ["report", "load"][:calls])
     assert ("a later date" in str(site.warnings(run))) == warns
     assert mailed(site, date)[0] == f"day{date if calls == 2 else date - 1}"
+
+
+def test_the_dates_of_one_repair_do_not_warn_about_each_other():
+    site = Site()
+    site.publish("w", writer(when="{{ true }}"), CHECK, reader(after=("check",)))
+    play(site, "w", 1)
+    first, second = site.backfill("w", [1, 2])
+    for run in (second, first):
+        decide(site, run, "go")
+        site.end(run, change(run))
+    site.end(second)
+    assert (site.given(second), site.warnings(second)) == ([second], [])
+
+
+def test_a_date_that_runs_again_reaches_the_follower_of_its_follower():
+    site = load_and_mail()
+    site.publish("archive", reader(), schedule=Schedule(after=("mail",)))
+    play(site, "w", 1, "bad")
+    mailed(site, 1)
+    play(site, "w", 1, "good")
+    assert mailed(site, 1, "archive") == ("good", "")
