@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.promises.differences import patterns_for, unexplained, unused
-from tests.promises.readers.histories import generate
+from tests.promises.readers.histories import DATED, generate
 from tests.promises.readers.model import Model
 from tests.promises.readers.player import Report, play
 from tests.promises.releases import COMPARED, unpack_program
@@ -89,6 +89,9 @@ def name_difference(actions, number, wanted, before, now):
     passed = "other_writes" if now.warnings else "later_dates"
     if action.kind == "follows_relay" and ("skipped", action.date) in actions[:number]:
         return f"readers/older/skipped/{passed}"  # The relay has only seen the skipped run.
+    loads = [x.kind for x in actions[:number] if x.kind in DATED and x.date == action.date]
+    if loads[-1] == "skipped":
+        return f"readers/older/skipped/{passed}"  # It may have been reloaded by hand since.
     return f"readers/older/{wanted.load}/{passed}"
 
 
