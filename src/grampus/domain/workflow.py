@@ -516,8 +516,9 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     strict: bool = False
     #: Names of connections that the cells of a notebook use.
     connections: tuple[str, ...] = ()
-    #: Attempts of a Python task may run in the process of earlier ones.
-    reuse: bool = False
+    #: Attempts of a Python task may run in the process of earlier ones: with "run", only of
+    #: those of the same run, and only where its worker finds that safe.
+    reuse: bool | Literal["run"] = False
     #: Its worker has each of these labels, with one of the values.
     labels: dict[str, tuple[str, ...]] = field(default_factory=dict)
     #: Above 1 it is a gang: so many members start and end together, each on another worker.

@@ -15,6 +15,7 @@ from msgspec import Meta, Struct
 from grampus.domain.airflow.homes import GivenHome
 from grampus.domain.cache.entries import CacheOffer, CacheUse
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS, Change, GivenDataset
+from grampus.domain.process_use import ProcessUse
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
@@ -266,6 +267,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     parts: Annotated[bytes, Meta(max_length=32 * MAX_ARCHIVE_PARTS)] = b""
     #: For a success: one for each name in the task's `writes`.
     datasets: Annotated[tuple[Change, ...], Meta(max_length=MAX_TASK_DATASETS)] = ()
+    #: For a task with `reuse: run`.
+    process: ProcessUse | None = None
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import timedelta
-from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import Any, Generic, Literal, ParamSpec, Protocol, TypeVar, cast, overload
 
 from grampus.domain.datasets.options import override
 from grampus.domain.definition.python_calls import STARRED
@@ -201,7 +201,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         max_lost: int | None = None,
         python: str | None = None,
         grace: Duration | None = None,
-        reuse: bool | None = None,
+        reuse: bool | Literal["run"] | None = None,
         resources: Mapping[str, Any] | None = None,
         labels: Mapping[str, Any] | None = None,
         nodes: int | None = None,
@@ -276,7 +276,7 @@ def task(
     max_lost: int | None = None,
     python: str | None = None,
     grace: Duration | None = None,
-    reuse: bool | None = None,
+    reuse: bool | Literal["run"] | None = None,
     resources: Mapping[str, Any] | None = None,
     labels: Mapping[str, Any] | None = None,
     nodes: int | None = None,
@@ -318,7 +318,7 @@ def task(
     max_lost: int | None = None,
     python: str | None = None,
     grace: Duration | None = None,
-    reuse: bool | None = None,
+    reuse: bool | Literal["run"] | None = None,
     resources: Mapping[str, Any] | None = None,
     labels: Mapping[str, Any] | None = None,
     nodes: int | None = None,
@@ -369,8 +369,9 @@ def task(
     `max_lost`: how many times an attempt is replaced after its worker is lost. Default: 3.
     `python`: the name or path of another Python on the worker. It must have grampus installed.
     `grace`: the time between SIGTERM and SIGKILL on cancellation or timeout. Default: "10s".
-    `reuse`: reuses an earlier attempt's process, which is much faster for a `map` over short
-        elements. Attempts then share module globals. Default: False.
+    `reuse`: "run" lets the steps of one run share a process, so that they import their libraries
+        once. True also shares it between runs. Either way, attempts share module globals. False
+        gives each attempt its own process. Default: that of the workflow or project, or False.
     `resources`: what the task needs, such as {"cpu": 8, "memory": "16G", "gpu": 1}. `cpu` and
         `memory` are also limits, unless `enforce` is False. A task that runs out of memory restarts
         with twice as much, up to `max_memory`. `gpu` is a count, or a fraction such as 0.25.

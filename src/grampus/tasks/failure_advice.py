@@ -44,7 +44,7 @@ def _on_missing_variable(error: BaseException, frames: list[FrameType], spec: Sp
 
 def _on_changed_global(frames: list[FrameType], spec: Spec) -> str:
     """A task that counts its attempts in a global fails in the same way each time."""
-    if spec.attempt == 1 or not spec.task.retry.max or spec.task.reuse:
+    if spec.attempt == 1 or not spec.task.retry.max or spec.task.reuse is True:
         return ""
     name = next(filter(None, map(_counter_in, frames)), "")
     if not name:

@@ -214,7 +214,7 @@ def plan(spec: bytes) -> Plan:
         secret_names(task).files,
         any("tick" in text for text in texts),
         secret_env,
-        task.reuse and isinstance(task.action, Python),
+        task.reuse is True and isinstance(task.action, Python),
         is_booked(task) or task.stall is not None,
     )
 

@@ -129,7 +129,7 @@ def _check_other_options(task: Task, option: str) -> Iterator[Fault]:
     for other, why in _NOT_WITH_WRITES.items():
         if task.writes and is_set(task, other):
             yield "writes", f"a task with `{other}` {why}", None, None
-    if task.reuse:
+    if task.reuse is True:
         text = f"a task with `{option}` needs a process of its own: remove `reuse`"
         yield "reuse", text, None, None
     if task.cwd is not None and (is_template(task.cwd) or _is_outside(task.cwd)):

@@ -39,7 +39,9 @@ def check_map(task: Task) -> Iterator[Fault]:
                 else "`item` is the element of a list: give the task a `map`"
             )
             yield part.field, text, None, None
-        elif task.reuse and part.field.startswith(("env.", "cwd")) and _uses_item(part.value):
+        elif (
+            task.reuse is True and part.field.startswith(("env.", "cwd")) and _uses_item(part.value)
+        ):
             text = "with `reuse`, all elements have the same environment and working directory"
             yield part.field, f"{text}: pass `item` as an argument, or turn `reuse` off", None, None
 

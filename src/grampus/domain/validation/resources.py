@@ -89,7 +89,7 @@ def check_resources(task: Task) -> Iterator[Fault]:
     yield from _check_image(task)
     yield from _check_files(task)
     yield from _check_cache(task)
-    if task.reuse and (own := [option for option in given if option != "mounts"]):
+    if task.reuse is True and (own := [option for option in given if option != "mounts"]):
         text = f"a task with `{own[0]}` needs a process of its own: remove `reuse`"
         yield "reuse", text, None, None
 

@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import timedelta
-from typing import Any, get_args
+from typing import Any, Literal, get_args
 
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.scalars.duration import DURATION_FORMATS as DURATION
@@ -226,6 +226,14 @@ def cache(value: Any) -> bool | int:
     raise ValueError("true, false, or an age limit of at least 1s, such as 6h")
 
 
+def reuse(value: Any) -> bool | Literal["run"]:
+    if isinstance(value, bool):
+        return value
+    if value != "run":
+        raise ValueError("run, true or false")
+    return "run"
+
+
 def names(value: Any) -> tuple[str, ...]:
     values = [value] if isinstance(value, str) else value
     if not isinstance(values, list | tuple) or not all(isinstance(v, str) for v in values):
@@ -360,7 +368,7 @@ OPTIONS: dict[str, Convert] = {
     "cwd": text,
     "max_lost": integer,
     "grace": duration,
-    "reuse": boolean,
+    "reuse": reuse,
     "resources": Nested(Resources, RESOURCES),
     "labels": labels,
     "nodes": integer,

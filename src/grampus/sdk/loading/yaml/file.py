@@ -398,7 +398,7 @@ def _task(
     if "after" in done:
         options |= read_after(reader, done["after"], f"{field}.after")
     task = Task(name, action, retry=retry, python=interpreter, **task_fields(options))
-    if task.reuse and "reuse" not in done and needs_own_process(task):
+    if task.reuse is True and "reuse" not in done and needs_own_process(task):
         task = msgspec.structs.replace(task, reuse=False)
     if "requires" in done:
         requires = read_requires(reader, done["requires"], f"{field}.requires", folder)

@@ -33,6 +33,7 @@ _TYPES: dict[Convert, tuple[str, ...]] = {
     field_reader.duration: ("string", "number"),
     field_reader.lease: ("string", "number"),
     field_reader.cache: ("boolean", "string"),
+    field_reader.reuse: ("boolean", "string"),
     field_reader.names: (*_SCALAR, "array"),
     field_reader.exceptions: ("string", "array"),
     field_reader.pool: ("string", "array", "object"),
