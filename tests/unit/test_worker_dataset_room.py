@@ -31,7 +31,7 @@ def no_polling(monkeypatch):
     monkeypatch.setattr(room, "_POLL_S", 2 * PATIENCE)
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(12))
 @in_loop
 async def test_all_readers_get_their_turn_and_the_disk_never_overflows(tmp_path, seed):
     dice, (machine, content) = random.Random(seed), await small_disk(tmp_path, 3)
@@ -82,3 +82,27 @@ async def test_the_unused_copy_of_another_team_makes_way(tmp_path):
     for machine.lending in teams:
         await machine.finish(await machine.start(content, "reads"))
     assert [len(team.copies) for team in teams] == [0, 1]
+
+
+@in_loop
+async def test_a_shared_copy_stays_for_a_reader_that_counts_on_it(tmp_path):
+    machine, content = await small_disk(tmp_path, 2)
+    filler, arrived, go_on = machine.lending.filler, asyncio.Event(), asyncio.Event()
+    share = filler.share
+
+    async def share_slowly(part):
+        if part.given.dataset == "a":
+            arrived.set()
+            await go_on.wait()
+        await share(part)
+
+    filler.share = share_slowly
+    first = await machine.start(content, "read_only", names="b")
+    slow = asyncio.create_task(machine.start(content, "read_only", names="ab"))
+    await asyncio.wait_for(arrived.wait(), PATIENCE)
+    await machine.finish(first)
+    third = asyncio.create_task(machine.start(content, "reads", names="b"))
+    await until(lambda: third.done() or any("no room" in text for text in machine.said))
+    go_on.set()
+    await machine.finish(await slow)
+    await asyncio.wait_for(third, PATIENCE)

@@ -18,7 +18,7 @@ from grampus.worker.datasets.versions import Opened
 class Share(NamedTuple):
     #: Equal for all readers that have to see the same.
     key: object
-    #: Those of the first reader.
+    #: What the first reader has opened.
     opened: Opened
     listing: list[Found]
 

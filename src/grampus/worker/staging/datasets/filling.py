@@ -8,7 +8,7 @@ import os
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -100,8 +100,8 @@ class CopyFiller:
         self._copies, self._transfer, self._now = copies, transfer, now
         self._one_at_a_time = threading.Lock()
         self._room = room
-        #: The keys of the shared copies whose room is booked.
-        self._booked_shares: list[object] = []
+        #: For each shared copy that an attempt has booked, a future that ends with the booking.
+        self._coming_shares: dict[object, asyncio.Future[None]] = {}
         self._shares_blocks: bool | None = None
         #: By `Share.key`, or by the hash of a version that is being cloned.
         self._locks = WeakValueDictionary[object, asyncio.Lock]()
@@ -117,22 +117,41 @@ class CopyFiller:
         self, parts: Sequence[Part], on_progress: Callable[[str], None]
     ) -> AsyncIterator[None]:
         """Waits for room, and takes the copies that the block fills. Raises CannotStartHere."""
-        async with self._room.booking(partial(self._measure, parts), on_progress):
-            for part in filter(self._needs_copy, parts):
-                self._take(part)
-            keys = [part.share_key for part in parts if part.is_shared]
-            self._booked_shares += keys
-            try:
-                yield
-            finally:
-                for key in keys:
-                    self._booked_shares.remove(key)
+        shared = [part for part in parts if part.is_shared]
+        while True:
+            async with self._room.booking(partial(self._measure, parts), on_progress):
+                awaited = next((x for x in shared if x.share_key in self._coming_shares), None)
+                if awaited is None:
+                    for part in filter(self._needs_copy, parts):
+                        self._take(part)
+                    with self._holding_shares(shared):
+                        yield
+                    return
+            # The other attempt may fail, so only its outcome says how much room this one needs.
+            while coming := self._coming_shares.get(awaited.share_key):
+                await asyncio.wait([coming], timeout=REPORT_INTERVAL_S)
+                if not coming.done():
+                    on_progress(_describe_wait(awaited))
+
+    @contextmanager
+    def _holding_shares(self, parts: Sequence[Part]) -> Iterator[None]:
+        """No room is booked for a shared copy that exists, so it must outlast its other readers."""
+        with ExitStack() as stack:
+            for part in parts:
+                key = part.share_key
+                if base := self._copies.find_shared(key):
+                    stack.callback(self._copies.give_back, self._copies.add_view(base))
+                else:
+                    coming = self._coming_shares[key] = asyncio.get_running_loop().create_future()
+                    stack.callback(coming.set_result, None)
+                    stack.callback(self._coming_shares.pop, key)
+            yield
 
     def _needs_copy(self, part: Part) -> bool:
         if not part.is_shared:
             return True
         key = part.share_key
-        return key not in self._booked_shares and self._copies.find_shared(key) is None
+        return key not in self._coming_shares and self._copies.find_shared(key) is None
 
     def _measure(self, parts: Sequence[Part]) -> Need:
         copies, size = [], 0
@@ -173,7 +192,7 @@ class CopyFiller:
                     await lock.acquire()
                 break
             except TimeoutError:
-                part.on_progress(f"dataset {part.given.dataset}: another task is fetching it")
+                part.on_progress(_describe_wait(part))
         try:
             yield
         finally:
@@ -317,6 +336,10 @@ class CopyFiller:
             await self._transfer.make_room(size)
             self._copies.evict(min(lacking, size - self._transfer.blobs.spare_bytes()))
             self._transfer.blobs.require_spare(size)
+
+
+def _describe_wait(part: Part) -> str:
+    return f"dataset {part.given.dataset}: another task is fetching it"
 
 
 @contextmanager
