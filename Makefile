@@ -190,13 +190,13 @@ $(VENV)/older/%.stamp: tests/integration/older_libraries/%.txt | $(VENV)/dev.sta
 
 $(VENV)/bench.stamp: | $(VENV)/serving.stamp
 	@echo "Installing the libraries of the nightly pipeline ..."
-	@$(INSTALL) duckdb loguru polars python-dotenv
+	@$(INSTALL) dlt duckdb langchain-openai loguru polars python-dotenv
 	@touch $@
 
 $(VENV)/rivals.stamp: | $(VENV)/dev.stamp
 	@echo "Installing Dagster, Metaflow and Prefect ..."
 	@$(BIN)/python -m venv --without-pip $(VENV)/rivals
-	@$(BIN)/uv pip install -q --compile-bytecode --python $(VENV)/rivals/bin/python pandas pyarrow dagster metaflow prefect
+	@$(BIN)/uv pip install -q --compile-bytecode --python $(VENV)/rivals/bin/python pandas pyarrow polars dlt langchain-openai dagster metaflow prefect
 	@touch $@
 
 # A real S3 server, for the test of the bucket.
@@ -423,6 +423,7 @@ bench: $(VENV)/dev.stamp $(BROWSER) $(VENV)/workbench.stamp $(VENV)/bench.stamp
 	@$(BIN)/python -m benchmarks $(BENCH)
 
 bench-readme: $(VENV)/bench.stamp $(VENV)/rivals.stamp $(VENV)/raft.stamp
+	@$(BIN)/python -m benchmarks.scripts --prefect-python $(abspath $(VENV))/rivals/bin/python
 	@$(BIN)/python -m benchmarks.nightly 3 --peers-python $(abspath $(VENV))/rivals/bin/python
 	@$(BIN)/python -m benchmarks.cluster --works failover --failovers 5
 

@@ -17,6 +17,12 @@ from itertools import pairwise
 from pathlib import Path
 
 PEERS = ("Dagster", "Metaflow", "Prefect")
+PREFECT_SETTINGS = {
+    "PREFECT_SERVER_ANALYTICS_ENABLED": "false",
+    "PREFECT_SERVER_EPHEMERAL_STARTUP_TIMEOUT_SECONDS": "120",
+    "DO_NOT_TRACK": "1",
+    "PREFECT_CLOUD_ENABLE_ORCHESTRATION_TELEMETRY": "false",
+}
 _DAGSTER = """
 import json, time
 import pandas as pd
@@ -80,9 +86,7 @@ def measure(python: str, peer: str, steps: Mapping[str, str]) -> tuple[float, fl
         env = os.environ | {
             "DAGSTER_HOME": folder,
             "PREFECT_HOME": folder,
-            "PREFECT_SERVER_ANALYTICS_ENABLED": "false",
-            "PREFECT_SERVER_EPHEMERAL_STARTUP_TIMEOUT_SECONDS": "120",
-            "DO_NOT_TRACK": "1",
+            **PREFECT_SETTINGS,
             "METAFLOW_USER": "benchmark",
             "PYTHONDONTWRITEBYTECODE": "",
         }
