@@ -1,5 +1,7 @@
 """The ledger keeps the warnings and the image of an attempt."""
 
+from grampus.api.schemas.runs.outcomes import outcome_fields
+from grampus.domain.process_use import process_use
 from grampus.domain.run_warnings import (
     MAX_RUN_WARNINGS,
     MAX_TASK_WARNINGS,
@@ -8,8 +10,9 @@ from grampus.domain.run_warnings import (
     within_limits,
 )
 from grampus.domain.workflow import Shell, Task
-from grampus.ledger.run_warnings.commands import AnnotateAttempt, WarnRun
+from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, WarnRun
 from grampus.ledger.runs.commands import DeleteRun
+from grampus.ledger.runs.queries.attempt_outcomes import read_outcomes
 from tests.unit.runs_book import Book
 
 
@@ -101,3 +104,15 @@ def test_an_annotation_changes_only_what_it_names_of_its_own_attempt():
     sql = "SELECT image, startup, cold_reason FROM attempt ORDER BY n"
     first, second = book.ledger.database.query(sql)
     assert (first, any(second)) == (("app", 900, "new"), False)
+
+
+def test_an_attempt_keeps_the_record_of_its_process():
+    book = Book(Task("a", Shell("x")), Task("b", Shell("x")))
+    book.submit("r1")
+    book.start("r1", 0)
+    book.start("r1", 1)
+    book.do(RecordProcess(11, book.session, 2, process_use(["a"], why_ended="a thread")))
+    ((key, outcome),) = read_outcomes(book.ledger.database, "r1", 0, 2).items()
+    shown = {"earlier": ["a"], "count": 1, "why_new": "", "why_ended": "a thread"}
+    assert (key, dict(outcome_fields(outcome)["process"])) == ((1, 1), shown)
+    assert read_outcomes(Book(version=12).ledger.database, "r1", 0, 2) == {}

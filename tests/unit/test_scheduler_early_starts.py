@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.domain.flow.elements import element_index
+from grampus.domain.process_use import process_use
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.workflow import Shell, Task
@@ -17,6 +18,7 @@ from grampus.ledger import versions
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.outputs.commands import KeepListed
+from grampus.ledger.run_warnings.commands import RecordProcess
 from grampus.ledger.runs.commands import ReportAttempt, encode_command
 from grampus.ledger.runs.events import RunFinished
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -205,5 +207,16 @@ def test_nothing_starts_early_after_a_split_archive(tmp_path: Path, is_split: bo
         if is_split:
             commands.insert(0, KeepListed(5, "", 0, "0" * 64, ("1" * 64,)))
         assert bool(stage.leadership._driver._early_starts(commands)) is not is_split
+
+    play(tmp_path, scenario)
+
+
+def test_the_scheduler_learns_which_worker_has_the_process_of_a_run(tmp_path: Path) -> None:
+    async def scenario(stage: Stage) -> None:
+        await begin(stage, task("a"), task("b", "a"))
+        session = stage.worker.session
+        await stage.leadership.propose_reports(RecordProcess(1_000, session, 1, process_use()))
+        step = ReadyTask(RUN, 1, 1, 0, "default", 1, 0, definitions=13)
+        assert stage.leadership.scheduler.queue.inputs.holders(step) == ([session], True)
 
     play(tmp_path, scenario)

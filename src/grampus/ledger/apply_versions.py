@@ -128,3 +128,4 @@ COVERAGE_VERSION = 13  # Windows meet across a change of schedule, and runs know
 REPEATED_STEPS_VERSION = 13  # A model that refuses requests on probation repeats its steps.
 FAILED_ELEMENT_VERSION = 13  # A map that tolerates failed elements warns.
 LIVE_WARNING_VERSION = 13  # A model that goes live with a warning raises an alert.
+PROCESS_VERSION = 13  # Attempts record which steps came before them in their process.

@@ -96,7 +96,7 @@ SUBJECTS: tuple[Subject, ...] = (
     reservations.RESERVATIONS,
     services.SCOPES,
     deployments.SOURCES, deployments.FILE_DATES, HOMES,
-    run_warnings.WARNINGS, run_warnings.OF_TEMPLATES,
+    run_warnings.WARNINGS, run_warnings.OF_TEMPLATES, run_warnings.PROCESSES,
     outputs.OUTPUTS,
     experiments.CURVES,
     elastic.EPHEMERAL,
@@ -235,6 +235,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.tick_windows", "schema_13.sql"),
         ("grampus.ledger.services", "schema_13.sql"),
         ("grampus.ledger.deployments", "schema_13.sql"),
+        ("grampus.ledger.run_warnings", "schema_13.sql"),
     ),
 }
 

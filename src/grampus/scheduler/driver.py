@@ -23,6 +23,7 @@ from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import AnyCommand, Proposer
+from grampus.ledger.run_warnings.commands import RecordProcess
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
 from grampus.ledger.runs.events import (
     AttemptFinished,
@@ -217,7 +218,7 @@ class SchedulerDriver:
         """Proposes reports of attempts and decisions, together with the starts of tasks that become
         ready with them. Returns the answers to `reports`, and raises what `Proposer.propose`
         does."""
-        self._note_large_results(reports)
+        self._note_locations(reports)
         starts = self._early_starts(reports)
         if not starts:
             return await self._proposer.propose(*reports)
@@ -236,10 +237,13 @@ class SchedulerDriver:
                 raise NoQuorum(answer.reason)
         return answers[: len(reports)]
 
-    def _note_large_results(self, reports: Sequence[Command | ServiceCommand]) -> None:
+    def _note_locations(self, reports: Sequence[AnyCommand]) -> None:
         if (scheduler := self.scheduler) is None:
             return
         for report in reports:
+            if isinstance(report, RecordProcess):
+                if step := scheduler.live.get(report.session, {}).get(report.n):
+                    scheduler.queue.inputs.on_shared_step(step)
             if not isinstance(report, ReportAttempt) or report.output is None:
                 continue
             ended = scheduler.live.get(report.session, {}).get(report.n)

@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
+from grampus.domain.process_use import ProcessUse
 from grampus.domain.scalars.integers import Count, Int64
 
 #: Why an attempt ended, if not by itself. `asked`: the leader asked for it. `worker`: its worker
@@ -97,3 +98,5 @@ class Outcome(Struct, frozen=True):
     #: The ms until its Python function was called, if that was slow, and why it started cold.
     startup: int = 0
     cold_reason: str = ""
+    #: For a task with `reuse: run`.
+    process: ProcessUse | None = None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.cache.entries import CachedResult, CacheUse
+from grampus.domain.process_use import ProcessUse
 from grampus.domain.run_warnings import WarningTexts
 
 
@@ -25,6 +26,17 @@ class AnnotateAttempt(
     #: The ms until its Python function was called, if that was slow, and why it started cold.
     startup: int = 0
     cold_reason: str = ""
+
+
+class RecordProcess(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-process"
+):
+    """Records how an attempt with `reuse: run` used its process. It precedes the report."""
+
+    at: int
+    session: int
+    n: int
+    process: ProcessUse
 
 
 class WarnRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="warn-run"):

@@ -1,10 +1,12 @@
-"""Handlers that record warnings, and the image of an attempt."""
+"""Handlers that record warnings, and the image and the process of an attempt."""
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import TEMPLATE_WARNING_VERSION, WARNING_VERSION
+import msgspec
+
+from grampus.ledger.apply_versions import PROCESS_VERSION, TEMPLATE_WARNING_VERSION, WARNING_VERSION
 from grampus.ledger.cache.entries import record_cache_use
-from grampus.ledger.run_warnings.commands import AnnotateAttempt, WarnRun
+from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, WarnRun
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Subject
@@ -33,6 +35,11 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
     return True
 
 
+def record_process(tx: RunTransaction, command: RecordProcess) -> None:
+    sql = "UPDATE attempt SET process = ? WHERE session = ? AND n = ?"
+    tx.db.execute(sql, (msgspec.msgpack.encode(command.process), command.session, command.n))
+
+
 def warn_run(tx: RunTransaction, command: WarnRun) -> None:
     for text in command.warnings:
         add_warning(tx, command.run, text, index=command.index, counts=False)
@@ -40,3 +47,4 @@ def warn_run(tx: RunTransaction, command: WarnRun) -> None:
 
 OF_TEMPLATES = Subject(TEMPLATE_WARNING_VERSION, commands={WarnRun: warn_run})
 WARNINGS = Subject(WARNING_VERSION, commands={AnnotateAttempt: annotate_attempt})
+PROCESSES = Subject(PROCESS_VERSION, commands={RecordProcess: record_process})

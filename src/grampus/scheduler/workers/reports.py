@@ -21,7 +21,7 @@ from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.datasets.commands import OfferChange
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.run_warnings.commands import AnnotateAttempt
+from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.services.commands import ReportHealth
 from grampus.protocol import Ack, HealthAck, Message, Report
@@ -82,7 +82,8 @@ class ReportWriter:
             annotations = [each for _, report, _ in batch if (each := self._annotation(report))]
             kept = [parts for _, report, _ in batch if (parts := self._keep_parts(report))]
             offers = [offer for _, report, _ in batch for offer in self._offers(report)]
-            before = (*kept, *annotations, *offers)
+            processes = [each for _, report, _ in batch if (each := self._process(report))]
+            before = (*kept, *annotations, *processes, *offers)
             try:
                 answers = await self.propose(
                     *before, *(self._command(report, when) for _, report, when in batch)
@@ -112,6 +113,12 @@ class ReportWriter:
             return []
         now = self._clock.now() if report.datasets else 0
         return [OfferChange(now, report.session, report.n, each) for each in report.datasets]
+
+    def _process(self, report: Report | ReportHealth) -> RecordProcess | None:
+        """Only tasks with `reuse: run` have a record, so the ledger knows the command."""
+        if isinstance(report, ReportHealth) or report.process is None:
+            return None
+        return RecordProcess(self._clock.now(), report.session, report.n, report.process)
 
     def _annotation(self, report: Report | ReportHealth) -> AnnotateAttempt | None:
         if isinstance(report, ReportHealth):

@@ -7,9 +7,10 @@ from typing import TypeVar
 import msgspec
 
 from grampus.domain.flow.elements import element_index, element_number
+from grampus.domain.process_use import ProcessUse
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.outcome import KeptFiles, Outcome, Summary, Usage
-from grampus.ledger.apply_versions import WARNING_VERSION
+from grampus.ledger.apply_versions import PROCESS_VERSION, WARNING_VERSION
 from grampus.storage.sqlite import Database
 
 T = TypeVar("T")
@@ -33,15 +34,17 @@ def read_outcomes(db: Database, run: str, first: int, end: int) -> dict[tuple[in
         for index, attempt, cause, blamed, usage, summary, files in rows
     }  # fmt: skip
     if version >= WARNING_VERSION:
-        for index, attempt, image, cache, source, startup, cold_reason in db.query(
-            "SELECT task, attempt, image, cache, cached_from, startup, cold_reason FROM attempt"
-            " WHERE run = ? AND task >= ? AND task < ? AND (image != '' OR cache != '' OR startup)",
+        column = "process" if version >= PROCESS_VERSION else "NULL"
+        for index, attempt, image, cache, source, startup, cold_reason, process in db.query(
+            f"SELECT task, attempt, image, cache, cached_from, startup, cold_reason, {column}"
+            " FROM attempt WHERE run = ? AND task >= ? AND task < ?"
+            f" AND (image != '' OR cache != '' OR startup OR {column} IS NOT NULL)",
             (run, first, end),
         ):
             outcome = outcomes.get((index, attempt), Outcome())
             outcomes[index, attempt] = msgspec.structs.replace(
                 outcome, image=image, cache=cache, cached_from=source, startup=startup,
-                cold_reason=cold_reason,
+                cold_reason=cold_reason, process=decode_part(process, ProcessUse),
             )  # fmt: skip
     return outcomes
 
