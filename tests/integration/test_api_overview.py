@@ -58,6 +58,7 @@ def test_the_overview_shows_what_fails_and_what_waits(
         assert shown.pop("may_have_models") is False
         assert shown.pop("outdated") == ""
         assert shown.pop("has_drafts") is False
+        assert shown.pop("why_unshared") == ""
         assert shown.pop("team") == ""
         details = [shown.pop(name) for name in ("datasets", "private_datasets", "undone_writes")]
         assert details == [[], False, False]

@@ -17,6 +17,7 @@ import { Elements } from "./elements"
 import { Log } from "./log"
 import { firstToOpen, Members } from "./members"
 import { Notebook } from "./notebook"
+import { ProcessNote } from "./process_note"
 import { RenderedInputs } from "./rendered_inputs"
 import { Result } from "./result"
 import { maySet, SetTask } from "./set_task"
@@ -163,6 +164,7 @@ function TaskInspector(props: InspectorProps) {
         )}
         {attempt?.usage && <span>{usageText(attempt)}</span>}
         {attempt?.image && <span style={{ overflowWrap: "anywhere" }}>in {attempt.image}</span>}
+        {attempt?.process && <ProcessNote process={attempt.process} />}
         {attempt?.cache && <CacheNote attempt={attempt} />}
         {task.elements && task.state === "SUCCEEDED" && task.reason && <span>{task.reason}</span>}
         {rules && <span>{rules}</span>}

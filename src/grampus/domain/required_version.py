@@ -452,6 +452,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         for option in DATASET_OPTIONS
     ),
     _task("reuse=run", "`reuse: run`", lambda task: task.reuse == "run", 13),
+    Feature(13, "Workflow.why_unshared", "`reuse: run`", lambda w: bool(w.why_unshared)),
     _task("reads=options", "`read_only` for datasets", has_read_options, 13),
     Feature(12, "Workflow.atomic", "`atomic`", lambda workflow: workflow.atomic),
     Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),

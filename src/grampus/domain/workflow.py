@@ -752,6 +752,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     renamed_from: str = ""
     #: Identifies the job of another scheduler that it was converted from.
     imported_from: str = ""
+    #: Why its tasks lack the `reuse: run` that they were declared with.
+    why_unshared: str = ""
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

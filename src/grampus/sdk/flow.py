@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import date, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec.structs import replace
 
@@ -287,6 +287,27 @@ class WorkflowFunction(HasTarget):
         trace.added.finish()
         return returns
 
+    def _share_processes(self, trace: Trace) -> str:
+        """Applies `reuse: run` of the workflow or its project. Returns `Workflow.why_unshared`."""
+        from grampus.sdk.changes.shared_state import find_in_any_order
+        from grampus.sdk.tracing import reuse_default
+
+        given = trace.reader.read_fields(
+            {"reuse": self._options.get("reuse")}, "", {"reuse": reuse_default.workflow_reuse}
+        )
+        if given.get("reuse", reuse_default.project_reuse(self.source.parent)):
+            trace.tasks = reuse_default.with_sharing(trace.tasks, trace.with_reuse)
+        if all(task.reuse != "run" for task in trace.tasks):
+            return ""
+        if trace.shared_state is not None:
+            finding = trace.shared_state.finding
+        else:
+            called = [trace.functions[task.name] for task in trace.tasks[1:]]
+            finding = find_in_any_order(self.__wrapped__, list(filter(inspect.isfunction, called)))
+        if finding:
+            trace.tasks = reuse_default.without_sharing(trace.tasks)
+        return finding
+
     @few_suggestions()
     def trace(self) -> Traced:
         """Calls the function once to build its graph, and returns the workflow.
@@ -350,6 +371,7 @@ class WorkflowFunction(HasTarget):
                 task if task.name in trace.with_requires else with_default(task, shared)
                 for task in trace.tasks
             ]
+        why_unshared = self._share_processes(trace)
         workflow = Workflow(
             name=self.name,
             tasks=tuple(trace.tasks),
@@ -365,6 +387,7 @@ class WorkflowFunction(HasTarget):
             tested_params=tuple(
                 name for name in untyped_params(function) if f"params.{name}" in trace.settled_tests
             ),
+            why_unshared=why_unshared,
             warnings=within_limits(trace.run_warnings),
             **trace.reader.read_fields(head, "", HEAD),
         )
@@ -469,6 +492,7 @@ def workflow(
     description: str | None = None,
     include: Sequence[str] | None = None,
     requires: Sequence[str] | str | None = None,
+    reuse: Literal["run", False] | None = None,
     tags: Sequence[str] | str | None = None,
     owners: Sequence[str] | str | None = None,
     renamed_from: str | None = None,
@@ -507,6 +531,9 @@ def workflow(
         file's folder. Imported modules are included automatically.
     `requires`: Python packages such as ["duckdb==1.4"], or a requirements file. They apply to every
         task that doesn't set its own `requires` or `python`.
+    `reuse`: "run" lets the Python steps of a run share a process, so that they import their
+        libraries once. It applies to every task that doesn't set its own `reuse`. Default: that of
+        the project, or False.
     `tags`: labels for filtering lists and routing alerts, such as ["finance", "daily"].
     `owners`: the people or teams responsible for the workflow. Alerts name them, and you can filter
         and route by owner as you do by tag. Being an owner grants no permissions.

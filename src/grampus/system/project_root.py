@@ -69,6 +69,16 @@ def format_2_root(folder: Path) -> Path | None:
         return None
 
 
+def reuses_processes(folder: Path) -> bool:
+    """Returns True if the project around the absolute path `folder` has `reuse: run`."""
+    if _is_job.get() or (root := find_root(folder)) is None:
+        return False
+    try:
+        return _fields((root / PROJECT_FILE).read_bytes()).get("reuse") == "run"
+    except OSError:
+        return False
+
+
 def listed_in(root: Path, field: str) -> list[str]:
     """Returns the patterns in a field of a project file, without checking them. Raises OSError."""
     value = _fields((root / PROJECT_FILE).read_bytes()).get(field) or []

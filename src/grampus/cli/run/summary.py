@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from grampus.cli.origin import print_origin
 from grampus.cli.output import ago, escape, note, param_text, print_table, short_duration, to_ms
 from grampus.cli.run.datasets import print_datasets
+from grampus.cli.run.processes import print_processes
 from grampus.cli.run.usage import SLOW_MS, print_usage
 from grampus.domain.training.outcome import FIRST_RUN
 from grampus.errors import GrampusError
@@ -124,6 +125,7 @@ def print_run(
     print_datasets(run)
     print_usage(tasks)
     _print_startups(tasks)
+    print_processes(tasks, run.why_unshared)
     _print_images(tasks)
 
 

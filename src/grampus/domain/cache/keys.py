@@ -19,7 +19,7 @@ from grampus.domain.workflow import Python, Task
 #: Options that can't change a result. All others count, so a new option is safe by default.
 _NEUTRAL = (
     "after", "retry", "timeout", "lease", "priority", "max_lost", "grace", "description",
-    "task_group",
+    "task_group", "reuse",
 )  # fmt: skip
 _PACKAGE = re.compile(r"\w[\w.-]{0,80}")
 _BRACES = re.compile(r"\{\{.*?\}\}", re.DOTALL)

@@ -96,6 +96,7 @@ class Run(Struct, frozen=True, kw_only=True):
     `dag_run`: Airflow's run id and dates, if the workflow is a DAG.
     `job`: its command and owner, if the run is a job.
     `datasets`: the versions that its tasks read and wrote. Lists of runs leave them out.
+    `why_unshared`: why `reuse: run` is off for its workflow, or "".
     `private_datasets`: whether those tasks write a trial's copies instead of the real datasets.
     `has_drafts`: whether it is atomic, and has unpublished writes.
     `undone_writes`: whether a writer's attempt didn't succeed, so that its folder was undone.
@@ -132,6 +133,7 @@ class Run(Struct, frozen=True, kw_only=True):
     job: JobInfo | None = None
     datasets: tuple[DatasetUse, ...] = ()
     private_datasets: bool = False
+    why_unshared: str = ""
     has_drafts: bool = False
     undone_writes: bool = False
     outdated: str = ""

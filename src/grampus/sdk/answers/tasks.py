@@ -44,6 +44,20 @@ class KeptFiles(Struct, frozen=True, kw_only=True):
     left_out: str = ""
 
 
+class ProcessUse(Struct, frozen=True, kw_only=True):
+    """How an attempt with `reuse: run` used its process.
+
+    `earlier`: the last 20 steps that ran there before it, in order. `count`: the number of all.
+    `why_new`: why it couldn't use the process of an earlier step, or "".
+    `why_ended`: why no later step could use its process, or "".
+    """
+
+    earlier: tuple[str, ...] = ()
+    count: int = 0
+    why_new: str = ""
+    why_ended: str = ""
+
+
 class Attempt(Struct, frozen=True, kw_only=True):
     """One attempt to run a task.
 
@@ -65,6 +79,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     `cached_from`: for a hit, the run that computed the result.
     `startup`: the ms until its Python function was called, if 250 or more.
     `cold_reason`: with `startup`, why it had to import its module.
+    `process`: with `reuse: run`, which steps came before it in its process, after its end.
     """
 
     task: str
@@ -91,6 +106,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     cached_from: str | None = None
     startup: int | None = None
     cold_reason: str = ""
+    process: ProcessUse | None = None
 
 
 class ElementCounts(Struct, frozen=True, kw_only=True):

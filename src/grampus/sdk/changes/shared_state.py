@@ -8,7 +8,7 @@ from __future__ import annotations
 import ast
 import os
 from collections import Counter
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -56,8 +56,12 @@ class SharedState:
         self._drawn: set[object] = set()
         #: By the id of a constant that a task changes: the constant, the task, and its parameter.
         self._changed: dict[int, tuple[object, str, str]] = {}
+        #: The first warning about state in the process, or "". With it, sharing a process would
+        #: make results depend on where a task runs.
+        self.finding = ""
 
     def _report(self, topic: object, text: str) -> None:
+        self.finding = self.finding or text
         self._warn_once(text, topic)
 
     @best_effort
@@ -84,11 +88,11 @@ class SharedState:
         self._writers += [(variable, task.name) for variable in task.footprint.writes]
         self._check_settings(task)
         if place := find_escape(task.footprint, self._root):
-            self._report(
-                "__file__",
+            self._warn_once(
                 f"{task.name} uses a path from `__file__` ({place}) that leads outside the"
                 " workflow's files. A worker runs a copy of them, so the path won't reach your"
                 " checkout. Pass an absolute path as a param, or return the file as a Path",
+                "__file__",
             )
         if seeds := library_seeds(self._own):
             drawn = library_draws(task.footprint) - library_seeds(task.footprint)
@@ -131,7 +135,7 @@ class SharedState:
             if id(each) in self._changed:
                 _, task, name = self._changed[id(each)]
                 text = describe_lost_change(name, f"`{function.__name__}`", is_returned=False)
-                self._report((task, name), f"{task}: {text}")
+                self._warn_once(f"{task}: {text}", (task, name))
         for name, value in arguments.items():
             if type(value) not in SCALARS and _changes(function, name, value):
                 self._changed[id(value)] = value, function.__name__, name
@@ -142,6 +146,18 @@ class SharedState:
         for variable in _inputs_of(self._own) if self._writers else ():
             self._check_writers(variable, "the workflow function")
         self._snapshot.close()
+
+
+def find_in_any_order(workflow: object, tasks: Sequence[Callable[..., Any]]) -> str:
+    """Returns the `finding` that a dynamic workflow could get, whatever calls it makes."""
+    for order in (tasks, tasks[::-1]):
+        state = SharedState(workflow, Path("/"), warn=lambda text: None)
+        for function in (*order, *order):
+            state.on_call(function, {})
+        state.close()
+        if state.finding:
+            return state.finding
+    return ""
 
 
 def _inputs_of(footprint: Footprint) -> list[Variable]:

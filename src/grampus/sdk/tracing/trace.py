@@ -144,6 +144,8 @@ class Trace:
         self.reader = FieldReader()
         #: Names of the tasks that have the option `requires`.
         self.with_requires: set[str] = set()
+        #: Names of the tasks that have the option `reuse`.
+        self.with_reuse: set[str] = set()
         self.tasks: list[Task] = []
         #: The functions of the Python tasks, by task name.
         self.functions: dict[str, Callable[..., Any]] = {}
@@ -364,6 +366,8 @@ class Trace:
         if retry is not None:
             raw_retry = retry.fields() if hasattr(retry, "fields") else retry
             done["retry"] = read_retry(self.reader, raw_retry, f"{field}.retry")
+        if "reuse" in done:
+            self.with_reuse.add(name)
         if python is not None:
             done["python"] = str(python)
         if requires is not None:

@@ -168,7 +168,10 @@ def _read_run(
     queries: RunQueries, run: str, visible: Visible
 ) -> tuple[RunView | None, dict[str, Any]]:
     uses = read_uses(queries, run)
-    return queries.run(run), {
+    view = queries.run(run)
+    graph = None if view is None else queries.graph(view.workflow, view.version)
+    return view, {
+        "why_unshared": "" if graph is None else graph.workflow.why_unshared,
         "may_have_models": may_have_descendants(queries, run, visible),
         "datasets": [DatasetUseAnswer.of(use) for use in uses],
         "private_datasets": bool(uses and read_trial(queries, run)),

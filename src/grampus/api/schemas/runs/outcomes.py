@@ -35,6 +35,13 @@ class FilesAnswer(Answer):
     left_out: str = Field(description="Which files were not kept, and why.")
 
 
+class ProcessAnswer(Answer):
+    earlier: list[str] = Field(description="The last 20 steps before it in its process, in order.")
+    count: int = Field(description="The number of all steps before it in its process.")
+    why_new: str = Field(description="Why it couldn't use an earlier step's process; or empty.")
+    why_ended: str = Field(description="Why no later step could use its process; or empty.")
+
+
 def metric_answer(metric: MetricSummary) -> MetricAnswer:
     values = metric.last, metric.least, metric.greatest
     last, least, greatest = (value if math.isfinite(value) else None for value in values)
@@ -56,4 +63,5 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
         "cached_from": outcome.cached_from or None,
         "startup": outcome.startup or None,
         "cold_reason": outcome.cold_reason,
+        "process": outcome.process and ProcessAnswer.of(outcome.process),
     }

@@ -276,6 +276,7 @@ class RunDetails(RunAnswer):
     private_datasets: bool = Field(
         description="True if its tasks write a trial's private copies instead of the real datasets."
     )
+    why_unshared: str = Field(description="Why `reuse: run` is off for its workflow; or empty.")
     has_drafts: bool = Field(description="True if it is atomic, and has unpublished writes.")
     undone_writes: bool = Field(
         description="True if an attempt that wrote a dataset didn't succeed. Only that folder was"

@@ -7,7 +7,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, Time
-from grampus.api.schemas.runs.outcomes import FilesAnswer, MetricAnswer, UsageAnswer
+from grampus.api.schemas.runs.outcomes import FilesAnswer, MetricAnswer, ProcessAnswer, UsageAnswer
 from grampus.domain.run import AttemptState, TaskState
 
 #: Maximum size in bytes of a JSON result that is returned in `value`.
@@ -71,6 +71,7 @@ class AttemptAnswer(Answer):
     cached_from: str | None = Field(description="For a hit, the run that computed the result.")
     startup: int | None = Field(description="The ms until its function was called, if 250 or more.")
     cold_reason: str = Field(description="With `startup`: why it had to import its module.")
+    process: ProcessAnswer | None = Field(description="With `reuse: run`, after its end.")
 
 
 class ElementCountsAnswer(Answer):

@@ -19,7 +19,9 @@ from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
-_FIELDS = ("project", "format", "checks", "workflows", "exclude", "parts", "pools", "alerts")
+_FIELDS = (
+    "project", "format", "checks", "reuse", "workflows", "exclude", "parts", "pools", "alerts",
+)  # fmt: skip
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
 #: the API.
 _RULE = {
@@ -107,6 +109,9 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
         yield Problem("needs the line `format: 2`", field="parts")
     if type(level := fields.get("checks", 1)) is not int or level not in (1, 2):
         yield Problem("is not a known level", field="checks", found=repr(level), allowed="1, 2")
+    if (reuse := fields.get("reuse", False)) is not False and reuse != "run":
+        allowed = "run or false; only a task can have true"
+        yield Problem("cannot be used", field="reuse", found=repr(reuse), allowed=allowed)
     for field in ("workflows", "exclude", "parts"):
         for path in _listed(fields.get(field, [])):
             if not isinstance(path, str) or not path or "\0" in path:

@@ -58,6 +58,7 @@ from grampus.sdk.tracing.field_reader import (
     text,
 )
 from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
+from grampus.sdk.tracing.reuse_default import project_reuse, workflow_reuse
 from grampus.sdk.tracing.schedule_fields import read_schedules
 from grampus.sdk.tracing.service_fields import (
     MODEL_SERVICE,
@@ -85,6 +86,7 @@ _TOP: dict[str, Convert] = {
     "include": names,
     **_CODE,
     "requires": _KEEP,
+    "reuse": workflow_reuse,
     "returns": text,
     "imported_from": text,
     **HEAD,
@@ -240,6 +242,9 @@ def _read_workflow(
         if all(key.lower() != name or value is None for key, value in given.items()):
             reader.add_problem(name, f"`{name}` is missing")
     defaults = _defaults(reader, raw.get("defaults"))
+    if "reuse" in raw and "reuse" in defaults:
+        reader.add_problem("reuse", "is also in `defaults`: remove one of the two")
+    defaults.setdefault("reuse", raw.get("reuse", project_reuse(folder)))
     if lock := default_requires(folder):
         raw.setdefault("requires", lock)
     if "requires" in raw:
@@ -383,7 +388,7 @@ def _task(
     if "retry" in done:
         retry = read_retry(reader, done["retry"], f"{field}.retry")
     options = {key: item for key, item in defaults.items() if key in OPTIONS}
-    if not isinstance(action, Python):
+    if not isinstance(action, Python) or done.get("dynamic") == "driver":
         options.pop("reuse", None)
     for option, kinds_with in KINDS_WITH.items():
         if not isinstance(action, kinds_with):

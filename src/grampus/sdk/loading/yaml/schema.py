@@ -61,6 +61,7 @@ def workflow_schema() -> dict[str, Any]:
         tasks={"type": "object", "additionalProperties": task},
         defaults=_fields("task", SECTION_FIELDS["defaults"], **options),
         deadline=_fields("deadline", DEADLINE),
+        reuse={"enum": ["run", False, None]},
         on_failure={"enum": [*get_args(OnFailure), None]},
         overlap={"enum": [*get_args(Overlap), None]},
     )

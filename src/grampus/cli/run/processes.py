@@ -1,0 +1,68 @@
+"""Shows which steps of a run shared a process, and when sharing would have saved time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from grampus.cli.output import escape, short_duration
+
+if TYPE_CHECKING:
+    from grampus.sdk.answers import TaskRun
+    from grampus.sdk.answers.tasks import ProcessUse
+
+#: How many earlier steps a line names, and the least start-up time that deserves advice, in ms.
+_SHOWN_STEPS, _MIN_ADVISED_MS = 3, 2_000
+
+
+def print_processes(tasks: Sequence[TaskRun], why_unshared: str) -> None:
+    """Not a table, which would cut the reasons to the width of the terminal."""
+    lines = [
+        f"{attempt.task} {text}"
+        for task in tasks
+        for attempt in task.attempts[-1:]
+        if attempt.process is not None and (text := _describe(attempt.process))
+    ]
+    if why_unshared:
+        lines.append(f"`reuse: run` is off for this workflow: {why_unshared}")
+    elif advice := _advise(tasks):
+        lines.append(advice)
+    if lines:
+        print()
+        print("\n".join(map(escape, lines)))
+
+
+def _describe(process: ProcessUse) -> str:
+    parts = []
+    if shown := process.earlier[-_SHOWN_STEPS:]:
+        hidden = process.count - len(shown)
+        more = f" and {hidden:,} before them" if hidden else ""
+        parts.append(f"ran in the process of {', '.join(shown)}{more}")
+    if process.why_new:
+        parts.append(f"had a new process: {process.why_new}")
+    if process.why_ended:
+        parts.append(f"ended its process: {process.why_ended}")
+    return "; ".join(parts)
+
+
+def _advise(tasks: Sequence[TaskRun]) -> str:
+    """Names `reuse: run` if steps that follow each other spent most of the run on imports."""
+    last = [(task, task.attempts[-1]) for task in tasks if task.attempts]
+    startups = {
+        task.name: attempt.startup
+        for task, attempt in last
+        if attempt.startup and attempt.process is None and not (task.operator or attempt.cache)
+    }
+    worked = sum(
+        (attempt.ended - (attempt.running or attempt.started)).total_seconds() * 1000
+        for _, attempt in last
+        if attempt.ended is not None
+    )
+    total = sum(startups.values())
+    repeats = len(startups) > 1 and any(task.after for task in tasks if task.name in startups)
+    if not repeats or total < max(_MIN_ADVISED_MS, worked / 2):
+        return ""
+    return (
+        f"Its steps spent {short_duration(total)} on imports, which is most of their time. To"
+        ' import once per run, use @workflow(reuse="run"), or `reuse: run` in YAML or grampus.yaml'
+    )

@@ -1,0 +1,173 @@
+"""Which tasks get `reuse: run`, where they are placed, and what `run show` says about them."""
+
+from datetime import UTC, datetime, timedelta
+from itertools import product
+from types import SimpleNamespace
+
+import pytest
+
+from grampus.cli.project.template import project_files
+from grampus.cli.run.processes import print_processes
+from grampus.domain.process_use import MAX_EARLIER, process_use
+from grampus.domain.worker_task import needed_definitions
+from grampus.errors import InvalidInput
+from grampus.scheduler.core.input_locations import InputLocations
+from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
+from grampus.sdk.answers import Attempt
+from grampus.sdk.loading.load import load
+from grampus.sdk.loading.project.file import read_project_file
+
+PYTHON = """
+from grampus import shell, task, workflow
+
+@task(reuse={own!r})
+def step(): ...
+
+@workflow(reuse={workflow!r}, dynamic={dynamic})
+def flow():
+    step()
+    {more}
+"""
+
+
+def loaded(folder, text, name="flow.py"):
+    folder.mkdir(exist_ok=True)
+    (folder / name).write_text(text)
+    return load(folder / name)[0].workflow
+
+
+def as_yaml(value):
+    return "null" if value is None else str(value).lower()
+
+
+@pytest.mark.parametrize("form", ["graph", "dynamic", "yaml"])
+def test_the_narrowest_setting_wins_and_only_python_steps_get_it(tmp_path, form):
+    for project, workflow, own in product([None, "run"], *[[None, False, "run"]] * 2):
+        (folder := tmp_path / f"{project}{workflow}{own}").mkdir()
+        (folder / "grampus.yaml").write_text(f"project: p\nreuse: {as_yaml(project)}\n")
+        if form == "yaml":
+            step = f"step: {{python: 'os:getpid', reuse: {as_yaml(own)}}}"
+            text = f"workflow: w\nreuse: {as_yaml(workflow)}\ntasks: {{{step}, b: {{shell: ls}}}}"
+            found = loaded(folder, text, "flow.yaml")
+        else:
+            more = "shell('ls')" if form == "graph" else ""
+            text = PYTHON.format(own=own, workflow=workflow, dynamic=not more, more=more)
+            found = loaded(folder, text)
+        expected = next(each for each in (own, workflow, project, False) if each is not None)
+        for task in found.tasks:
+            assert task.reuse == (expected if task.name == "step" else False), folder.name
+            assert (needed_definitions(task) == 13) == bool(task.reuse)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    ["cache: true", "writes: {shop: data}", "resources: {memory: 1G}", "files: [out]",
+     "map: [1], env: {N: '{{ item }}'}"],
+)  # fmt: skip
+def test_a_task_that_may_need_its_own_process_is_no_error(tmp_path, fields):
+    text = f"workflow: w\ntasks: {{a: {{python: 'os:getpid', reuse: run, {fields}}}}}"
+    assert loaded(tmp_path, text, "flow.yaml").tasks[0].reuse == "run"
+
+
+@pytest.mark.parametrize("value", [True, "runs", 0])
+def test_other_values_are_refused_for_workflows_and_projects(tmp_path, value):
+    with pytest.raises(InvalidInput, match="run or false"):
+        loaded(tmp_path, PYTHON.format(own=None, workflow=value, dynamic=False, more=""))
+    (tmp_path / "grampus.yaml").write_text(f"project: p\nreuse: {as_yaml(value)}\n")
+    with pytest.raises(InvalidInput, match="run or false"):
+        read_project_file(tmp_path)
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_init_leaves_existing_workflows_as_they_are(tmp_path, is_new):
+    text = project_files(tmp_path, "p", with_example=is_new)[tmp_path / "grampus.yaml"]
+    assert ("\nreuse: run\n" in text) == is_new
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+@pytest.mark.parametrize("reuse", ["run", None])
+def test_a_workflow_whose_tasks_pass_a_global_does_not_share(tmp_path, dynamic, reuse):
+    text = f"""
+from grampus import task, workflow
+RATES = {{"eur": 1}}
+
+@task
+def update():
+    RATES["eur"] = 2
+
+@task
+def convert():
+    return 100 * RATES["eur"]
+
+@workflow(reuse={reuse!r}, dynamic={dynamic})
+def flow():
+    update()
+    convert()
+"""
+    found = loaded(tmp_path, text)
+    assert not any(task.reuse for task in found.tasks)
+    assert ("`update` sets `RATES`" in found.why_unshared) == bool(reuse)
+
+
+def ready(index, run="r", definitions=13, **fields):
+    return ReadyTask(run, index, 1, 0, "default", 1, 0, definitions=definitions, **fields)
+
+
+def test_one_step_of_the_same_run_follows_each_process():
+    locations = InputLocations()
+    locations.on_shared_step(LiveAttempt(7, 1, "r", 0, 1, 1, 1))
+    assert not locations.holders(ready(1, run="other")).sessions
+    assert not locations.holders(ready(3, definitions=0)).sessions
+    assert locations.holders(ready(1)) == locations.holders(ready(1)) == ([7], True)
+    assert not locations.holders(ready(2)).sessions
+
+
+@pytest.mark.parametrize(("copies", "best"), [([8], 8), ([7, 8], 7)])
+def test_a_dataset_is_not_moved_to_a_process(copies, best):
+    locations = InputLocations()
+    locations.on_shared_step(LiveAttempt(7, 1, "r", 0, 1, 1, 1))
+    for session in copies:
+        locations.on_datasets(["shop"], session)
+    assert locations.holders(ready(1, datasets=("shop",))).sessions[0] == best
+
+
+def chain(length, seconds=2, **fields):
+    start = datetime(2026, 1, 1, tzinfo=UTC)
+    attempt = Attempt(
+        task="a", attempt=1, state="SUCCEEDED", worker="w", started=start,
+        ended=start + timedelta(seconds=seconds), **fields,
+    )  # fmt: skip
+    return [
+        SimpleNamespace(name=str(n), operator="", after=[str(n - 1)][:n], attempts=[attempt])
+        for n in range(length)
+    ]
+
+
+def test_run_show_has_the_earlier_steps_and_the_reasons(capsys):
+    record = process_use([f"s{n}" for n in range(30)], why_ended="a thread was left")
+    assert len(record.earlier) == MAX_EARLIER
+    tasks = chain(1, process=record) + chain(1, process=process_use(why_new="it has `cache`"))
+    print_processes(tasks + chain(1, process=process_use()), "")
+    assert capsys.readouterr().out.splitlines()[1:] == [
+        "a ran in the process of s27, s28, s29 and 27 before them;"
+        " ended its process: a thread was left",
+        "a had a new process: it has `cache`",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("tasks", "why_unshared", "advises"),
+    [
+        (chain(2, startup=1500), "", True),
+        (chain(2, startup=1500), "a global", False),
+        (chain(2, 4, startup=1500), "", False),
+        (chain(2, 0.5, startup=400), "", False),
+        (chain(1, 4, startup=3000), "", False),
+        (chain(2, startup=1500, process=process_use()), "", False),
+    ],
+)
+def test_run_show_names_the_option_where_it_would_help(capsys, tasks, why_unshared, advises):
+    print_processes(tasks, why_unshared)
+    shown = capsys.readouterr().out
+    assert ('@workflow(reuse="run")' in shown) == advises
+    assert why_unshared in shown
