@@ -16,6 +16,7 @@ from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum
 from grampus.ledger import versions
 from grampus.ledger.access.commands import AddPerson
+from grampus.ledger.apply_versions import PROCESS_VERSION
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.run_warnings.commands import RecordProcess
@@ -215,6 +216,7 @@ def test_the_scheduler_learns_which_worker_has_the_process_of_a_run(tmp_path: Pa
     async def scenario(stage: Stage) -> None:
         await begin(stage, task("a"), task("b", "a"))
         session = stage.worker.session
+        await stage.leadership.propose_reports(RaiseVersion(1_000, PROCESS_VERSION))
         await stage.leadership.propose_reports(RecordProcess(1_000, session, 1, process_use()))
         step = ReadyTask(RUN, 1, 1, 0, "default", 1, 0, definitions=13)
         assert stage.leadership.scheduler.queue.inputs.holders(step) == ([session], True)
