@@ -33,6 +33,7 @@ class DynamicWorld(Family):
 
     folders = OwnFolders()
     is_legacy = False
+    runs_batches = True
 
     def __init__(self, flow, *others, seed=0):
         self.traced, self.rng = flow.trace(), random.Random(seed)

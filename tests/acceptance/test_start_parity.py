@@ -116,6 +116,7 @@ ELSEWHERE = {
     ),
     "they never fork (test_worker_staging_launching.py)": "endpoint model nodes image mounts",
     "it starts like `writes` (test_datasets.py)": "reads",
+    "it only repeats the call of the function (test_map_batches.py)": "batch",
     "they only add variables or secrets": "spark connections",
     "they call another function (test_dynamic_workflows.py, test_airflow_*.py)": "dynamic airflow",
 }

@@ -15,7 +15,7 @@ NO_ARGUMENT = {
     "endpoint", "connections", "dynamic", "airflow", "model",
 }  # fmt: skip
 #: Arguments that only make sense for one call of a task.
-OF_A_CALL = {"after", "when", "cleanup", "max_parallel", "max_failed"}
+OF_A_CALL = {"after", "when", "cleanup", "max_parallel", "max_failed", "batch"}
 
 
 def keywords(function):

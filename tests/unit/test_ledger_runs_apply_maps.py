@@ -9,7 +9,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import commands as c
-from grampus.ledger.runs.flow_commands import CollectMap, Decision
+from grampus.ledger.runs.flow_commands import CollectMap, Decision, MarkBatches
 from grampus.ledger.runs.queries.work.looks import look_times
 from grampus.ledger.runs.queries.work.waits import wait_times
 from grampus.ledger.versions import newest
@@ -136,3 +136,28 @@ def test_tolerated_failures_warn_until_they_are_repaired():
         if left:
             world.end(2, 1)
         assert collect(world) == left
+
+
+def test_max_failed_never_covers_a_whole_batch():
+    world = Lists(Task("each", Shell("x"), map=[1, 2], max_failed=5, batch=3))
+    world.end(0, 0)
+    world.end(1, 1)
+    ((state, reason),) = world.rows("SELECT state, reason FROM task_run")
+    assert (state, reason.partition(":")[0]) == ("FAILED", "1 of 2 batches failed")
+
+
+def test_batches_with_failed_elements_are_marked_only_while_they_are_collected():
+    world = Lists(Task("each", Shell("x"), map=[1, 2, 3], max_failed=5, batch=3))
+    for number in range(3):
+        world.end(number, 0)
+    ((*key,),) = world.rows("SELECT run, idx, opened FROM work")
+    head = world.now, world.scheduler.epoch, *key
+    world.propose(MarkBatches(*head, b"\0\1\1", ("element 4: bad",), "two failed"))
+    assert collect(world) == ["two failed"]
+    world.propose(MarkBatches(*head, b"\1\1\1", (), "late"))
+    assert world.rows("SELECT state, reason FROM element ORDER BY idx") == [
+        ("SUCCEEDED", ""),
+        ("FAILED", "element 4: bad"),
+        ("FAILED", "an element failed: see its log"),
+    ]
+    assert world.rows("SELECT done, failed FROM map") == [(1, 2)]

@@ -34,6 +34,7 @@ class SlowWrites:
 
     folders = OwnFolders()
     is_legacy = False
+    runs_batches = True
 
     def __init__(self):
         self.calls, self.outcomes, self.open, self.cancelled = [], [], {}, set()

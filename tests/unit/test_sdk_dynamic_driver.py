@@ -32,6 +32,7 @@ class Script:
 
     folders = OwnFolders()
     is_legacy = False
+    runs_batches = True
 
     def __init__(self, *outcomes, recorded=(), is_trial=False):
         self.outcomes, self.recorded, self.is_trial = outcomes, tuple(recorded), is_trial

@@ -84,6 +84,8 @@ INLINE_LIMIT = 16 * 1024
 SECRET_IN_RESULT = "grampus:SecretInResult"
 #: Likewise, if its result or its files could not be kept.
 OUTPUT_NOT_KEPT = "grampus:OutputNotKept"
+#: Likewise, for a batch that has already retried its failed elements.
+ELEMENT_FAILED = "grampus:ElementFailed"
 #: Maximum size of a result, and of the files of an attempt.
 BLOB_LIMIT = 64 * 1024**3
 MAX_KEPT_FILES = 100_000

@@ -74,6 +74,7 @@ TASK_OPTIONS = {
     "map":          Option(5,   False, "flow", True,   False, False,  "applies"),
     "max_parallel": Option(5,   False, "flow", True,   False, False,  "cluster"),
     "max_failed":   Option(5,   False, "flow", True,   False, False,  "applies"),
+    "batch":        Option(13,  True,  "no",   False,  False, False,  "cluster"),
     "pool":         Option(5,   False, "flow", False,  True,  False,  "cluster"),
     "pools":        Option(8,   False, "flow", False,  True,  False,  "cluster"),
     "dynamic":      Option(9,   True,  "no",   True,   False, False,  "applies"),

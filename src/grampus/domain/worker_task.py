@@ -61,13 +61,15 @@ def for_worker(task: Task) -> Task:
     """Returns `task` without the fields that only ledger and leader use, which are the rules for
     its start. Its templates can use all upstream tasks, so all of them are in `after`."""
     others = sorted(otherwise_named(task))
+    # A batch counts its own failed elements.
+    unsent = _UNSENT if task.batch is None else _UNSENT | {"max_failed": task.max_failed}
     return msgspec.structs.replace(
         task,
         after=(*task.after, *others) if others else task.after,
         strict=task.strict and has_conditions(task, but=("when", "map")),
         lease=declared_lease(task),
         endpoint=task.endpoint and msgspec.structs.replace(task.endpoint, prefers="", leans_to=""),
-        **_UNSENT,
+        **unsent,
     )
 
 

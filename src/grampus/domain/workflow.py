@@ -553,6 +553,8 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     #: Its success adds a version to those that it writes.
     reads: dict[str, str | DatasetRead] = field(default_factory=dict)
     writes: dict[str, str] = field(default_factory=dict)
+    #: With `map`: one attempt runs up to so many elements (`flow.batches`).
+    batch: int | None = None
 
     @property
     def served(self) -> Serve | None:

@@ -68,6 +68,7 @@ from grampus.ledger.reservations import handlers as reservations
 from grampus.ledger.restores.handlers import RESTORES
 from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
+from grampus.ledger.runs.apply.work.batch_handlers import BATCHES
 from grampus.ledger.services import handlers as services
 from grampus.ledger.subject import Chain, Handler, Subject, compose, handlers_of
 from grampus.ledger.topics import handlers as topics
@@ -97,6 +98,7 @@ SUBJECTS: tuple[Subject, ...] = (
     services.SCOPES,
     deployments.SOURCES, deployments.FILE_DATES, HOMES,
     run_warnings.WARNINGS, run_warnings.OF_TEMPLATES, run_warnings.PROCESSES,
+    BATCHES,
     outputs.OUTPUTS,
     experiments.CURVES,
     elastic.EPHEMERAL,

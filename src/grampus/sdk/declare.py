@@ -222,6 +222,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         cleanup: object = None,
         max_parallel: int | None = None,
         max_failed: int | None = None,
+        batch: int | None = None,
         pool: Mapping[str, int] | Sequence[str] | str | None = None,
         task_group: str | None = None,
         reads: Reads | None = None,
@@ -241,6 +242,8 @@ class TaskFunction(HasTarget, Generic[P, R]):
             has ended, even after a failure or cancellation.
         `max_parallel`: for `map`, how many elements can run at once. Default: 1000.
         `max_failed`: for `map`, how many elements can fail. Their results are None. Default: 0.
+        `batch`: for `map`, how many elements one attempt runs. The function still takes one element
+            at a time. `timeout` and `max_parallel` then apply to batches. Default: no batches.
         """
         given = {key: value for key, value in locals().items() if key != "self"}
         given = {key: value for key, value in given.items() if value is not None}

@@ -11,11 +11,12 @@ from typing import Any, Literal
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.flow.batches import MAX_BATCHED_ELEMENTS, split
 from grampus.domain.flow.elements import ITEM_INPUT, MAX_ELEMENTS, PARAM_INPUT
 from grampus.domain.flow.item_params import describe_items
 from grampus.domain.flow.outline import Opaque, OutlineReader
 from grampus.domain.run_warnings import within_limits
-from grampus.domain.scalars.database_values import TYPES, read_tags
+from grampus.domain.scalars.database_values import TYPES, encode_marked, read_tags
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.expressions.comparison import strict_types
@@ -158,16 +159,16 @@ class ItemList(Struct, frozen=True):
 
 
 def evaluate_list(
-    value: Any, scope: Scope, typed: bool = False, outlined: bool = False
+    value: Any, scope: Scope, typed: bool = False, outlined: bool = False, batch: int | None = None
 ) -> ItemList:
     """Returns the elements of `map`, which is a list or an expression for one. With `typed`, parts
     of pickled outputs keep their types; otherwise they become JSON. With `outlined`, each
-    pickled element gets its own outline."""
+    pickled element gets its own outline. With `batch`, it returns the items of the batches."""
     reader = OutlineReader(restores=typed, outlines=outlined)
     warnings = list[str]()
     try:
         elements = evaluate(value, {**scope.values(reader), WARN: warnings.append})
-        found = _list_of(elements, scope, reader if typed else None)
+        found = _list_of(elements, scope, reader if typed else None, batch)
     except (TemplateError, InvalidInput, ValueError) as error:
         return ItemList(None, storable_reason(f"map: {error}"))
     if warnings and not found.reason:
@@ -175,7 +176,7 @@ def evaluate_list(
     return found
 
 
-def _list_of(found: Any, scope: Scope, reader: OutlineReader | None) -> ItemList:
+def _list_of(found: Any, scope: Scope, reader: OutlineReader | None, batch: int | None) -> ItemList:
     if isinstance(found, Opaque):
         return ItemList(None, f"map: cannot go through this {found.kind_of_value}: return a list")
     if not isinstance(found, list | tuple):
@@ -186,14 +187,23 @@ def _list_of(found: Any, scope: Scope, reader: OutlineReader | None) -> ItemList
         if isinstance(found, str):
             advice = "write .split(), or one JSON object into $GRAMPUS_OUTPUT"
         return ItemList(None, storable_reason(f"map: gives {what}, not a list: {advice}"))
-    if len(found) > MAX_ELEMENTS:
-        text = f"map: {len(found)} elements (allowed: at most {MAX_ELEMENTS}): pass them in batches"
-        return ItemList(None, text)
+    most = min(MAX_ELEMENTS * (batch or 1), MAX_BATCHED_ELEMENTS)
+    if len(found) > most:
+        advice = "pass them in batches" if batch is None else "let each element cover more"
+        return ItemList(None, f"map: {len(found)} elements (allowed: at most {most}): {advice}")
     if not scope.outlined and not scope.blobs:
-        return ItemList([item if type(item) in TYPES else to_plain(item) for item in found])
-    if reader is None or all(map(reader.is_json, found)):
-        return ItemList(json.loads(json_of(list(found), strict=True)))
-    return ItemList([reader.pickle_of(item) for item in found], "", True, describe_items(found))
+        items = [item if type(item) in TYPES else to_plain(item) for item in found]
+    elif reader is None or all(map(reader.is_json, found)):
+        items = json.loads(json_of(list(found), strict=True))
+    elif batch is None:
+        return ItemList([reader.pickle_of(item) for item in found], "", True, describe_items(found))
+    else:
+        return ItemList(
+            list(map(reader.pickle_of, split(found, batch, reader.pickle_of))), "", True
+        )
+    if batch is None:
+        return ItemList(items)
+    return ItemList(split(items, batch, encode_marked if scope.tagged else msgspec.json.encode))
 
 
 def _read_values(when: str, values: Mapping[str, Any]) -> str:

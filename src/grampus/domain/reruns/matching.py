@@ -136,6 +136,8 @@ def _call_of(task: Task, earlier_names: Mapping[str, str]) -> _Call:
         case Python(args=arguments, call=body) | StartWorkflow(params=arguments, name=body):
             pass
     given = text(sorted(arguments.items()), task.map)
+    if task.batch is not None:  # With another size, a batch has other elements.
+        given += text(task.batch)
     return _Call(
         function_of(task), given, text(body, sorted(task.env.items()), task.cwd, task.when)
     )

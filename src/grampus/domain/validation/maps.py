@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from grampus.domain.flow import batches
 from grampus.domain.flow.elements import MAX_ELEMENTS, MAX_PLACES
-from grampus.domain.graph import templated_fields
+from grampus.domain.graph import references_of, templated_fields
+from grampus.domain.task_options import is_set
 from grampus.domain.templates.references import ITEM, TemplateError
 from grampus.domain.templates.template import (
     is_expression,
@@ -14,7 +16,8 @@ from grampus.domain.templates.template import (
     with_braces,
 )
 from grampus.domain.validation.requests import Fault, check_range
-from grampus.domain.workflow import Task
+from grampus.domain.workflow import Python, Score, Task, Workflow
+from grampus.errors import Problem
 
 _LIST = "a list, or one {{ expression }} that gives a list"
 
@@ -30,6 +33,8 @@ def check_map(task: Task) -> Iterator[Fault]:
         if task.max_parallel is not None:
             yield from check_range("max_parallel", task.max_parallel, 1, MAX_PLACES)
         yield from check_range("max_failed", task.max_failed, 0, MAX_ELEMENTS)
+    if task.batch is not None:
+        yield from _check_batch(task, task.batch)
     for part in templated_fields(task):
         is_before = part.field in ("map", "when")
         if (is_before or task.map is None) and _uses_item(part.value):
@@ -44,6 +49,30 @@ def check_map(task: Task) -> Iterator[Fault]:
         ):
             text = "with `reuse`, all elements have the same environment and working directory"
             yield part.field, f"{text}: pass `item` as an argument, or turn `reuse` off", None, None
+
+
+def _check_batch(task: Task, size: int) -> Iterator[Fault]:
+    if isinstance(task.action, Score):
+        yield "batch", "to set the rows per prediction, move it into `score`", None, None
+    elif task.map is None or not isinstance(task.action, Python):
+        yield "batch", "is for python tasks with `map`", None, None
+    yield from check_range("batch", size, 1, batches.MAX_BATCH_SIZE)
+    for option in batches.NEEDS_OWN_START:
+        if is_set(task, option):
+            yield "batch", batches.describe_conflict(option), None, None
+    if _uses_item([task.env, task.cwd]):
+        text = "the elements of a batch have the same environment and working directory"
+        yield "batch", f"{text}: pass `item` as an argument, or remove `batch`", None, None
+    if text := batches.explain_short_timeout(task):
+        yield "batch", text, None, None
+
+
+def check_batch_cleanups(workflow: Workflow) -> Iterator[Problem]:
+    batched = {task.name for task in workflow.tasks if task.batch is not None}
+    for task in workflow.tasks:
+        if task.cleanup in batched and task.cleanup in references_of(task).outputs:
+            text = f"a failed batch has no results, so `{task.name}` couldn't clean them up"
+            yield Problem(f"{text}: remove `batch`", field=f"tasks.{task.cleanup}.batch")
 
 
 def _check_list(value: object) -> Iterator[Fault]:

@@ -31,6 +31,7 @@ from grampus.domain.validation.dynamic import check_dynamic
 from grampus.domain.validation.flow import check_flow, check_references
 from grampus.domain.validation.large import check_large
 from grampus.domain.validation.locations import Locations, with_location
+from grampus.domain.validation.maps import check_batch_cleanups
 from grampus.domain.validation.notify import check_notify
 from grampus.domain.validation.params import check_schema
 from grampus.domain.validation.schedules import check_required_params, check_schedules
@@ -88,6 +89,7 @@ def check_workflow(workflow: Workflow, places: Locations | None = None) -> list[
         check_flow(workflow),
         check_returns(workflow),
         check_dynamic(workflow),
+        check_batch_cleanups(workflow),
         check_airflow(workflow),
         check_approvals(workflow),
         check_service(workflow),

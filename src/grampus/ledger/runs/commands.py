@@ -29,6 +29,7 @@ from grampus.ledger.runs.flow_commands import (
     ExpireLooks,
     ExpireSubRun,
     FillMap,
+    MarkBatches,
     PassToSubRuns,
     SetTask,
     SubmitPart,
@@ -454,6 +455,7 @@ Command = (
     | AddItems
     | FillMap
     | CollectMap
+    | MarkBatches
     | DecideWaits
     | TrimRun
     | ExpireLooks

@@ -180,6 +180,25 @@ class CollectMap(
     reason: str = ""
 
 
+class MarkBatches(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark-batches"
+):
+    """Makes the batches with failed elements FAILED, so that a retry repeats them. It precedes
+    `CollectMap` in the same proposal, and has the same answer."""
+
+    at: int
+    epoch: int
+    run: str
+    index: int
+    opened: int
+    #: One byte for each batch: 1 if an element of it has failed. Empty if none has.
+    failed: bytes
+    #: The reasons of the first of those batches.
+    reasons: tuple[str, ...]
+    #: For the run, if `max_failed` tolerates the failures.
+    warning: str
+
+
 class WaitDecision(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The finding of the leader about a task that waits without an attempt."""
 

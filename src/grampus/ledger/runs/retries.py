@@ -8,13 +8,17 @@ from __future__ import annotations
 
 from grampus.domain.definition.polling import looking_limit, poll_interval
 from grampus.domain.definition.retry_rule import Failure, covers
-from grampus.domain.run import OUTPUT_NOT_KEPT, SECRET_IN_RESULT, AttemptState
+from grampus.domain.run import ELEMENT_FAILED, OUTPUT_NOT_KEPT, SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Retry, Task
-from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION, SECRET_VERSION
+from grampus.ledger.apply_versions import BATCH_VERSION, KEPT_OUTPUT_VERSION, SECRET_VERSION
 from grampus.ledger.runs.commands import ReportAttempt
 
 #: The exceptions that are never retried, and the apply version from which that holds.
-_FINAL_SINCE = {SECRET_IN_RESULT: SECRET_VERSION, OUTPUT_NOT_KEPT: KEPT_OUTPUT_VERSION}
+_FINAL_SINCE = {
+    SECRET_IN_RESULT: SECRET_VERSION,
+    OUTPUT_NOT_KEPT: KEPT_OUTPUT_VERSION,
+    ELEMENT_FAILED: BATCH_VERSION,
+}
 
 
 def may_retry(retry: Retry, command: ReportAttempt, version: int) -> bool:

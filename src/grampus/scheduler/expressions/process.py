@@ -70,9 +70,10 @@ class ListQuestion(Struct, frozen=True, tag="list"):
     #: See `evaluate_list`.
     typed: bool = False
     outlined: bool = False
+    batch: int | None = None
 
     def answer(self) -> ItemList:
-        found = evaluate_list(self.value, self.scope, self.typed, self.outlined)
+        found = evaluate_list(self.value, self.scope, self.typed, self.outlined, self.batch)
         if self.scope.tagged and found.items and not found.pickled:
             return ItemList(
                 [msgspec.Raw(encode_marked(item)) for item in found.items], found.reason

@@ -78,7 +78,8 @@ async def add_items(
         length = len(bytes(item)) * 3 // 4 if pickled else len(bytes(item))
         if length > limit:
             size = format_size(length)
-            text = f"element {number} has {size} (allowed: {limit >> 10} KiB): pass paths instead"
+            unit = "element" if work.task.batch is None else "the only element of batch"
+            text = f"{unit} {number} has {size} (allowed: {limit >> 10} KiB): pass paths instead"
             raise ItemTooLarge(text)
     for first, pieces in _commands(items, pickled, params):
         command = AddItems(
@@ -137,17 +138,12 @@ async def do_map_work(
         try:
             # Results of other lists may be read at the same time.
             async with outputs.reserve(size):
-                values = await reads.query_with_retries(_read_results, work)
+                values = await reads.query_with_retries(read_results, work)
                 if values is None:
                     return None
                 output, needs = await _store(work, values, outputs, refers, large is not None)
-            for start in range(0, len(needs), MAX_HASHES):
-                assert large is not None
-                assert output.blob is not None
-                some = needs[start : start + MAX_HASHES]
-                await large.proposer.propose(
-                    KeepListed(clock.now(), work.run, work.index, output.blob, some)
-                )
+            if large is not None:
+                await keep_listed(large.proposer, clock, work, output, needs)
         except OutputLost as error:
             # Users read the results too. So this is a failure even if no task uses them.
             reason = str(error)
@@ -177,7 +173,7 @@ def _is_mapped(queries: RunQueries, work: OpenWork) -> bool:
     return any(isinstance(each, str) and sole_reference(each) == whole for each in lists)
 
 
-def _read_results(queries: RunQueries, work: OpenWork) -> list[Value | None] | None:
+def read_results(queries: RunQueries, work: OpenWork) -> list[Value | None] | None:
     """Returns None if the run does not exist any more."""
     with queries.database.transaction():
         if map_counts(queries, work.run, work.index) is None:
@@ -229,8 +225,22 @@ async def _store(
             if number % PIECE_ITEMS == 0:
                 await asyncio.sleep(0)  # A long list must not hold up the event loop.
         encoding, content = "pickle", await asyncio.to_thread(listed.encode)
+    return await store_list(outputs, encoding, content), tuple(listed.needs)
+
+
+async def store_list(outputs: TaskOutputs, encoding: Encoding, content: bytes) -> Value:
     if len(content) <= INLINE_LIMIT:
-        return Value(encoding, content, None, len(content)), ()
+        return Value(encoding, content, None, len(content))
     hash = await asyncio.to_thread(lambda: hashlib.sha256(content).hexdigest())
     await outputs.put(hash, content)
-    return Value(encoding, None, hash, len(content)), tuple(listed.needs)
+    return Value(encoding, None, hash, len(content))
+
+
+async def keep_listed(
+    proposer: Proposer, clock: Clock, work: OpenWork, output: Value, needs: tuple[str, ...]
+) -> None:
+    """Keeps the blobs that a list `needs` for as long as the list."""
+    for start in range(0, len(needs), MAX_HASHES):
+        assert output.blob is not None
+        some = needs[start : start + MAX_HASHES]
+        await proposer.propose(KeepListed(clock.now(), work.run, work.index, output.blob, some))

@@ -12,7 +12,7 @@ import msgspec
 from grampus.domain.flow.elements import MAX_ITEM_BYTES, MAX_LIST_BYTES
 from grampus.domain.flow.outline import located
 from grampus.domain.run import INLINE_LIMIT, Value
-from grampus.domain.values.references import REFERRING, Reference, pickle_references
+from grampus.domain.values.references import REFERRING, Member, Reference, pickle_references
 from grampus.domain.values.trailer import (
     Description,
     Preview,
@@ -25,6 +25,8 @@ from grampus.tasks.values.preview import MAX_ROWS
 
 _COLUMNS = (("element", ""), ("type", ""), ("shape", ""), ("value", ""))
 _SHOWN_CHARACTERS = 60
+#: Stands for an element of a batch, which has no blob of its own.
+_MEMBER = Value("pickle", b"", None, 0)
 
 
 class _Contained:
@@ -68,6 +70,20 @@ class ResultList:
         reference = _reference(value, trailer)
         self.needs[reference.hash] = None
         self._add(reference, value, trailer)
+
+    def add_batch(self, value: Value, trailer: Trailer, outlines: list[bytes]) -> None:
+        """Adds the elements of a pickled batch, one for each of `outlines`. A reader loads the
+        batch only once."""
+        batch: Any = _Contained("pickle", (value.data or b"")[: trailer.start])
+        if value.blob is not None:
+            batch = _reference(value, trailer)
+            self.needs |= dict.fromkeys((value.blob, *trailer.description.needs))
+            outlines = [located(outline, batch) for outline in outlines]
+        results = Member(batch, 0)
+        for at, outline in enumerate(outlines):
+            if self._outline_bytes >= MAX_LIST_BYTES:  # No expression can read the list anyway.
+                outline = b'{"opaque":"large value"}'
+            self._add(Member(results, at), _MEMBER, Trailer(Description(), outline, 0))
 
     def _add(self, item: object, value: Value, trailer: Trailer) -> None:
         number, outline = len(self._items), trailer.outline

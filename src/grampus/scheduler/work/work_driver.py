@@ -57,6 +57,7 @@ from grampus.scheduler.work.background_work import (
     StillUnderWay,
     WorkKey,
 )
+from grampus.scheduler.work.batch_work import collect_batches
 from grampus.scheduler.work.map_work import ItemTooLarge, LargeLists, add_items, do_map_work
 from grampus.scheduler.work.outputs import Blobs, OutputLost, TaskOutputs
 from grampus.scheduler.work.start_work import (
@@ -213,6 +214,8 @@ class WorkDriver:
                 if work.kind == "decide":
                     decisions.append(await self._decision(epoch, work))
                     self._background.drop({key})
+                elif work.kind == "collect" and work.task.batch is not None:
+                    commands += await self._batch_commands(epoch, work)
                 elif command := await self._map_command(epoch, work):
                     commands.append(command)
                 self._delays.pop(key, None)
@@ -273,6 +276,13 @@ class WorkDriver:
         command = await self._background.result(key, 0, partial(do_map_work, *given))
         # It may have been made some time ago.
         return command and structs.replace(command, at=self._clock.now())
+
+    async def _batch_commands(self, epoch: int, work: OpenWork) -> list[Command]:
+        """Returns the result of `collect_batches`. Raises StillUnderWay."""
+        given = self._reads, self._clock, epoch, work, self._outputs, self._proposer
+        key = work.run, work.index, work.opened
+        commands = await self._background.result(key, 0, partial(collect_batches, *given))
+        return [structs.replace(command, at=self._clock.now()) for command in commands]
 
     async def _decision(self, epoch: int, work: OpenWork) -> Decision:
         """Decides whether and how a task continues. Raises EvaluationFailed, or another error if an
@@ -342,7 +352,8 @@ class WorkDriver:
         key, task = (work.run, work.index, work.opened), work.task
         is_call = isinstance(task.action, StartWorkflow) and task.action.call
         found = await self._evaluator.ask(
-            ListQuestion(task.map, scope, runs_on_worker(task) or is_call, is_call), _Items
+            ListQuestion(task.map, scope, runs_on_worker(task) or is_call, is_call, task.batch),
+            _Items,
         )
         if found.items is None:
             return Decision(*key, "fail", found.reason)

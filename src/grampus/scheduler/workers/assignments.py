@@ -482,6 +482,8 @@ class AssignmentBuilder:
 
     def _is_outlined(self, run: RunContext, task: Task) -> bool:
         """Returns True if servers may evaluate expressions over the output of a task."""
+        if task.batch is not None:
+            return True  # The leader finds the elements of a batch in its outline.
         if not run.graph.decided and run.graph.workflow.returns is None:
             return False
         if not isinstance(task.action, Python | Sql | Http):

@@ -7,11 +7,12 @@ import json
 import os
 import threading
 import types
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from itertools import count
+from itertools import count, islice
 from typing import Any, NoReturn
 
+from grampus.domain.flow.batches import MAX_BATCH_SIZE, NEEDS_OWN_START, describe_conflict
 from grampus.domain.flow.calls import (
     MAX_ARGUMENTS,
     MAX_CALLS,
@@ -37,12 +38,20 @@ from grampus.sdk.dynamic.replay import Halt
 from grampus.sdk.dynamic.targets import key_of
 from grampus.sdk.tracing.lists import known_length, strictly
 from grampus.sdk.tracing.target import Target
-from grampus.tasks.dynamic.arguments import Arguments, encode_arguments
+from grampus.tasks.dynamic.arguments import Arguments, Batch, encode_arguments
+from grampus.tasks.value import without_view
 
 
 def _items_after(items: Iterable[Any], position: int) -> Sequence[Any]:
     """Returns the next item, if there is one. None stands in for that of an iterator."""
     return items[position + 1 : position + 2] if isinstance(items, list | tuple | range) else [None]
+
+
+def _in_batches(items: Iterable[Any], size: int) -> Iterator[Batch]:
+    rest, first = map(without_view, items), 0
+    while some := list(islice(rest, size)):
+        yield Batch(first, some)
+        first += size
 
 
 class Caller:
@@ -89,6 +98,7 @@ class Caller:
     ) -> list[Any]:
         """Starts no more calls after a failure, and raises the one that is first in the list."""
         line, limit = calling_line(), self._limit(target)
+        size = self._batch_size(target)
         calls, running, failed = list[Pending](), set[Pending](), list[Pending]()
 
         def on_end(call: Pending) -> None:
@@ -99,17 +109,18 @@ class Caller:
         items = items.result() if isinstance(items, Future) else items
         if isinstance(items, Stored):
             items = self.result_of(items.call)
-        if known_length(items) > MAX_CALLS - self._driver.replay.made:
+        if known_length(items) > (MAX_CALLS - self._driver.replay.made) * (size or 1):
             text = f"this map has too many items, because a run can make {MAX_CALLS:,} calls"
             self.refuse(f"{text}. Let each call handle a batch of items")
-        for item in strictly(items):
+        for item in _in_batches(strictly(items), size) if size else strictly(items):
             while len(running) >= limit:
                 self._driver.advance()
             if failed:
                 break
-            given, next_items = call_with(item), _items_after(items, len(calls))
+            position, element = (item.first, item.items[0]) if size else (len(calls), item)
+            given, next_items = call_with(element), _items_after(items, position)
             uses = self._check(target, given, line, next_items and call_with(next_items))
-            calls.append(call := self._add(target, given, line, uses))
+            calls.append(call := self._add(target, call_with(item), line, uses))
             running.add(call)
             if call.outcome is None:
                 call.callbacks.append(on_end)
@@ -120,14 +131,17 @@ class Caller:
         self._driver.replay.flush()
         for call in failed:  # A retry repeats them all.
             call.is_handled, call.position = True, min(call.position, failed[0].position)
-        results = self._returned(calls)
+        if size:
+            results = [result for call in calls for result in self.result_of(call)]
+        else:
+            results = self._returned(calls)
         if self._checks is not None:
             self._checks.on_mapped(results)
         return results
 
     def check_options(self, name: str, options: Iterable[str]) -> None:
         """Refuses options that the function sets, because they were fixed when it was published."""
-        for option in sorted(set(options) - {"max_parallel"}):
+        for option in sorted(set(options) - {"max_parallel", "batch"}):
             if instead := INSTEAD.get(option):
                 self.refuse(f"a dynamic workflow has no `{option}`. Remove it, and {instead}")
             self.refuse(
@@ -183,6 +197,16 @@ class Caller:
         if type(limit) is not int or not 1 <= limit <= most:
             self.refuse(f"`max_parallel` takes a number from 1 to {most:,}, not {limit!r}")
         return limit
+
+    def _batch_size(self, target: Target) -> int | None:
+        if (size := target.options.get("batch")) is None:
+            return None
+        if type(size) is not int or not 1 <= size <= MAX_BATCH_SIZE:
+            self.refuse(f"`batch` takes a number from 1 to {MAX_BATCH_SIZE:,}, not {size!r}")
+        for option in NEEDS_OWN_START:
+            if target.options.get(option):
+                self.refuse(describe_conflict(option))
+        return size if self._history.runs_batches else None
 
     def _check(self, target: Target, given: Given, line: str, next_given: object = None) -> bytes:
         """Checks a call for lost changes, and returns its `later_uses`."""

@@ -87,6 +87,7 @@ class ClusterHistory:
         if hasattr(spec, "source"):  # A task that 0.4.0 has started lacks both fields.
             self.folders = self.folders._replace(source=spec.source)
         self.is_legacy = is_legacy
+        self.runs_batches = True
         if not attempt_addresses():
             _exit("the workflow function has no server to connect to yet", REPLAY_EXIT)
         self._transport = AttemptClient()

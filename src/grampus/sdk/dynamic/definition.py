@@ -116,6 +116,6 @@ def _add_called(trace: Trace, name: str, called: Any) -> None:
 
 
 def _fixed_options(target: Target) -> dict[str, Any]:
-    """The driver applies `max_parallel` itself."""
-    unused = "name", "base", "max_parallel"
+    """The driver applies `max_parallel` and `batch` itself."""
+    unused = "name", "base", "max_parallel", "batch"
     return {key: value for key, value in target.options.items() if key not in unused}

@@ -43,6 +43,8 @@ class History(Protocol):
     folders: OwnFolders
     #: True for a version from before apply version 10, whose arguments must keep their bytes.
     is_legacy: bool
+    #: False where a call costs nothing, so that `batch` would only coarsen its retries.
+    runs_batches: bool
 
     def exchange(self, request: Exchange) -> HistoryPage: ...
 
@@ -165,6 +167,7 @@ class FinishedHistory:
         self._first = first
         self.folders = first.history.folders
         self.is_legacy = first.history.is_legacy
+        self.runs_batches = first.history.runs_batches
 
     def exchange(self, request: Exchange) -> HistoryPage:
         for new in request.changes.calls:

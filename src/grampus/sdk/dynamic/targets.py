@@ -30,7 +30,7 @@ def key_of(target: Target, module: str = "") -> str:
     function, options = target.function, target.options
     own, _, path = call_of(function).partition(":")
     name = options.get("name") or options.get("base") or ""
-    others = sorted(options.keys() - {"name", "base", "max_parallel"})
+    others = sorted(options.keys() - {"name", "base", "max_parallel", "batch"})
     return " ".join([target.workflow or f"{module or own}:{path}", str(name), *others]).strip()
 
 

@@ -73,12 +73,13 @@ class LocalDecisions:
         typed = runs_on_worker(task) or (
             isinstance(task.action, StartWorkflow) and task.action.call
         )
-        found = evaluate_list(task.map, self._scope(task, task.map, parts), typed)
+        found = evaluate_list(task.map, self._scope(task, task.map, parts), typed, batch=task.batch)
         if found.items is None:
             raise TaskFailure(f"{task.name}: {found.reason}")
         if found.reason:
             warn(found.reason)
-        return [parts.load(item) for item in found.items] if found.pickled else found.items
+        items = [parts.load(item) for item in found.items] if found.pickled else found.items
+        return items if task.batch is None else [item for _, some in items for item in some]
 
     def _scope(self, task: Task, value: object, parts: LocalParts) -> Scope:
         """Returns the values that the expressions in `value` can use. Raises TaskFailure."""

@@ -32,8 +32,8 @@ from grampus.tasks.spec import Spec
 
 def for_caller(task: Task) -> Task:
     """Returns the task for a local `Spec`. A file with the same path stands in for a notebook of
-    the cluster."""
-    task = for_worker(task)
+    the cluster, and elements run without batches."""
+    task = for_worker(replace(task, batch=None))
     if not isinstance(action := task.action, Notebook):
         return task
     if not IS_LINUX:

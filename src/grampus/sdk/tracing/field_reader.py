@@ -392,6 +392,7 @@ OPTIONS: dict[str, Convert] = {
     "map": json_value,
     "max_parallel": integer,
     "max_failed": integer,
+    "batch": integer,
     "task_group": text,
     "reads": dataset_reads,
     "writes": dataset_folders,

@@ -63,7 +63,7 @@ def misplaced_options(
     if not found:
         return ""
     call = f"{name}.options({', '.join(f'{key}=…' for key in found)})"
-    if {"max_parallel", "max_failed"}.intersection(found):
+    if {"max_parallel", "max_failed", "batch"}.intersection(found):
         call += ".map"
     return f"`{found[0]}` is an option, and no parameter of {name}(): write {call}(…)"
 

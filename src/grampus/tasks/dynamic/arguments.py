@@ -34,6 +34,13 @@ class Arguments(NamedTuple):
     futures: tuple[Any, ...] = ()
 
 
+class Batch(NamedTuple):
+    """In a `map` with `batch`, takes the place of the element: the first argument."""
+
+    first: int
+    items: list[Any]
+
+
 class OwnFolders(NamedTuple):
     """A driver's working folder, and the folder for the files of the results that it has read."""
 

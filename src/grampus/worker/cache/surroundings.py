@@ -106,6 +106,8 @@ def make_record(
     """Returns the record of an attempt that has succeeded. Raises NotCacheable and OSError."""
     if observed.doubt:
         raise NotCacheable(observed.doubt)
+    if "failed" in observed.hints:
+        raise NotCacheable("an element of the batch failed")
     if observed.uses_network and not around.expires:
         raise NotCacheable(f"it used the network. {_ADVICE}")
     record = Record(

@@ -16,6 +16,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from grampus.domain.definition.polling import looking_limit
+from grampus.domain.flow.batches import tolerated_rows
 from grampus.domain.flow.elements import (
     FIRST_ELEMENT,
     MAX_PLACES,
@@ -207,14 +208,16 @@ def outcome_of_map(
 ) -> MapEnd | None:
     """Returns the outcome of a task whose elements have ended. Returns None if it succeeds, because
     the leader first collects the results."""
-    counted, task = f"{found.failed} of {found.total} elements failed", graph.tasks[index]
+    task = graph.tasks[index]
+    unit = "elements" if task.batch is None else "batches"
+    counted = f"{found.failed} of {found.total} {unit} failed"
     if found.halted == CANCELLED:
         # If a user cancelled the task, its row names the user. If the whole run was cancelled, it
         # does not.
         who = tx.db.value("SELECT reason FROM task_run WHERE run = ? AND idx = ?", (row.id, index))
         text = f"{who or 'cancelled'}: {found.done} of {found.total} were done"
         return MapEnd(index, TaskState.CANCELLED, text)
-    if found.failed > task.max_failed:
+    if found.failed > tolerated_rows(task):
         first = tx.db.one(
             "SELECT idx, reason FROM element WHERE run = ? AND idx >= ? AND idx < ?"
             " AND state IN ('FAILED', 'TIMED_OUT', 'CANCELLED') ORDER BY idx LIMIT 1",
@@ -259,7 +262,8 @@ def end_element(
     """Ends an element, and opens the next one. Returns the outcome of the task if it has ended."""
     task = task_index(index)
     found = count_end(tx, at, row, graph, index, state, reason, ended_at)
-    stops = graph.workflow.on_failure == "stop" and found.failed > graph.tasks[task].max_failed
+    tolerated = tolerated_rows(graph.tasks[task])
+    stops = graph.workflow.on_failure == "stop" and found.failed > tolerated
     if tx.version >= PARTIAL_VERSION and graph.tasks[task].cleanup is not None:
         stops = False  # What the other elements remove would stay behind.
     if stops and not found.halted:

@@ -24,7 +24,7 @@ from grampus.ledger.runs.graph import Graph
 def add_items(tx: RunTransaction, command: AddItems) -> bool | Refusal:
     """Stores a part of the list before the task continues. The first part replaces an earlier list,
     which another leader may not have completed."""
-    if refusal := _check_epoch(tx, command.epoch):
+    if refusal := check_epoch(tx, command.epoch):
         return refusal
     key = (command.run, command.index)
     opened = tx.db.value("SELECT opened FROM work WHERE run = ? AND idx = ?", key)
@@ -44,7 +44,7 @@ def add_items(tx: RunTransaction, command: AddItems) -> bool | Refusal:
 
 def fill(tx: RunTransaction, command: FillMap) -> bool | Refusal:
     """Continues to skip elements that succeeded in an earlier round."""
-    if refusal := _check_epoch(tx, command.epoch):
+    if refusal := check_epoch(tx, command.epoch):
         return refusal
     run, index = command.run, command.index
     if close_work(tx, run, index, command.opened, "fill") is None:
@@ -64,7 +64,7 @@ def fill(tx: RunTransaction, command: FillMap) -> bool | Refusal:
 
 def collect(tx: RunTransaction, command: CollectMap) -> bool | Refusal:
     """Ends a task whose elements have all ended, and stores the list of their results."""
-    if refusal := _check_epoch(tx, command.epoch):
+    if refusal := check_epoch(tx, command.epoch):
         return refusal
     run, index, value = command.run, command.index, command.output
     reason = close_work(tx, run, index, command.opened, "collect")
@@ -89,6 +89,8 @@ def collect(tx: RunTransaction, command: CollectMap) -> bool | Refusal:
 
 def _warn_of_failed(tx: RunTransaction, run: str, graph: Graph, index: int) -> None:
     """Replaces an earlier warning, because its elements may have been repaired since."""
+    if graph.tasks[index].batch is not None:
+        return  # `MarkBatches` has done that.
     withdraw_warning(tx, run, index, TOLERATED)
     if graph.tasks[index].max_failed and (found := read_map(tx, run, index)).failed:
         failed = tx.db.query(
@@ -140,7 +142,7 @@ def trim_run(tx: RunTransaction, command: TrimRun) -> int | Refusal:
     return len(old)
 
 
-def _check_epoch(tx: RunTransaction, epoch: int) -> Refusal | None:
+def check_epoch(tx: RunTransaction, epoch: int) -> Refusal | None:
     if tx.db.value("SELECT value FROM meta WHERE key = 'epoch'") == epoch:
         return None
     return Refusal("stale-epoch", f"epoch {epoch} is over")

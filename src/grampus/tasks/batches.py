@@ -1,0 +1,139 @@
+"""Runs the elements of one batch of a `map`, one after the other."""
+
+from __future__ import annotations
+
+import copy
+import os
+import random
+import stat
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from grampus.domain.definition.retry_rule import Failure, covers
+from grampus.domain.flow.batches import ElementFailure, explain_short_timeout, retry_waits
+from grampus.domain.run import ELEMENT_FAILED
+from grampus.domain.workflow import Retry
+from grampus.system.own_changes import differs_from, original_of
+from grampus.tasks.cache.hints import hint
+from grampus.tasks.changes.objects import SCALARS, walk
+from grampus.tasks.failure import ExpressionFailure, TaskFailure, as_utf8, class_names, one_line
+from grampus.tasks.masking.masks import Masks
+from grampus.tasks.secret_values import held
+from grampus.tasks.spec import Spec
+from grampus.tasks.user_traceback import user_traceback
+from grampus.tasks.value import without_view
+from grampus.tasks.values import carried_files
+
+_MAX_ERROR_CHARACTERS = 200
+
+
+class BatchFailure(ExpressionFailure):
+    """More elements have failed than `max_failed` allows. `__cause__` is the first exception."""
+
+
+def run_batch(
+    spec: Spec, first: int, items: Sequence[Any], call: Callable[[Any], Any]
+) -> list[list[Any]]:
+    """Returns `[results, failures]`. Only elements that fail are retried, after all others have had
+    their turn. Raises BatchFailure as soon as too many have failed for good."""
+    task, folder = spec.task, os.getcwd()
+    if text := explain_short_timeout(task):
+        raise TaskFailure(text, (ELEMENT_FAILED,))
+    results: list[Any] = [None] * len(items)
+    errors: dict[int, BaseException] = {}
+    pending, waits = list(range(len(items))), retry_waits(task.retry)
+    for retries in range(task.retry.max + 1):
+        is_last, due, pending = retries == task.retry.max, pending, []
+        with _counting_retries(retries):
+            for at in due:
+                # A retry must get the item as it was, even if the function has changed it.
+                item = items[at] if is_last else copy.deepcopy(items[at])
+                results[at], error = _try(call, item, first + at)
+                if error is None:
+                    continue
+                if not is_last and _is_retried(task.retry, error):
+                    pending.append(at)
+                    continue
+                errors[first + at] = error
+                if len(errors) > task.max_failed:
+                    raise _failure_of(errors) from errors[min(errors)]
+        if not pending:
+            break
+        time.sleep(next(waits) * (1 - task.retry.jitter * random.SystemRandom().random()) / 1000)
+    if errors:
+        hint("failed", "element")
+    _check_paths(spec, folder, first, results)
+    return [results, [[number, _describe(errors[number], spec)] for number in sorted(errors)]]
+
+
+def _try(call: Callable[[Any], Any], item: Any, number: int) -> tuple[Any, BaseException | None]:
+    try:
+        return without_view(call(item)), None
+    except (Exception, SystemExit) as error:
+        if isinstance(error, SystemExit) and error.code in (None, 0):
+            return None, None
+        sys.stderr.write(as_utf8(f"element {number} failed:\n{user_traceback(error)}"))
+        return None, error
+
+
+def _is_retried(retry: Retry, error: BaseException) -> bool:
+    code = error.code if isinstance(error, SystemExit) and isinstance(error.code, int) else 1
+    names = error.names if isinstance(error, TaskFailure) else class_names(error)
+    return covers(retry, Failure(code, names))
+
+
+@contextmanager
+def _counting_retries(retries: int) -> Iterator[None]:
+    """Makes `context().attempt` count the tries of an element, as it does without batches."""
+    attempt = os.environ["GRAMPUS_ATTEMPT"]
+    os.environ["GRAMPUS_ATTEMPT"] = str(int(attempt) + retries)
+    try:
+        yield
+    finally:
+        os.environ["GRAMPUS_ATTEMPT"] = attempt
+
+
+def _failure_of(errors: dict[int, BaseException]) -> BatchFailure:
+    number = min(errors)
+    text = str(ElementFailure(number, one_line(errors[number])))
+    errors[number].add_note(f"in element {number} of the map")
+    if len(errors) > 1:
+        text = f"{len(errors):,} elements failed, the first is {text}"
+    return BatchFailure(text, (ELEMENT_FAILED, *class_names(errors[number])))
+
+
+def _describe(error: BaseException, spec: Spec) -> str:
+    """The text becomes part of a result, which may name neither a secret nor its own folder."""
+    text = Masks(held().values).mask_text(as_utf8(one_line(error)))
+    return (text.replace(spec.bundle, ".") if spec.bundle else text)[:_MAX_ERROR_CHARACTERS]
+
+
+def _check_paths(spec: Spec, folder: str, first: int, results: Sequence[Any]) -> None:
+    """The elements share a folder, so those that write the same file overwrite each other."""
+    owners: dict[Path, int] = {}
+    for number, result in enumerate(results, first):
+        for _, path in () if type(result) in SCALARS else walk(result):
+            is_repeated = isinstance(path, Path) and owners.setdefault(path, number) != number
+            if is_repeated and _is_written(spec, folder, path):
+                raise TaskFailure(
+                    f"elements {owners[path]} and {number} both return {path.name}, but a batch has"
+                    " only one folder: give each element's file its own name, or remove `batch`",
+                    (ELEMENT_FAILED,),
+                )
+
+
+def _is_written(spec: Spec, folder: str, path: Path) -> bool:
+    """Returns True for a path in the attempt's own folder that has new or changed files."""
+    path, top = Path(folder, path), spec.bundle or folder
+    datasets = (Path(folder, each) for each in spec.reads.values())
+    if not path.is_relative_to(top) or any(map(path.is_relative_to, datasets)):
+        return False
+    return path.exists() and any(
+        differs_from(original_of(name, top, spec.source), name, status)
+        for name, status in carried_files.walk(str(path))
+        if stat.S_ISREG(status.st_mode) and "/__pycache__/" not in name
+    )

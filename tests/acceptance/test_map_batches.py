@@ -1,0 +1,130 @@
+"""A `map` with `batch` on a node: its results, errors, retries and reruns."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from tests.acceptance.node import Ground
+
+FLOWS = """
+import os
+from datetime import date
+from pathlib import Path
+
+from grampus import context, task, workflow
+
+@task
+def make(number: int, batch: str):
+    if number < 4:
+        return [number, None, date(2026, 1, 2), (batch,)][number]
+    (path := Path(f"{number}.txt")).write_text(batch * number)
+    return path
+
+@task
+def show(value):
+    return value.read_text() if isinstance(value, Path) else repr(value)
+
+@task
+def show_all(values):
+    return [show(value) for value in values]
+
+def pipeline():
+    made = make.options(batch=2).map(list(range(7)), batch="x")
+    return [show.options(batch=4).map(value=made), show_all(made)]
+
+@workflow(reuse="run")
+def graph():
+    pipeline()
+
+@task(retry=1)
+def load(number: int, folder: str):
+    with open(f"{folder}/calls", "a") as file:
+        file.write(f"{number}\\n")
+    if os.path.exists(f"{folder}/crash{number}") and context().attempt == 1:
+        os._exit(9)
+    if os.path.exists(f"{folder}/bad{number}"):
+        raise ValueError("no header")
+    return number
+
+@workflow(reuse="run")
+def failing(folder: str):
+    load.options(batch=3, max_failed=1).map(list(range(9)), folder)
+
+@workflow(dynamic=True, reuse="run")
+def dynamic(folder: str):
+    try:
+        load.options(batch=3).map(range(6), folder)
+    except ValueError as error:
+        return [*pipeline(), str(error), error.__notes__]
+
+@task(cache=True)
+def invert(number: int):
+    return 1 / number
+
+@workflow
+def cached():
+    invert.options(batch=2, max_failed=1).map([1, 2, 0, 4])
+"""
+SHOWN = ["0", "None", "datetime.date(2026, 1, 2)", "('x',)", "xxxx", "xxxxx", "xxxxxx"]
+
+
+@pytest.fixture(scope="module")
+def client(tmp_path_factory):
+    ground = Ground(tmp_path_factory.mktemp("batches"))
+    with ground.up(slots=2), ground.client(timeout=60) as client:
+        client.apply(ground.write("batch_flows.py", FLOWS))
+        yield client
+
+
+def finish(client, name, folder=None, *marks):
+    for mark in marks:
+        (folder / mark).touch()
+    params = {} if folder is None else {"folder": str(folder)}
+    return client.wait(client.start(name, params).id, timeout=120)
+
+
+def take_calls(folder):
+    """Returns how often each element was called since the last time."""
+    counts = Counter(map(int, (folder / "calls").read_text().split()))
+    (folder / "calls").unlink()
+    return [counts[number] for number in range(9)]
+
+
+def test_objects_and_files_reach_the_next_map_and_the_next_task(client):
+    run = finish(client, "graph")
+    assert (run.state, run.reason, list(run.warnings)) == ("SUCCEEDED", "", [])
+    assert client.result(run.id, "show") == client.result(run.id, "show_all") == SHOWN
+    assert len(list(client.elements(run.id, "make"))) == 4
+
+
+def test_a_dynamic_workflow_gets_the_list_or_the_exception_of_an_element(client, tmp_path):
+    run = finish(client, "dynamic", tmp_path, "bad4")
+    assert run.state == "SUCCEEDED", run.reason
+    *shown, error, notes = client.result(run.id, "dynamic")
+    assert (shown, error) == ([SHOWN, SHOWN], "no header")
+    assert "in element 4 of the map" in notes
+    assert take_calls(tmp_path) == [1, 1, 1, 1, 2, 1, 0, 0, 0]
+
+
+def test_failures_count_across_batches_and_a_retry_repeats_only_theirs(client, tmp_path):
+    run = finish(client, "failing", tmp_path, "crash1", "bad4", "bad8")
+    reason = "2 of 9 elements failed: load.1: element 4: ValueError: no header"
+    assert (run.state, client.tasks(run.id)[0].reason) == ("FAILED", reason)
+    assert take_calls(tmp_path) == [2, 2, 1, 1, 2, 1, 1, 1, 2]
+
+    (tmp_path / "bad4").unlink()
+    run = client.wait(client.retry(run.id).id, timeout=120)
+    assert client.result(run.id, "load") == [*range(8), None]
+    assert take_calls(tmp_path) == [0, 0, 0, 1, 1, 1, 1, 1, 2]
+    (warning,) = run.warnings
+    assert "1 of 9 elements failed, and left null in its result: element 8" in warning.text
+
+
+def test_a_batch_with_a_failed_element_is_not_cached(client):
+    finish(client, "cached")
+    run = finish(client, "cached")
+    assert client.result(run.id, "invert") == [1, 0.5, None, 0.25]
+    logged = "".join(piece.text for piece in client.logs(run.id, "invert.1"))
+    assert "element 2 failed" in logged

@@ -1,0 +1,174 @@
+"""Splitting a list, running its batches and joining them gives what a plain `map` gives."""
+
+import json
+import os
+import pickle
+import random
+from collections import Counter
+from datetime import date
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from grampus import context, task, workflow
+from grampus.domain.flow.batches import retry_waits
+from grampus.domain.flow.conditions import Scope, evaluate_list
+from grampus.domain.flow.elements import MAX_ITEM_BYTES
+from grampus.domain.run import Value
+from grampus.domain.workflow import Python, Retry, Task
+from grampus.errors import GrampusError, InvalidInput
+from grampus.scheduler.work.batch_work import JoinedBatches, UnreadableBatch
+from grampus.sdk.loading.load import load, to_yaml
+from grampus.sdk.local import run_local
+from grampus.tasks.batches import BatchFailure, run_batch
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.value import encode
+
+SCOPE = Scope("r", "w", 1, {}, 0, "UTC", {}, {})
+RESULTS = [None, 7, "text", [1, [2]], {"a": 1.5}, (1, 2), date(2026, 1, 2), b"x", {3}]
+
+
+@pytest.fixture(autouse=True)
+def attempt(monkeypatch):
+    monkeypatch.setenv("GRAMPUS_ATTEMPT", "1")
+
+
+def spec_of(**options):
+    declared = Task("each", Python("m:f"), **options)
+    return SimpleNamespace(task=declared, bundle=None, reads={}, source="")
+
+
+def in_batches(function, items, **options):
+    batches = evaluate_list(items, SCOPE, typed=True, batch=options["batch"]).items
+    stored = [encode(run_batch(spec_of(**options), *each, function), True) for each in batches]
+    joined = JoinedBatches("json" if all(each[0] == "json" for each in stored) else "pickle")
+    for encoding, data in stored:
+        joined.add(Value(encoding, data, None, len(data)), data)
+    return (json if joined.encoding == "json" else pickle).loads(joined.encode()), joined
+
+
+def behave(item):
+    _, failures, error, result = item
+    if int(os.environ["GRAMPUS_ATTEMPT"]) <= failures:
+        raise [ValueError("bad"), KeyError("bad"), SystemExit(3), SystemExit(0)][error]
+    return RESULTS[result]
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_generated_lists_give_the_results_and_calls_of_the_unbatched_map(seed):
+    rng, calls = random.Random(seed), Counter()
+    kinds = rng.choice([5, len(RESULTS)])
+    items = [
+        [number, rng.choice([0, 0, 0, 1, 2]), rng.randrange(4), rng.randrange(kinds)]
+        for number in range(rng.randrange(12))
+    ]
+    only = rng.choice([{}, {"on_exception": ("LookupError",)}, {"on_exit": (3,)}])
+    retry = {"max": rng.randint(bool(only), 2), **only}
+    options = {"batch": rng.randint(1, 6), "max_failed": rng.choice([0, 1, 2, 20])}
+
+    @workflow
+    def unbatched():
+        task(behave).options(retry=retry, max_failed=20).map(items)
+
+    def counted(item):
+        calls[f"behave.{item[0]}"] += 1
+        try:
+            return behave(item)
+        finally:
+            item.clear()
+
+    model = run_local(unbatched, {})
+    failed = [int(name.partition(".")[2]) for name in model.errors]
+    per_batch = Counter(number // options["batch"] for number in failed)
+    if max(per_batch.values(), default=0) > options["max_failed"]:
+        with pytest.raises(BatchFailure, match=rf"element ({'|'.join(map(str, failed))}): "):
+            in_batches(counted, items, retry=Retry(**retry), **options)
+        return
+    results, joined = in_batches(counted, items, retry=Retry(**retry), **options)
+    assert results == model.outputs["behave"]
+    assert calls == model.attempts
+    assert (joined.total, joined.failed) == (len(items), len(failed))
+    assert [each.number for some in joined.failures for each in some] == failed
+
+
+def test_large_elements_make_smaller_batches():
+    items = [str(number) * 20_000 for number in range(10)]
+    batches = evaluate_list(items, SCOPE, batch=100).items
+    assert all(len(json.dumps(each)) < MAX_ITEM_BYTES for each in batches)
+    numbered = [pair for first, some in batches for pair in enumerate(some, first)]
+    assert numbered == list(enumerate(items))
+
+
+def test_a_batch_waits_once_for_each_round_of_retries(monkeypatch):
+    retry, slept = Retry(3, delay=1000, factor=3, max_delay=5000), []
+    assert list(retry_waits(retry)) == [1000, 3000, 5000]
+    monkeypatch.setattr("grampus.tasks.batches.time", SimpleNamespace(sleep=slept.append))
+    assert run_batch(spec_of(retry=retry), 0, [[0, 2, 0, 1]] * 2, behave) == [[7, 7], []]
+    assert slept == [1, 3]
+
+
+def test_elements_cannot_overwrite_the_file_that_another_has_returned(tmp_path, monkeypatch):
+    def write(name):
+        Path(name).write_text("rows")
+        return {"file": Path(name), "outside": tmp_path.parent, "missing": Path("nothing")}
+
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(TaskFailure, match=r"elements 10 and 12 both return a\.csv"):
+        run_batch(spec_of(), 10, ["a.csv", "b.csv", "a.csv"], write)
+
+
+def test_a_batch_that_exits_without_its_results_is_not_joined():
+    with pytest.raises(UnreadableBatch, match="batch 0"):
+        JoinedBatches("json").add(Value("json", b"null", None, 4), b"null")
+
+
+@task
+def scale(number: int, batch: int):
+    return number * batch * context().attempt
+
+
+@workflow
+def graph():
+    return scale.options(batch=2).map([1, 2, 3], batch=10)
+
+
+@workflow(dynamic=True)
+def dynamic(size: int = 2):
+    return scale.options(batch=size).map([1, 2, 3], batch=10)
+
+
+def test_local_runs_give_the_same_list_and_keep_a_parameter_named_batch():
+    assert graph.local().outputs["scale"] == dynamic.local().outputs["dynamic"] == [10, 20, 30]
+    with pytest.raises((GrampusError, TaskFailure), match="from 1 to 10,000"):
+        dynamic.local(size=0)
+
+
+def loaded(folder, fields, more=""):
+    (folder / "w.yaml").write_text(f"workflow: w\ntasks: {{a: {{{fields}}}, {more}}}")
+    return load(folder / "w.yaml")[0].workflow
+
+
+MAPPED = "python: 'os:getpid', map: [1], batch: 5"
+
+
+def test_a_file_keeps_the_option(tmp_path):
+    assert "batch: 5" in to_yaml(loaded(tmp_path, MAPPED, "b: {shell: ls, cleanup: a}"))
+
+
+@pytest.mark.parametrize(
+    ("fields", "more", "text"),
+    [
+        ("shell: ls, map: [1], batch: 5", "", "for python tasks with `map`"),
+        ("python: 'os:getpid', batch: 5", "", "for python tasks with `map`"),
+        ("python: 'os:getpid', map: [1], batch: 0", "", "out of range"),
+        (MAPPED + ", poll: 1s", "", "waits by itself"),
+        (MAPPED + ", writes: {shop: data}", "", "its own changes"),
+        (MAPPED + ", env: {N: '{{ item }}'}", "", "same environment"),
+        (MAPPED + ", timeout: 1m, retry: {max: 2, delay: 30s}", "", "raise the timeout"),
+        (MAPPED, "b: {shell: 'rm {{ tasks.a.output }}', cleanup: a}", "couldn't clean"),
+    ],
+)
+def test_what_needs_its_own_start_is_refused(tmp_path, fields, more, text):
+    with pytest.raises(InvalidInput, match=text):
+        loaded(tmp_path, fields, more)
