@@ -1,8 +1,10 @@
-"""Measures a `map` of tiny Python functions with and without `reuse`, beside Dask's `client.map`.
+"""Measures a `map` of tiny functions with `reuse` and in batches, beside Dask's `Client.map`.
 
 All have 4 processes for the functions, take turns, and have run a short list before the clock
 starts. The time ends when the client has all results. Grampus has synced each one to the disk by
 then, while Dask keeps them in memory. Processor time is that of all processes, the client included.
+`batches` has `batch=100` and `reuse: run`, so it starts new processes within the measured time.
+`dask-100` gives Dask the same batches, split and joined by hand.
 
     python -m benchmarks.reuse [--elements 10000] [--rounds 3] [--dask PYTHON] [--isolated]
 
@@ -28,11 +30,11 @@ from benchmarks.cost import spent
 from benchmarks.node import Running, running
 from benchmarks.workflows import spread
 
-PROCESSES, WARM_UP = 4, 200
-#: The goal for the rate, as a multiple of Dask's.
-MIN_RATIO = 2.5
+PROCESSES, WARM_UP, BATCH = 4, 200, 100
+#: The rows that are compared, each with the goal for the ratio of their rates.
+RATIOS = (("reuse", "dask", 2.5), ("batches", "dask", 10), ("batches", "dask-100", None))
 TIMEOUT = 600.0
-SOURCE = """\
+SOURCE = f"""\
 from grampus import task, workflow
 
 @task
@@ -46,6 +48,10 @@ def double(number: int) -> int:
 @workflow
 def reuse(count: int = 0):
     double.options(reuse=True).map(numbers.options(reuse=True)(count))
+
+@workflow(reuse="run")
+def batches(count: int = 0):
+    double.options(batch={BATCH}).map(numbers(count))
 
 @workflow
 def isolated(count: int = 0):
@@ -68,11 +74,11 @@ def play_grampus(node: Running, workflow: str, count: int) -> dict[str, float]:
     return {"rate": count / took, "cpu": sum(each.values()), **each}
 
 
-def play_peer(name: str, python: str, count: int) -> dict[str, float]:
+def play_peer(name: str, python: str, count: int, *more: str) -> dict[str, float]:
     """Starts a cluster for this round, so that it takes no processor time in those of Grampus."""
     script = Path(peers.__file__).with_name(f"{name}_map.py")
     done = subprocess.run(
-        [python, "-P", str(script), str(count), str(PROCESSES)], timeout=TIMEOUT,
+        [python, "-P", str(script), str(count), str(PROCESSES), *more], timeout=TIMEOUT,
         capture_output=True, text=True, check=False,
     )  # fmt: skip
     if done.returncode:
@@ -89,10 +95,11 @@ def report(rows: dict[str, list[dict[str, float]]]) -> None:
         medians = {part: statistics.median(row.get(part, 0.0) for row in found) for part in parts}
         if text := ", ".join(f"{part} {ms:.2f}" for part, ms in medians.items() if ms >= 0.005):
             print(f"{'':9} {text}")
-    if "dask" in rows:
-        pairs = zip(rows["reuse"], rows["dask"], strict=True)
+    for name, peer, goal in RATIOS if "dask" in rows else ():
+        pairs = zip(rows[name], rows[peer], strict=True)
         ratios = [ours["rate"] / theirs["rate"] for ours, theirs in pairs]
-        print(f"reuse has {spread(ratios)} times the rate of Dask; the goal is {MIN_RATIO}")
+        text = f"{name}: {spread(ratios)} times the rate of {peer}"
+        print(f"{text}; the goal is {goal}" if goal else text)
 
 
 def main(argv: Sequence[str] = ()) -> None:
@@ -111,11 +118,13 @@ def main(argv: Sequence[str] = ()) -> None:
         path.write_text(SOURCE)
         node.client.apply(path)
         for _ in range(options.rounds):
-            for name in ("reuse", "isolated") if options.isolated else ("reuse",):
+            for name in ("reuse", "batches", *(["isolated"] if options.isolated else [])):
                 play_grampus(node, name, WARM_UP)
                 rows.setdefault(name, []).append(play_grampus(node, name, options.elements))
             if python not in (None, "none"):
                 rows.setdefault("dask", []).append(play_peer("dask", python, options.elements))
+                batched = play_peer("dask", python, options.elements, str(BATCH))
+                rows.setdefault("dask-100", []).append(batched)
             if options.ray:
                 rows.setdefault("ray", []).append(play_peer("ray", options.ray, options.elements))
     print(f"map of {options.elements}, {PROCESSES} processes; medians of {options.rounds} rounds")

@@ -1,4 +1,4 @@
-"""Measures `client.map` of Dask for `benchmarks.reuse`. argv: elements, worker processes.
+"""Measures `client.map` of Dask for `benchmarks.reuse`. argv: elements, processes, [batch size].
 
 The cluster has Dask's defaults, one thread in each process, and no dashboard. It has run a short
 list before the clock starts. All state is in memory.
@@ -13,6 +13,10 @@ import time
 
 def double(number: int) -> int:
     return 2 * number
+
+
+def double_all(numbers: range) -> list[int]:
+    return [double(number) for number in numbers]
 
 
 def cpu_seconds() -> float:
@@ -35,7 +39,13 @@ def main() -> None:
     ):
         client.gather(client.map(double, range(-200, 0)))
         cpu, began = cpu_seconds(), time.perf_counter()
-        results = client.gather(client.map(double, range(count)))
+        if sys.argv[3:]:
+            size = int(sys.argv[3])
+            batches = [range(count)[first : first + size] for first in range(0, count, size)]
+            parts = client.gather(client.map(double_all, batches))
+            results = [result for part in parts for result in part]
+        else:
+            results = client.gather(client.map(double, range(count)))
         took, cpu = time.perf_counter() - began, cpu_seconds() - cpu
     if results != list(range(0, 2 * count, 2)):
         raise SystemExit("wrong results")
