@@ -60,6 +60,7 @@ from grampus.ledger.models import run_models
 from grampus.ledger.notes import handlers as notes
 from grampus.ledger.notes import run_notes
 from grampus.ledger.outputs import handlers as outputs
+from grampus.ledger.outputs.batches import BATCHES
 from grampus.ledger.packages import handlers as packages
 from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
@@ -68,7 +69,6 @@ from grampus.ledger.reservations import handlers as reservations
 from grampus.ledger.restores.handlers import RESTORES
 from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
-from grampus.ledger.runs.apply.work.batch_handlers import BATCHES
 from grampus.ledger.services import handlers as services
 from grampus.ledger.subject import Chain, Handler, Subject, compose, handlers_of
 from grampus.ledger.topics import handlers as topics

@@ -82,7 +82,7 @@ class ReportWriter:
             annotations = [each for _, report, _ in batch if (each := self._annotation(report))]
             kept = [parts for _, report, _ in batch if (parts := self._keep_parts(report))]
             offers = [offer for _, report, _ in batch for offer in self._offers(report)]
-            processes = [each for _, report, _ in batch if (each := self._process(report))]
+            processes = [use for _, report, _ in batch if (use := self._process(report))]
             before = (*kept, *annotations, *processes, *offers)
             try:
                 answers = await self.propose(
