@@ -31,6 +31,8 @@ _SHORT = 8
 #: Each occurrence contains such a word. Longer forms allow a longer stride, which is faster.
 _MAX_SINGLE_SEARCHES = 16
 _WORD, _STRIDES = 8, (32, 8)
+#: If so many bytes look like text, those that follow probably do too.
+_TEXT_SAMPLE = 4096
 #: Stands for omitted text in the reason of a failure; and the minimum length of a part of a value
 #: beside it that is masked.
 _OMITTED, _MIN_PART_BYTES = "…".encode(), 4
@@ -65,6 +67,10 @@ class _FormIndex:
         self.ends = frozenset(form[-size:] for form in forms for size in range(1, _SHORT))
         #: The forms of values that a result must not contain, each with the name of its secret.
         self.in_results = {form: name for name, text in texts for form in result_forms_of(text)}
+        #: Translates their bytes to 1, and all others to 0. Each of them then contains `run`.
+        alphabet = set(b"".join(self.in_results))
+        self.in_alphabet = bytes(byte in alphabet for byte in range(256))
+        self.run = b"\1" * min(map(len, self.in_results), default=1)
 
 
 class Masks:
@@ -168,11 +174,22 @@ class Masks:
         before = b""
         for piece in pieces:
             data = before + piece
-            for form in self._candidates(data):
-                if form in self._index.in_results and form in data:
+            suspect = self._suspect_part(data)
+            for form in self._candidates(suspect):
+                if form in self._index.in_results and form in suspect:
                     return self._index.in_results[form]
             before = data[-self.reach :] if self.reach else b""
         return None
+
+    def _suspect_part(self, data: bytes) -> bytes:
+        """Returns the part of a result that can contain a form. An array of numbers has hardly any,
+        and finding that out is several times faster than the search."""
+        table, run = self._index.in_alphabet, self._index.run
+        if run in data[:_TEXT_SAMPLE].translate(table):
+            return data
+        marks = data.translate(table)
+        first = marks.find(run)
+        return b"" if first < 0 else data[first : marks.rfind(run) + len(run)]
 
     def _candidates(self, data: bytes) -> tuple[bytes, ...]:
         """Returns the forms that `data` may contain."""
