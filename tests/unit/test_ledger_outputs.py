@@ -5,6 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from grampus.domain.cache.entries import CachedResult
 from grampus.domain.run import EXPIRED_FILES, IN_MEMORY_LIMIT, AttemptState, Value
 from grampus.domain.training.job_files import MAX_KEPT
 from grampus.domain.training.outcome import KeptFiles
@@ -12,6 +13,7 @@ from grampus.domain.workflow import Retry, Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.apply_versions import SPLIT_VERSION
+from grampus.ledger.cache.queries import read_columns
 from grampus.ledger.notes.sync_queries import released_blobs
 from grampus.ledger.outputs.commands import (
     KeepListed,
@@ -68,7 +70,7 @@ def report_split_archive(book, state=AttemptState.SUCCEEDED, **more):
     report = Report(1, 1, state, 5, 0, files=files, parts=bytes.fromhex(ELEMENT), **more)
     writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
     book.events.clear()
-    book.do(writer._keep_parts(report), writer._command(report, 5))
+    book.do(*writer._keep_parts(report), writer._command(report, 5))
     return {each.task: each.definitions for each in book.events if isinstance(each, TaskReady)}
 
 
@@ -96,6 +98,24 @@ def test_a_split_archive_keeps_its_parts_as_long_as_any_attempt_has_it():
     book.do(CancelRun(101, "r1", "ada"))
     book.do(DeleteRun(102, "r1"))
     assert needed_at(book, 103) == []
+
+
+def test_a_column_lasts_as_long_as_any_result_has_it():
+    book = Book(Task("a", Shell("x")), Task("b", Shell("echo {{ tasks.a.output }}"), after=("a",)))
+    writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
+    column = bytes.fromhex(ELEMENT)
+    for n, index in enumerate((LIST, FILES), 1):
+        book.submit(f"r{n}", request=f"r{n}")
+        book.start(f"r{n}")
+        output = Value("pickle", None, index, 9_000_000)
+        report = Report(1, n, AttemptState.SUCCEEDED, 5, 0, output=output, columns=column)
+        book.do(*writer._keep_parts(report), writer._command(report, 5))
+        assert read_columns(book.queries.database, CachedResult(output)) == column
+    assert {e.definitions for e in book.events if isinstance(e, TaskReady) and e.task == "b"} == {9}
+    for run, needed in (("r1", [ELEMENT, FILES]), ("r2", [])):
+        book.do(CancelRun(99, run, "ada"))
+        book.do(DeleteRun(99, run))
+        assert needed_at(book, 100) == needed
 
 
 def test_a_list_that_is_being_collected_keeps_its_elements():

@@ -122,7 +122,8 @@ class Value(Struct, frozen=True, array_like=True):
     encoding: Encoding
     #: The encoded bytes, if there are at most INLINE_LIMIT.
     data: Annotated[bytes, Meta(max_length=INLINE_LIMIT)] | None
-    #: Hash of the encoded bytes, if there are more than INLINE_LIMIT.
+    #: Hash of the encoded bytes, if there are more than INLINE_LIMIT, or of their index
+    #: (`values.columns`).
     blob: Annotated[str, Meta(max_length=64)] | None
     #: Length of the encoded bytes.
     size: Count

@@ -130,3 +130,4 @@ FAILED_ELEMENT_VERSION = 13  # A map that tolerates failed elements warns.
 LIVE_WARNING_VERSION = 13  # A model that goes live with a warning raises an alert.
 PROCESS_VERSION = 13  # Attempts record which steps came before them in their process.
 BATCH_VERSION = 13  # One attempt can run several elements of a map.
+COLUMN_VERSION = 13  # The large buffers of a result are blobs of their own.

@@ -20,6 +20,7 @@ from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
 from grampus.domain.training.outcome import MAX_ARCHIVE_PARTS, Cause, KeptFiles, Summary, Usage
+from grampus.domain.values.columns import MAX_COLUMNS
 from grampus.protocol.endpoints import EndpointContext
 from grampus.protocol.packages import PinScope
 
@@ -154,6 +155,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     tick_covered: int | None = None
     #: The dates of the files in `bundle`.
     file_dates: GivenDates | None = None
+    #: Whether the large buffers of its result become blobs of their own (`domain.values.columns`).
+    splits_columns: bool = False
 
     @property
     def dated_bundle(self) -> str | None:
@@ -269,6 +272,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     datasets: Annotated[tuple[Change, ...], Meta(max_length=MAX_TASK_DATASETS)] = ()
     #: For a task with `reuse: run`.
     process: ProcessUse | None = None
+    #: The blobs that `output` needs if it is split, as 32 bytes each.
+    columns: Annotated[bytes, Meta(max_length=32 * (MAX_COLUMNS + 1))] = b""
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

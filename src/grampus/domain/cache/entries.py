@@ -44,6 +44,8 @@ class CacheEntry(Struct, frozen=True, array_like=True):
     run: str
     age: int
     result: CachedResult
+    #: As in `protocol.Report`. A hit repeats them, because that run may be deleted meanwhile.
+    columns: bytes = b""
 
 
 class CacheOffer(Struct, frozen=True, array_like=True):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import pickle
 
-_ALIGNMENT = 64
+ALIGNMENT = 64
 
 
 def _text(text: str) -> bytes:
@@ -23,7 +23,7 @@ def _text(text: str) -> bytes:
 _PROTOCOL = pickle.PROTO + b"\x05"
 #: The first bytes of such a result.
 MAPPED = _PROTOCOL + _text("grampus") + pickle.POP
-_CALL = MAPPED + pickle.GLOBAL + b"functools\npartial\n" + pickle.GLOBAL + b"pickle\nloads\n"
+CALL = MAPPED + pickle.GLOBAL + b"functools\npartial\n" + pickle.GLOBAL + b"pickle\nloads\n"
 BUFFERS = pickle.TUPLE2 + pickle.EMPTY_DICT + _text("buffers") + pickle.MARK
 END = b"".join(
     (pickle.LIST, pickle.SETITEM, pickle.NEWOBJ_EX, pickle.EMPTY_TUPLE, pickle.REDUCE, pickle.STOP)
@@ -31,7 +31,7 @@ END = b"".join(
 
 
 def head(inner_size: int) -> bytes:
-    return _CALL + pickle.BINBYTES8 + inner_size.to_bytes(8, "little")
+    return CALL + pickle.BINBYTES8 + inner_size.to_bytes(8, "little")
 
 
 HEAD_BYTES = len(head(0))
@@ -40,7 +40,7 @@ HEAD_BYTES = len(head(0))
 def buffer_head(position: int, size: int) -> bytes:
     """Returns what to write at `position` before a buffer, with padding that aligns the buffer."""
     rest = pickle.POP + pickle.BYTEARRAY8 + size.to_bytes(8, "little")
-    padding = -(position + 2 + len(rest)) % _ALIGNMENT
+    padding = -(position + 2 + len(rest)) % ALIGNMENT
     return pickle.SHORT_BINBYTES + bytes([padding]) + bytes(padding) + rest
 
 

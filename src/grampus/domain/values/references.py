@@ -1,5 +1,5 @@
-"""Values that refer to other results instead of containing them. Only servers make them: for the
-result of a large `map`, and for a large element of a list.
+"""Values that refer to other results instead of containing them. Servers make them for the result
+of a large `map` and for a large element of a list, and workers for `columns`. Tasks never do.
 
 Such a value is `REFERRING`, a pickle whose out-of-band buffers are those results, and a trailer
 that lists their hashes. Filling them in gives the format of `layout`.

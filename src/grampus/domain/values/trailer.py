@@ -55,6 +55,8 @@ class Description(Struct, frozen=True, omit_defaults=True):
     archive: int | None = None
     #: Some of its paths that led to something in the temporary directory of its worker.
     temporary: tuple[str, ...] = ()
+    #: For the index of a split result: where each column belongs in the rest (`columns`).
+    cuts: tuple[int, ...] = ()
 
 
 class Trailer(NamedTuple):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain.cache.entries import FRESH, CachedResult, CacheEntry, KeyParts
+from grampus.domain.values.hash_lists import pack_hashes
 from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
 from grampus.storage.sqlite import Database
 
@@ -55,6 +56,14 @@ def is_kept(db: Database, result: CachedResult) -> bool:
     if result.output is None or result.output.blob is None:
         return True
     return bool(db.value("SELECT 1 FROM output WHERE blob = ? LIMIT 1", (result.output.blob,)))
+
+
+def read_columns(db: Database, result: CachedResult) -> bytes:
+    """Returns `CacheEntry.columns`."""
+    if result.output is None or result.output.blob is None:
+        return b""
+    rows = db.query("SELECT hash FROM blob_ref WHERE owner = ?", (result.output.blob,))
+    return pack_hashes(hash for (hash,) in rows)
 
 
 def read_last_key(db: Database, workflow: str, label: str, is_trial: bool) -> KeyParts | None:

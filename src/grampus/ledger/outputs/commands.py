@@ -14,7 +14,8 @@ class KeepListed(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="keep-listed"
 ):
     """Keeps blobs for as long as an output is the list `owner`. It precedes `CollectMap`. From
-    version 10, `owner` can also be the split archive of a report, and `run` is then empty."""
+    version 10, `owner` can also be the split archive of a report, and from 13 its split result.
+    `run` is then empty."""
 
     at: int
     run: str

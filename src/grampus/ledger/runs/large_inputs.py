@@ -9,6 +9,7 @@ from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.workflow import Python, Task
 from grampus.ledger.apply_versions import (
+    COLUMN_VERSION,
     COMPRESSION_VERSION,
     DEFERRAL_VERSION,
     LARGE_VALUE_VERSION,
@@ -24,6 +25,12 @@ from grampus.storage.sqlite import Database
 _ELEMENT_SIZE = (
     "SELECT size FROM output WHERE blob ="
     " (SELECT hash FROM blob_ref WHERE owner = ? ORDER BY hash LIMIT 1) LIMIT 1"
+)
+_SPLIT_RESULT = "SELECT 1 FROM result_list WHERE hash = ? AND run = ''"
+#: Like `_ELEMENT_SIZE`, for a list whose first blob may be a column, which is no output.
+_ANY_ELEMENT_SIZE = (
+    "SELECT o.size FROM blob_ref r CROSS JOIN output o ON o.blob = r.hash"
+    " WHERE r.owner = ? ORDER BY r.hash LIMIT 1"
 )
 _SPLIT_ARCHIVE = (
     "SELECT 1 FROM outcome o CROSS JOIN result_list l ON l.hash = o.hash"
@@ -84,8 +91,11 @@ def _is_large(db: Database, run: str, task: int) -> bool:
     sql = "SELECT blob, size FROM output WHERE run = ? AND task = ? AND blob NOT NULL"
     if (row := db.one(sql, (run, task))) is None:
         return False
-    if _version(db) < LARGE_VALUE_VERSION:
+    if (version := _version(db)) < LARGE_VALUE_VERSION:
         return False
     blob, size = row
+    if version >= COLUMN_VERSION and db.one(_SPLIT_RESULT, (blob,)):
+        return True
+    element_size = _ANY_ELEMENT_SIZE if version >= COLUMN_VERSION else _ELEMENT_SIZE
     # A list that is much smaller than one of its elements consists of references.
-    return bool(size > IN_MEMORY_LIMIT or 2 * size < (db.value(_ELEMENT_SIZE, (blob,)) or 0))
+    return bool(size > IN_MEMORY_LIMIT or 2 * size < (db.value(element_size, (blob,)) or 0))

@@ -18,13 +18,14 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.flow.calls import input_name
-from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT, task_index
+from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT, element_number, task_index
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References
 from grampus.domain.training.job_files import max_kept
+from grampus.domain.values.columns import MAX_SPLIT_ELEMENTS
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
@@ -41,7 +42,12 @@ from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
-from grampus.ledger.apply_versions import OUTLINE_VERSION, SPLIT_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import (
+    COLUMN_VERSION,
+    OUTLINE_VERSION,
+    SPLIT_VERSION,
+    TRIAL_VERSION,
+)
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.calls.queries import CallArguments, read_arguments
@@ -292,6 +298,7 @@ class AssignmentBuilder:
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
                 splits_files=splits_files(task) and self._queries.has_version(SPLIT_VERSION),
+                splits_columns=self._splits_columns(task, order.index),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
                 datasets=datasets,
@@ -314,6 +321,15 @@ class AssignmentBuilder:
             offer = make_offer(database, assign.invocation, run.is_trial, salt, self._now())
             assign = replace(assign, invocation=replace(assign.invocation, cache=offer))
         return self._with_booking(assign, order, run) if run.graph.booked else assign
+
+    def _splits_columns(self, task: Task, index: int) -> bool:
+        """Earlier workers can read a split result, but need memory to join its chunks."""
+        return (
+            isinstance(task.action, Python)
+            and (element_number(index) or 0) < MAX_SPLIT_ELEMENTS
+            and self._queries.has_version(COLUMN_VERSION)
+            and all(known >= COLUMN_VERSION for known in self._worker_versions().values())
+        )
 
     def _with_booking(self, assign: Assign, order: SendAssign, run: RunContext) -> Assign | None:
         """Adds what was booked for the attempt. Returns None if it has ended meanwhile."""

@@ -25,7 +25,13 @@ from grampus.domain.templates.covered import TICK_COVERED
 from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput
-from grampus.ledger.cache.queries import is_kept, read_entries, read_last_key, why_fresh
+from grampus.ledger.cache.queries import (
+    is_kept,
+    read_columns,
+    read_entries,
+    read_last_key,
+    why_fresh,
+)
 from grampus.protocol import Invocation
 from grampus.storage.sqlite import Database
 
@@ -61,6 +67,7 @@ def make_offer(
     entries = [each for each in entries if is_kept(db, each.result)]
     if not entries:
         return replace(offer, reason="its cached result is no longer kept")
+    entries = [replace(each, columns=read_columns(db, each.result)) for each in entries]
     while len(msgspec.msgpack.encode(entries)) > _MAX_OFFER_BYTES:
         entries.pop()
     reason = "" if entries else "its metrics and warnings are too large to cache"

@@ -16,6 +16,7 @@ from grampus.domain.cache.entries import CachedResult
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.training.gang_files import UNMATCHED
+from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.datasets.commands import OfferChange
@@ -80,7 +81,7 @@ class ReportWriter:
             if not self._waiting:
                 self._wake.clear()
             annotations = [each for _, report, _ in batch if (each := self._annotation(report))]
-            kept = [parts for _, report, _ in batch if (parts := self._keep_parts(report))]
+            kept = [parts for _, report, _ in batch for parts in self._keep_parts(report)]
             offers = [offer for _, report, _ in batch for offer in self._offers(report)]
             processes = [use for _, report, _ in batch if (use := self._process(report))]
             before = (*kept, *annotations, *processes, *offers)
@@ -101,12 +102,15 @@ class ReportWriter:
                 answers[len(before) :],
             )
 
-    def _keep_parts(self, report: Report | ReportHealth) -> KeepListed | None:
-        """Keeps the parts of a split archive for as long as any attempt has that archive."""
-        if isinstance(report, ReportHealth) or not (report.parts and report.files):
-            return None
-        hashes = tuple(report.parts[at : at + 32].hex() for at in range(0, len(report.parts), 32))
-        return KeepListed(self._clock.now(), "", 0, report.files.blob or "", hashes)
+    def _keep_parts(self, report: Report | ReportHealth) -> list[KeepListed]:
+        """Keeps the parts of a split archive or result for as long as any run has it."""
+        if isinstance(report, ReportHealth):
+            return []
+        return [
+            KeepListed(self._clock.now(), "", 0, owner.blob or "", unpack_hashes(parts))
+            for owner, parts in ((report.files, report.parts), (report.output, report.columns))
+            if parts and owner
+        ]
 
     def _offers(self, report: Report | ReportHealth) -> list[OfferChange]:
         if isinstance(report, ReportHealth) or report.state != AttemptState.SUCCEEDED:

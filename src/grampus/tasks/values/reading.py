@@ -9,6 +9,8 @@ import json
 import os
 import pickle
 from collections.abc import Callable, Iterable, Mapping
+from functools import cache
+from operator import getitem
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -19,7 +21,7 @@ from grampus.domain.values.references import REFERRING, load_part, split_referri
 from grampus.domain.values.trailer import read_trailer
 from grampus.tasks.failure import TaskFailure, missing_module
 from grampus.tasks.values.carried_files import DESTINATION, TEMPORARY, Destination
-from grampus.tasks.values.memory import as_file, map_file
+from grampus.tasks.values.memory import as_file, map_file, map_joined
 from grampus.tasks.values.pickler import version_of
 from grampus.tasks.values.value_pickler import ValuePickler
 
@@ -80,8 +82,10 @@ class ResultReader:
         inner, buffers = view, list[memoryview]()
         if view[: len(REFERRING)] == REFERRING:
             inner = memoryview(split_referring(bytes(view))[0])
-            hashes = (hash for hash, _ in description.references)
-            buffers = [_open(f"{self._blobs}/{hash[:2]}/{hash}") for hash in hashes]
+            paths = [f"{self._blobs}/{hash[:2]}/{hash}" for hash, _ in description.references]
+            if description.cuts:
+                return _load_split(inner, paths)
+            buffers = [_open(path) for path in paths]
         elif view[: len(MAPPED)] == MAPPED and not view.readonly:
             inner, buffers = split_mapped(view)
         if not description.joins:
@@ -108,6 +112,17 @@ class ResultReader:
         if postponed:
             visit_objects(part, unpack)
         return part
+
+
+def _load_split(index: memoryview, paths: list[str]) -> Any:
+    """Loads a split result (`domain.values.columns`), without copying its chunks together."""
+    # By number, not by path: equal columns must not share their memory.
+    opened = cache(lambda number: _open(paths[number]))
+    loaders = {
+        getitem: lambda number, part: opened(number)[part],
+        bytearray.join: lambda _, chunks: map_joined([paths[number] for number in chunks]),
+    }
+    return load_with(index, range(len(paths)), loaders)
 
 
 def load_with(data: memoryview, buffers: Iterable[Any], loaders: Mapping[Any, Any]) -> Any:

@@ -26,6 +26,7 @@ from grampus.domain.cache.entries import (
     KeyParts,
 )
 from grampus.domain.scalars.duration import format_duration
+from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import log_failure
@@ -62,6 +63,7 @@ class Transfer(Protocol):
 class Hit(Struct, frozen=True):
     use: CacheUse
     result: CachedResult
+    columns: bytes = b""
 
 
 class Miss(Struct, frozen=True):
@@ -118,7 +120,7 @@ class TaskCache:
 
         await self._transfer.fetch(entry.record)
         record = await self._on_thread(check)
-        for blob in (entry.record, *entry.result.blobs()):
+        for blob in (entry.record, *entry.result.blobs(), *unpack_hashes(entry.columns)):
             if not await self._transfer.is_stored(blob):
                 raise NotCacheable("the servers no longer have its cached result")
         reason = f"cached from run {entry.run}"
@@ -126,7 +128,9 @@ class TaskCache:
             unit = 60_000 if entry.age >= 60_000 else 1_000
             age = format_duration(max(entry.age // unit, 1) * unit)
             reason += f", {age} old; it uses {record.unseen}"
-        return Hit(CacheUse(offer.key, reason, entry.record, entry.run), entry.result)
+        return Hit(
+            CacheUse(offer.key, reason, entry.record, entry.run), entry.result, entry.columns
+        )
 
     def watch(
         self,

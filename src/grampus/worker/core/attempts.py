@@ -190,7 +190,7 @@ class Attempts:
         if attempt is not None and attempt.stage is Stage.PREPARING:
             self.finish(
                 attempt, AttemptState.SUCCEEDED, "", output=result.output, summary=result.summary,
-                files=result.files, warnings=result.warnings, cache=hit.use,
+                files=result.files, warnings=result.warnings, cache=hit.use, columns=hit.columns,
             )  # fmt: skip
 
     def finish(
@@ -205,6 +205,7 @@ class Attempts:
         summary: Summary | None = None,
         files: KeptFiles | None = None,
         parts: bytes = b"",
+        columns: bytes = b"",
         warnings: tuple[str, ...] = (),
         cache: CacheUse | None = None,
         datasets: tuple[Change, ...] = (),
@@ -235,6 +236,7 @@ class Attempts:
             summary=summary,
             files=files,
             parts=parts,
+            columns=columns,
             warnings=warnings,
             cache=cache,
             datasets=datasets,
@@ -257,6 +259,7 @@ class Attempts:
         summary: Summary | None = None,
         files: KeptFiles | None = None,
         parts: bytes = b"",
+        columns: bytes = b"",
         warnings: tuple[str, ...] = (),
         cache: CacheUse | None = None,
         datasets: tuple[Change, ...] = (),
@@ -284,6 +287,7 @@ class Attempts:
             summary=summary,
             files=files,
             parts=parts,
+            columns=columns,
             warnings=within_limits(map(hide_passwords, warnings)) if warnings else (),
             image=image,
             cache=cache,

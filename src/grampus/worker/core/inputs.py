@@ -98,6 +98,8 @@ class CacheHit(Struct, frozen=True):
     n: int
     use: CacheUse
     result: CachedResult
+    #: As in `Report`.
+    columns: bytes = b""
 
 
 class PrepareFailed(Struct, frozen=True):
@@ -184,6 +186,7 @@ class ResultRead(Struct, frozen=True):
     #: As in `Report`.
     parts: bytes = b""
     datasets: tuple[Change, ...] = ()
+    columns: bytes = b""
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
         """Returns the result of an attempt that fails although its process has succeeded."""

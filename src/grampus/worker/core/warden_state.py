@@ -193,6 +193,7 @@ class WardenState:
             summary=read.summary,
             files=read.files,
             parts=read.parts,
+            columns=read.columns,
             warnings=read.warnings,
             cache=read.cache,
             datasets=read.datasets if state is AttemptState.SUCCEEDED else (),

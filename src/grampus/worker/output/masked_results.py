@@ -15,12 +15,13 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from itertools import chain
 from pathlib import Path
+from weakref import WeakKeyDictionary
 
 from msgspec.structs import replace
 
 from grampus.domain.run import SECRET_IN_RESULT, Value
 from grampus.tasks.masking.masks import Masks
-from grampus.tasks.output import ERROR_LIMIT, NOTEBOOK_HEADER, SHELL_LIMIT
+from grampus.tasks.output import ERROR_LIMIT, NOTEBOOK_HEADER, SHELL_LIMIT, MalformedOutput
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.output.results import Results
@@ -32,12 +33,14 @@ from grampus.worker.output.secret_masking.finished_files import (
     remove_raw,
     remove_unknown,
 )
+from grampus.worker.output.split_results import ResultSplitter
 from grampus.worker.process.warden_messages import CleanOutput, Ended
 
 #: Output of at most this size is masked on the event loop, because a thread would take longer.
 MAX_INLINE_MASK_BYTES = 64 * 1024
 #: The same for the length of all values together.
 MAX_INLINE_SECRET_BYTES = 1024
+_MAX_SEARCHED_COLUMNS = 4096
 log = logging.getLogger("grampus.worker")
 
 _ADVICE = "return something else"
@@ -55,6 +58,8 @@ class MaskedResults:
         #: By stem: two threads must not mask the same files. Each attempt has its own lock, so that
         #: the event loop waits for none.
         self._locks: dict[str, threading.Lock] = {}
+        #: The columns that contain none of these secrets. Equal secrets have the same masks.
+        self._searched = WeakKeyDictionary[Masks, set[str]]()
 
     def add(self, stem: str, values: Mapping[str, str] | None) -> Masks | None:
         """Masks the output of an attempt from now on, and returns the masks. `values` is None while
@@ -85,6 +90,7 @@ class MaskedResults:
         masks: Masks | None,
         *,
         may_repeat: bool = False,
+        splitter: ResultSplitter | None = None,
     ) -> ResultRead:
         """Masks the finished files, and returns the result or why the attempt failed. `may_repeat`
         as for `Results.read`."""
@@ -95,10 +101,14 @@ class MaskedResults:
         if ended.cause != "exit":
             return ResultRead(ended.n)
         if ended.exit == 0:
-            leak = self._find_leak(stem, ended, shell, masks) if ended.output else ""
+            leak = self._find_leak(stem, ended, shell, masks, splitter) if ended.output else ""
             if leak:
                 return ResultRead(ended.n, None, leak, (SECRET_IN_RESULT,), broken=True)
-            read = self._results.read(raw_stem(stem), ended, shell, may_repeat=may_repeat)
+            read = self._results.read(
+                raw_stem(stem), ended, shell, may_repeat=may_repeat, splitter=splitter
+            )
+            if splitter is not None and splitter.columns:
+                self._note_searched(masks, splitter.columns)
             if not read.broken:
                 return read
         # The reason of the failure quotes the output, maybe only a part of a value.
@@ -152,17 +162,31 @@ class MaskedResults:
                     log.warning("%s: its output is removed: it cannot be masked: %s", stem, error)
                     remove_raw(self._attempts, stem, suffix)
 
-    def _find_leak(self, stem: str, ended: Ended, shell: bool, masks: Masks) -> str:
+    def _note_searched(self, masks: Masks, columns: Iterable[str]) -> None:
+        searched = self._searched.setdefault(masks, set())
+        if len(searched) > _MAX_SEARCHED_COLUMNS:
+            searched.clear()
+        searched.update(columns)
+
+    def _find_leak(
+        self, stem: str, ended: Ended, shell: bool, masks: Masks, splitter: ResultSplitter | None
+    ) -> str:
         """Returns an error text that names the secret in a result; "" if it contains none."""
         path = f"{self._attempts}/{raw_stem(stem)}.output"
         try:
             pieces = list[bytes]() if ended.small is None else [ended.small]
-            found = masks.find_secret(pieces or pieces_of(path))
+            if splitter is not None and (searched := self._searched.get(masks)):
+                stretches = splitter.unsearched(searched, masks.reach)
+                found = next(filter(None, map(masks.find_secret, stretches)), None)
+            else:
+                found = masks.find_secret(pieces or pieces_of(path))
             if found is None and shell:
                 found = masks.find_secret([_without_escapes(pieces or pieces_of(path))])
             if found is None:
                 return ""
             is_notebook = next(iter(pieces or pieces_of(path))).startswith(NOTEBOOK_HEADER)
+        except MalformedOutput as error:
+            return str(error)
         except OSError:
             return ""  # Reading the result fails for the same reason.
         what, advice = ("notebook", "do not print it") if is_notebook else ("result", _ADVICE)

@@ -9,12 +9,13 @@ from __future__ import annotations
 import io
 import os
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import BinaryIO
 
 from grampus.domain.run import INLINE_LIMIT, Value
 from grampus.domain.scalars.terminal_text import without_colours
+from grampus.domain.values.hash_lists import pack_hashes
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK
 from grampus.tasks.output import (
@@ -31,6 +32,7 @@ from grampus.worker.core.attempt import describe_exit
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.failure_reason import MAX_LENGTH, LogEnd, find_reason
 from grampus.worker.output.logs import AttemptLogs
+from grampus.worker.output.split_results import ResultSplitter
 from grampus.worker.process.warden_messages import Ended
 
 #: The output of a shell task is at most this many times as long in JSON, where a control character
@@ -65,7 +67,19 @@ class Results:
         except OSError:
             return True  # `read` reports the error.
 
-    def read(self, stem: str, ended: Ended, shell: bool, *, may_repeat: bool = False) -> ResultRead:
+    def splitter(self, stem: str, inputs: Iterable[str]) -> ResultSplitter:
+        """`inputs` are the blobs that the attempt was given."""
+        return ResultSplitter(self._path(stem), self._blobs, inputs)
+
+    def read(
+        self,
+        stem: str,
+        ended: Ended,
+        shell: bool,
+        *,
+        may_repeat: bool = False,
+        splitter: ResultSplitter | None = None,
+    ) -> ResultRead:
         """Returns the result of an ended attempt. `shell` is True if a shell command has written
         the output file, False for the runner. With `may_repeat`, raises OSError if the disk has no
         room for a blob; without it, the attempt has failed then."""
@@ -75,6 +89,8 @@ class Results:
                 return self._failed(stem, ended, found)
             if isinstance(found, ReportedError):
                 return ResultRead(ended.n, None, found.error, found.exception, broken=True)
+            if splitter is not None and (value := splitter.store()):
+                return ResultRead(ended.n, value, columns=pack_hashes(splitter.needs))
             value = self._value(stem, ended, found) if found is not None else None
         except (MalformedOutput, OSError) as error:
             if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
@@ -109,6 +125,12 @@ class Results:
     def remove_file(self, stem: str, hash: str) -> None:
         """Deletes an output file that has become the blob `hash`, once it has been reported."""
         self._blobs.remove_source(self._path(stem), hash)
+
+    def detach_file(self, stem: str) -> int:
+        """Deletes an output file, and returns a descriptor that still holds its content."""
+        with open(self._path(stem), "rb") as file:
+            os.unlink(self._path(stem))
+            return os.dup(file.fileno())
 
     def _path(self, stem: str) -> str:
         return f"{self._attempts}/{stem}.output"

@@ -28,6 +28,8 @@ class NeededBlob(NamedTuple):
     if_lost: str
     #: In bytes; 0 if it is not known.
     size: int = 0
+    #: True if it belongs to a split result (`domain.values.columns`).
+    is_column: bool = False
 
 
 class NeededBlobs:

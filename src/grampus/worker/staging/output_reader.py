@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 from grampus.domain.cluster.copying import StillCopying
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
+from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
 from grampus.system.disk_space import ROOM_TIMEOUT_S
 from grampus.worker.core.inputs import ResultRead, UploadFailed
@@ -23,7 +25,7 @@ from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
-from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.blob_transfer import MAX_UPLOADS, BlobTransfer, retry_delays
 from grampus.worker.staging.datasets.committing import DatasetCommitter
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
@@ -32,6 +34,9 @@ from grampus.worker.teams.refusals import with_fix
 from grampus.worker.teams.view import TeamView
 
 log = logging.getLogger("grampus.worker")
+
+#: After uploads that took this long, the servers are asked for a result's columns again.
+RENEW_AFTER_S = 60.0
 
 
 class OutputReader:
@@ -96,10 +101,16 @@ class OutputReader:
 
     def _read(self, staged: StagedAttempt, ended: Ended, *, may_repeat: bool) -> ResultRead:
         stem, shell = staged.stem, staged.shell
+        splitter = None
+        if staged.invocation and staged.invocation.splits_columns and not shell:
+            if ended.output and ended.small is None:
+                splitter = self._results.splitter(_output_stem(staged), staged.blobs)
         if staged.has_secrets:
-            read = self._masked.read(stem, ended, shell, staged.masks, may_repeat=may_repeat)
+            read = self._masked.read(
+                stem, ended, shell, staged.masks, may_repeat=may_repeat, splitter=splitter
+            )
         elif ended.cause == "exit":
-            read = self._results.read(stem, ended, shell, may_repeat=may_repeat)
+            read = self._results.read(stem, ended, shell, may_repeat=may_repeat, splitter=splitter)
         else:
             read = ResultRead(ended.n)
         if read.error:
@@ -118,19 +129,39 @@ class OutputReader:
     async def read(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         """Reads a result. If the disk is full, tries again for up to ROOM_TIMEOUT_S. A
         large result is first uploaded to a server, however long that takes."""
+        loop = asyncio.get_running_loop()
+        began = loop.time()
         try:
-            return await self._read_all(staged, ended)
+            read = await self._read_all(staged, ended)
+            if read.columns and read.output and loop.time() - began >= RENEW_AFTER_S:
+                return await self._renew_columns(staged, ended, read)
+            return read
         finally:
             self._set_waiting(staged.n, "")
 
-    async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
-        read = await self._read_patiently(staged, ended)
+    async def _upload_result(
+        self, staged: StagedAttempt, ended: Ended, read: ResultRead
+    ) -> ResultRead:
         while (value := read.output or read.partial) is not None and value.blob is not None:
             staged.output_blob = value.blob
-            if await self._upload(staged, value.blob):
+            staged.is_split = bool(read.columns)
+            if await self._upload_all(staged, (*unpack_hashes(read.columns), value.blob)):
                 break
             # The output file from which the blob was made may still exist.
             read = await self._read_patiently(staged, ended)
+        return read
+
+    async def _renew_columns(
+        self, staged: StagedAttempt, ended: Ended, read: ResultRead
+    ) -> ResultRead:
+        """The servers may have had a column only for a deleted run, and have removed it since."""
+        again = await self._upload_result(staged, ended, read)
+        if again.broken:
+            return read.as_failure(again.error, again.exception)
+        return replace(read, output=again.output, columns=again.columns)
+
+    async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
+        read = await self._upload_result(staged, ended, await self._read_patiently(staged, ended))
         stream, warnings = StreamReader(), _cut_streams(staged, ended)
         if staged.metrics:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
@@ -156,6 +187,23 @@ class OutputReader:
             committer.note_killed(ended)
             read = await committer.finish(read)
         return read
+
+    async def _upload_all(self, staged: StagedAttempt, hashes: Collection[str]) -> bool:
+        """Only blobs that the servers lack are sent."""
+        staged.blobs.update(hashes)
+        left = iter(hashes)
+
+        async def upload_some() -> bool:
+            return all([await self._upload(staged, hash) for hash in left])
+
+        if len(hashes) == 1:
+            return await upload_some()
+        try:
+            async with asyncio.TaskGroup() as group:
+                uploads = [group.create_task(upload_some()) for _ in range(MAX_UPLOADS)]
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from None
+        return all(each.result() for each in uploads)
 
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""
@@ -206,13 +254,21 @@ class OutputReader:
 
     def release(self, staged: StagedAttempt) -> None:
         """Forgets the secrets of an attempt, and deletes the second copy of its result."""
-        if staged.output_blob is not None:
-            stem = raw_stem(staged.stem) if staged.has_secrets else staged.stem
+        if staged.is_split:
             with suppress(OSError):
-                self._results.remove_file(stem, staged.output_blob)
+                # Freeing a large file takes long, and happens when it is closed.
+                fd = self._results.detach_file(_output_stem(staged))
+                asyncio.get_running_loop().run_in_executor(None, os.close, fd)
+        elif staged.output_blob is not None:
+            with suppress(OSError):
+                self._results.remove_file(_output_stem(staged), staged.output_blob)
         self.collect_metrics(staged)  # Its end may never have been reported.
         if staged.has_secrets:
             self._masked.release(staged.stem, staged.masks, is_clean=staged.is_clean)
+
+
+def _output_stem(staged: StagedAttempt) -> str:
+    return raw_stem(staged.stem) if staged.has_secrets else staged.stem
 
 
 def _cut_streams(staged: StagedAttempt, ended: Ended) -> list[str]:

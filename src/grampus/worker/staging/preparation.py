@@ -222,7 +222,7 @@ class Preparation:
                 for wait in retry_delays():
                     try:
                         if hit := await self._look_up(staged, limit):
-                            return CacheHit(staged.n, hit.use, hit.result)
+                            return CacheHit(staged.n, hit.use, hit.result, hit.columns)
                         await self._fetch_all(staged, limit)
                         await self._take_dependencies(staged, limit)
                         await self._take_datasets(staged, limit)
@@ -307,7 +307,8 @@ class Preparation:
         staged.blobs.add(blob.hash)
         postpone(blob.size)
         with self._transfer.watching(blob.hash, postpone):
-            await self._needed.fetch_for(staged.n, blob, staged.since.data)
+            since = staged.since.large_bundle if blob.is_column else staged.since.data
+            await self._needed.fetch_for(staged.n, blob, since)
 
     async def _give_input(
         self, staged: StagedAttempt, limit: asyncio.Timeout, blob: NeededBlob

@@ -10,7 +10,7 @@ from typing import BinaryIO
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.run import Value, describe_lost_output
 from grampus.domain.values.references import REFERRING
-from grampus.domain.values.trailer import read_trailer
+from grampus.domain.values.trailer import Description, read_trailer
 from grampus.protocol import Invocation
 from grampus.worker.staging.needed_blobs import NeededBlob
 
@@ -42,17 +42,18 @@ async def fetch_references(
             what, lost = "its element", _LOST_ITEM.format(run=invocation.run)
         todo = [value] if value.encoding == "pickle" else []
         while todo:
-            references = await asyncio.to_thread(_references_of, todo.pop(), path_of)
-            for hash, size in references:
-                await fetch(NeededBlob(hash, what, lost, size))
-                todo.append(Value("pickle", None, hash, size))
+            found = await asyncio.to_thread(_describe_referring, todo.pop(), path_of)
+            for hash, size in dict.fromkeys(found.references):
+                await fetch(NeededBlob(hash, what, lost, size, is_column=bool(found.cuts)))
+                if not found.cuts:
+                    todo.append(Value("pickle", None, hash, size))
 
 
-def _references_of(value: Value, path_of: Callable[[str], str]) -> list[tuple[str, int]]:
+def _describe_referring(value: Value, path_of: Callable[[str], str]) -> Description:
     with _open(value, path_of) as file:
         if file.read(len(REFERRING)) != REFERRING:
-            return []
-        return list(dict.fromkeys(read_trailer(file).description.references))
+            return Description()
+        return read_trailer(file).description
 
 
 def _open(value: Value, path_of: Callable[[str], str]) -> BinaryIO:

@@ -99,6 +99,8 @@ class StagedAttempt(Struct):
     #: Blobs that must not be evicted before its end, and the one made from its output file.
     blobs: set[str] = set()
     output_blob: str | None = None
+    #: True if that is an index (`domain.values.columns`).
+    is_split: bool = False
 
     @property
     def function(self) -> str:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from grampus.api.backend import Backend
 from grampus.domain.run import Value
+from grampus.domain.values.columns import read_cuts
 from grampus.domain.values.references import REFERRING, fill_in
 from grampus.domain.values.trailer import Description, read_trailer
 from grampus.errors import NotFound
@@ -42,6 +43,26 @@ async def complete_bytes(backend: Backend, value: bytes | str) -> AsyncIterator[
     if not value.startswith(REFERRING):
         yield value
         return
+    if (description := read_trailer(io.BytesIO(value)).description).cuts:
+        async for piece in _with_columns(backend, description):
+            yield piece
+        return
     for part in fill_in(value):
         async for piece in complete_bytes(backend, part):
             yield piece
+
+
+async def _with_columns(backend: Backend, index: Description) -> AsyncIterator[bytes]:
+    """Yields a split result as its task has written it."""
+    rest, cuts = read_cuts(index)
+    position = 0
+    async for piece in backend.blobs.open(rest):
+        while cuts and cuts[0].position < position + len(piece):
+            cut = cuts.pop(0)
+            yield piece[: cut.position - position]
+            piece, position, left = piece[cut.position - position :], cut.position, cut.size
+            async for data in backend.blobs.open(cut.column):
+                yield data[:left]
+                left = max(left - len(data), 0)
+        yield piece
+        position += len(piece)

@@ -157,6 +157,7 @@ def _size(report: Report) -> int:
         size += 160 + 4 * len(use.reason) + sum(40 + 4 * len(name) for name in use.key)
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out) + len(report.parts)
+    size += len(report.columns)
     for change in report.datasets:
         size += 200 + 4 * len(change.dataset) + len(change.blobs)
         if (content := change.content) is not None:

@@ -1,0 +1,267 @@
+"""A split result shares its unchanged columns, and no reader can tell it from a whole one."""
+
+import asyncio
+import errno
+import mmap
+import pickle
+import random
+import subprocess
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from grampus.api.routes.runs.pickled_results import complete_bytes
+from grampus.domain.values import columns, layout
+from grampus.domain.values.hash_lists import unpack_hashes
+from grampus.domain.values.references import REFERRING
+from grampus.domain.values.trailer import Description, encode_trailer, read_trailer
+from grampus.errors import NotFound
+from grampus.storage.blob_store import LocalBlobStore
+from grampus.tasks.masking.masks import Masks
+from grampus.tasks.values.reading import ResultReader
+from grampus.worker.output.logs import AttemptLogs
+from grampus.worker.output.masked_results import MaskedResults
+from grampus.worker.output.results import Results
+from grampus.worker.output.secret_masking.finished_files import raw_stem
+from grampus.worker.process.warden_messages import Ended
+from grampus.worker.staging import output_reader
+from grampus.worker.staging.attempt_tracking import AttemptTracking
+from grampus.worker.staging.staged_attempt import StagedAttempt
+from tests.promises.releases import unpack_program
+
+COLUMN, CHUNK = 20_000, 16 * mmap.PAGESIZE
+SECRET = "correct-horse-battery"
+
+
+def noise(seed, size=COLUMN):
+    return random.Random(seed).randbytes(size)
+
+
+A, B, C = map(noise, "abc")
+
+
+def result_file(buffers, outline=None, **described):
+    """Returns what a task writes for a list of buffers."""
+    value = [pickle.PickleBuffer(bytearray(each)) for each in buffers]
+    inner = pickle.dumps(value, 5, buffer_callback=lambda _: False)
+    data = layout.head(len(inner)) + inner + layout.BUFFERS
+    for each in buffers:
+        data += layout.buffer_head(len(data), len(each)) + each
+    return data + layout.END + encode_trailer(Description(**described), outline)
+
+
+class Worker:
+    def __init__(self, folder):
+        self.folder, self.attempts = folder / "blobs", folder / "attempts"
+        self.blobs, logs = LocalBlobStore(self.folder), AttemptLogs(self.attempts)
+        self.blobs.space = lambda: (1 << 40, 0)
+        results = Results(self.attempts, logs, self.blobs)
+        masked = MaskedResults(self.attempts, logs, results)
+        self.reader = output_reader.OutputReader(results, masked, self, AttemptTracking(folder))
+        self.uploaded = []
+
+    async def upload(self, hash):
+        if self.blobs.size(hash) < 0:
+            raise NotFound(hash)
+        self.uploaded.append(hash)
+
+    def finish(self, data, after=None, secret="", splits=True):
+        staged = StagedAttempt(1, SimpleNamespace(splits_columns=splits), "run/a.1", shell=False)
+        staged.blobs.update(unpack_hashes(after.columns) if after else ())
+        path = self.attempts / f"{raw_stem(staged.stem) if secret else staged.stem}.output"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(data)
+        if secret:
+            self.reader.mask(staged, {"secrets.s": secret})
+
+        async def read():
+            try:
+                return await self.reader.read(staged, Ended(1, 0, "exit", 0, "", 0, 0, True, None))
+            finally:
+                self.reader.release(staged)
+
+        found = asyncio.run(read())
+        assert found.broken or not path.exists()
+        return found
+
+    def load(self, read):
+        path = self.blobs.path(read.output.blob)
+        return ResultReader("", str(self.folder)).read_input(None, str(path))
+
+    def download(self, read):
+        async def pieces(hash):
+            data = self.blobs.path(hash).read_bytes()
+            for start in range(0, len(data), 1024):
+                yield data[start : start + 1024]
+
+        async def join():
+            backend = SimpleNamespace(blobs=SimpleNamespace(open=pieces))
+            return b"".join([each async for each in complete_bytes(backend, read.output.blob)])
+
+        return asyncio.run(join())
+
+    def stored(self):
+        return sum(self.blobs.size(hash) for hash, _ in self.blobs.hashes())
+
+
+@pytest.fixture
+def worker(tmp_path, monkeypatch):
+    for name, value in {
+        "MIN_RESULT_BYTES": COLUMN,
+        "MIN_COLUMN_BYTES": COLUMN,
+        "_TARGETS": ((0, COLUMN),),
+        "CHUNK_BYTES": CHUNK,
+    }.items():
+        monkeypatch.setattr(columns, name, value)
+    return Worker(tmp_path)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_any_chain_of_changes_reads_and_downloads_as_it_was_written(worker, monkeypatch, seed):
+    draw, buffers, read = random.Random(seed), [A], None
+    monkeypatch.setattr(columns, "MAX_COLUMNS", limit := draw.choice([3, 255]))
+    sizes = [0, 1, 64, 7_001, COLUMN - 1, COLUMN, 2 * CHUNK - 1, 2 * CHUNK, 3 * CHUNK + 5]
+    for _ in range(6):
+        for new in (draw.randbytes(draw.choice(sizes)), draw.choice(buffers)):
+            buffers.insert(draw.randint(0, len(buffers)), new)
+        if changed := bytearray(buffers[at := draw.randrange(len(buffers))]):
+            changed[draw.randrange(len(changed))] ^= 1
+            buffers[at] = bytes(changed)
+        read = worker.finish(data := result_file(buffers), read)
+        assert 2 <= len(unpack_hashes(read.columns)) <= limit + 1
+        assert {*unpack_hashes(read.columns), read.output.blob} <= set(worker.uploaded)
+        for loaded, written in zip(worker.load(read), buffers, strict=True):
+            assert bytes(loaded) == written
+            loaded[:] = bytes(len(loaded))  # Neither an equal column nor the store may change.
+        assert (worker.download(read), read.output.size) == (data, len(data))
+    assert worker.finish(data).output == read.output
+
+
+BATCHES = [noise(n, 3_000) for n in range(200)]
+BLOCK = noise(0, 10 * CHUNK + 9)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ([A, B, BLOCK], [C, BLOCK, B, A]),
+        ([BLOCK], [BLOCK + A]),
+        (BATCHES, [A[:3_000], *BATCHES]),
+    ],
+    ids=["columns", "a block grows", "batches"],
+)
+def test_only_what_has_changed_is_stored(worker, before, after):
+    first, size = worker.finish(result_file(before)), worker.stored()
+    files = {path: path.stat().st_ino for path in worker.folder.glob("??/*")}
+    worker.finish(result_file(after), first)
+    assert worker.stored() - size < size / 4
+    assert files == {path: path.stat().st_ino for path in files}
+
+
+def test_a_damaged_input_is_not_taken_for_its_hash(worker):
+    first, damaged = worker.finish(result_file([A])), A[:999] + b"!!" + A[1001:]
+    column = unpack_hashes(first.columns)[1]
+    worker.blobs.path(column).write_bytes(damaged)
+    worker.blobs.distrust(column)
+    second = worker.finish(result_file([damaged]), first)
+    assert column not in unpack_hashes(second.columns)
+    assert worker.load(second) == [damaged]
+
+
+def test_a_column_that_vanishes_during_a_long_upload_is_stored_again(worker, monkeypatch):
+    async def upload(hash):
+        await Worker.upload(worker, hash)
+        if len(worker.uploaded) == 2:
+            worker.blobs.path(hash).unlink()
+
+    monkeypatch.setattr(output_reader, "RENEW_AFTER_S", 0)
+    worker.upload = upload
+    assert worker.load(worker.finish(result_file([A, B]))) == [A, B]
+
+
+WHOLE = {
+    "a column that looks like a reference": result_file([A, REFERRING + B]),
+    "parts": result_file([A], b'[{"like":1,"pickle":null,"part":0}]'),
+    "joins": result_file([A], joins=True),
+    "cut short": result_file([A, B])[:-500],
+    "no column": result_file([A[1:]]),
+    "another pickle": layout.MAPPED + A,
+}
+
+
+@pytest.mark.parametrize("name", WHOLE)
+def test_what_cannot_be_split_stays_whole(worker, name):
+    read = worker.finish(WHOLE[name])
+    assert (worker.blobs.path(read.output.blob).read_bytes(), read.columns) == (WHOLE[name], b"")
+
+
+@pytest.mark.parametrize("reason", ["not asked", "little room", "the disk fills up"])
+def test_a_result_is_linked_if_it_may_not_be_copied(worker, reason):
+    def fail():
+        raise OSError(errno.ENOSPC, "full")
+
+    if reason == "little room":
+        worker.blobs.space = lambda: (3 * COLUMN, 0)
+    if reason == "the disk fills up":
+        worker.blobs.begin = fail
+    read = worker.finish(result_file([A, B]), splits=reason != "not asked")
+    assert (worker.load(read), read.columns) == ([A, B], b"")
+
+
+def test_a_task_cannot_name_a_column(worker):
+    first = worker.finish(result_file([A]))
+    index = b"\0grampus pickle\n" + worker.blobs.path(first.output.blob).read_bytes()
+    for data in (index, result_file([B], needs=unpack_hashes(first.columns))):
+        assert "only grampus may write" in worker.finish(data, first).error
+
+
+def test_the_index_describes_the_result(worker):
+    data = result_file([A, B], b'{"like":1,"pickle":null,"part":0}', carried=("out",))
+    read = worker.finish(data)
+    with worker.blobs.open_unchecked(read.output.blob) as file:
+        found, outline, _ = read_trailer(file, with_outline=True)
+    assert outline == b'{"like":1,"pickle":null,"part":"all"}'
+    assert (found.carried, found.complete_size) == (("out",), len(data))
+    assert found.references == tuple((hash, worker.blobs.size(hash)) for hash in found.needs)
+
+
+def test_a_column_is_searched_once_for_the_same_secrets(worker, monkeypatch):
+    first, searched = worker.finish(result_file([A, BLOCK]), secret=SECRET), []
+    monkeypatch.setattr(Masks, "find_secret", lambda _, pieces: searched.extend(pieces))
+    worker.finish(result_file([A, B, BLOCK]), first, SECRET)
+    assert B in b"".join(searched)
+    assert sum(map(len, searched)) < 1.2 * COLUMN
+
+
+@pytest.mark.parametrize("earlier", ["", "another-secret-value"])
+def test_an_unchanged_column_is_searched_for_new_secrets(worker, earlier):
+    worker.finish(result_file([C]), secret=SECRET)
+    data = result_file([A + SECRET.encode() + B])
+    read = worker.finish(data, worker.finish(data, secret=earlier), SECRET)
+    assert "contains the value of secrets.s" in read.error
+
+
+@pytest.mark.parametrize("at", [0, CHUNK - len(SECRET) + 1, CHUNK - 1, 3 * CHUNK - len(SECRET)])
+@pytest.mark.parametrize("changed", [0, len(SECRET) - 1])
+def test_a_secret_is_found_at_the_edge_of_a_searched_chunk(worker, at, changed):
+    block = bytearray(BLOCK[: 3 * CHUNK])
+    block[at : at + len(SECRET)] = SECRET.encode()
+    leaking = result_file([block])
+    block[at + changed] = 0
+    first = worker.finish(result_file([block]), secret=SECRET)
+    assert first.columns
+    assert "contains the value of secrets.s" in worker.finish(leaking, first, SECRET).error
+
+
+def test_an_earlier_release_reads_a_split_result(worker, tmp_path):
+    read = worker.finish(result_file(buffers := [A, b"small", BLOCK, *BATCHES[:20]]))
+    code = """
+import sys
+sys.path.insert(0, sys.argv[1])
+from grampus.tasks.values import reading
+assert reading.__file__.startswith(sys.argv[1])
+sys.stdout.buffer.writelines(reading.ResultReader("", sys.argv[2]).read_input(None, sys.argv[3]))
+"""
+    given = unpack_program("dd4689c", tmp_path), worker.folder, worker.blobs.path(read.output.blob)
+    assert subprocess.check_output([sys.executable, "-c", code, *given]) == b"".join(buffers)
