@@ -31,7 +31,7 @@ MAX_PROCESSES = 2
 #: How many requests of one user may wait or run.
 MAX_PER_USER = 32
 #: Seconds that a request may wait, and then run; and after which an unused process ends.
-TIMEOUT_S, IDLE_S = 180.0, 300.0
+TIMEOUT_S, IDLE_S = 180.0, 60.0
 _PROGRAM = "grampus.ledger.runs.queries.work_process.main"
 #: Responds to `frames.ask_server`.
 Serve = Callable[[bytes], Awaitable[bytes]]
