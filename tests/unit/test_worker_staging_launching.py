@@ -7,15 +7,17 @@ import msgspec
 import pytest
 
 from grampus.domain.run import Value
-from grampus.domain.workflow import Python, Shell, Task
+from grampus.domain.workflow import Http, Python, Shell, Task
 from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, TaskFailure
 from grampus.tasks.startup.attempt_host import IMPORT_REPORT
 from grampus.tasks.startup.import_check import ImportReport
-from grampus.tasks.startup.libraries import FOLDER
+from grampus.tasks.startup.libraries import FOLDER, SHARED, SLOW, UNSHARED
 from grampus.worker.staging.environments.dependencies import Dependencies
 from grampus.worker.staging.launching import import_reports, steps
 from grampus.worker.staging.staged_attempt import StagedAttempt
+
+GET = Http(url="http://127.0.0.1/")
 
 
 @pytest.fixture
@@ -70,7 +72,14 @@ def build(tmp_path, monkeypatch):
         ({"cwd": "/usr"}, "libraries", "`cwd`"),
         ({"spark": "s"}, "libraries", "Spark"),
         ({"never_writes": False}, "libraries", "first run"),
-        ({"never_writes": False, "source": "import json"}, "cold", "first run"),
+        ({"never_writes": False, "source": "import json"}, "libraries", "first run"),
+        ({"never_writes": False, "source": "import unknown"}, "cold", "first run"),
+        ({"action": GET}, "libraries", ""),
+        ({"action": GET, "env": {"A": "{{ secrets.s }}"}}, "libraries", ""),
+        ({"action": GET, "env": {"PYTHONPATH": "lib"}}, "cold", ""),
+        ({"action": GET, "warm": False}, "cold", ""),
+        ({"action": GET, "image": "python:3"}, "cold", ""),
+        ({"action": GET, "sent": {"inputs": {"a": Value("pickle", b".", None, 1)}}}, "cold", ""),
     ],
 )
 def test_the_method_and_its_reason(build, options, method, reason):
@@ -129,3 +138,8 @@ def test_an_indirect_import_stays_preloaded_after_another_cold_attempt(build):
     for indirect in (("pandas",), ()):
         report.write_bytes(msgspec.json.encode(ImportReport(indirect=indirect)))
         assert build(source).libraries.imports == ("pandas",)
+
+
+def test_the_lists_of_preloaded_libraries_are_frozen():
+    """Each library needs its own tests of forks. `reuse: run` works without a list."""
+    assert (len(SLOW), len(SHARED), len(UNSHARED)) == (23, 42, 2)

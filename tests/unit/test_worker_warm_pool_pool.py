@@ -242,3 +242,36 @@ def test_each_team_has_one_limit_however_often_its_walls_change(clock):
             pool.acquire(launch, HOME)
             pool.acquire(launch, HOME)
     assert end(pool) == ["+etl"] * MAX_FORK_SERVERS + ["+hr"] * MAX_FORK_SERVERS
+
+
+def light(name, warm=None):
+    libraries = WarmLibraries((name,), "/b", is_shared=True, is_slow=False, python="x")
+    return Launch(1, ["x"], {}, "/", None, 0, "r/t.1", warm, libraries=libraries)
+
+
+def test_without_slow_libraries_the_second_attempt_within_a_minute_waits_for_a_fork(clock):
+    pool = Quiet()
+    for _ in range(2):
+        clock[0] += IDLE_TIMEOUT_MS + 1
+        assert not pool.should_wait(light("json"))
+        pool.acquire(light("json"), HOME)
+    assert not pool.should_wait(light("json", WarmModule("m", "/b")))
+    assert pool.did == []
+    assert pool.should_wait(light("json"))
+    [server] = pool._servers.values()
+    server.ready = True
+    server.idle.append(slot := WarmSlot(2, "/", 1, "i", server))
+    assert pool.acquire(light("json", WarmModule("m", "/b")), HOME) is slot
+    pool.close()
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_light_fork_servers_take_no_room_from_slow_libraries(clock, waits):
+    pool = Quiet()
+    for number in range(MAX_FORK_SERVERS + 1):
+        pool.acquire(launch := light(f"lib{number}"), HOME)
+        if waits:
+            assert pool.should_wait(launch) == (number < MAX_FORK_SERVERS)
+        pool.acquire(launch, HOME)
+    assert pool.should_wait(with_libraries("pandas"))
+    assert len(end(pool)) == MAX_FORK_SERVERS + 1

@@ -3,6 +3,8 @@
 No check at run time can prove that a library keeps no seed, time or path from its import. So each
 one here has to pass `tests/integration/test_shared_libraries.py`, which compares forks with fresh
 processes. Its generators are reseeded in `worker/warm_pool/reseeding.py`.
+
+These lists are frozen. Pipelines with other libraries import them once with `reuse: run`.
 """
 
 from __future__ import annotations

@@ -32,11 +32,16 @@ class Demand:
     def record_request(self, key: ModuleKey, now: int, is_shared: bool = False) -> bool:
         """Records that an attempt needs this module. Returns True if it is worth a fork server.
         `is_shared` says that more requests are expected."""
-        before = self._requested.get(key)
+        is_repeated = self.was_requested(key, now)
         _remember(self._requested, key, now)
         if key in self._declined:
             return False
-        return is_shared or (before is not None and now - before <= IDLE_TIMEOUT_MS)
+        return is_shared or is_repeated
+
+    def was_requested(self, key: ModuleKey, now: int) -> bool:
+        """Returns True if an attempt has needed this module recently."""
+        before = self._requested.get(key)
+        return before is not None and now - before <= IDLE_TIMEOUT_MS
 
     def decline(self, key: ModuleKey, now: int, reason: str = "") -> None:
         """Keeps a module from having a fork server for DECLINE_PERIOD_MS."""

@@ -126,6 +126,8 @@ class ForkServer:
         self.crashes = 0
         #: Whether its mounts or libraries are out of date. Then no attempt starts there any more.
         self.is_outdated = False
+        #: Whether it has no module and no slow library, so that it only saves Python's own start.
+        self.is_light = False
 
     @property
     def waiters(self) -> int:

@@ -15,7 +15,7 @@ from typing import Any
 from grampus.domain.definition.import_path import import_path
 from grampus.tasks.failure import one_line
 from grampus.tasks.startup.libraries import FOLDER, SHARED, UNSAFE_RELEASES, package_of
-from grampus.worker.warm_pool.pool_messages import AIRFLOW_SETTING
+from grampus.worker.warm_pool.pool_messages import AIRFLOW_SETTING, NO_BUNDLE
 from grampus.worker.warm_pool.process_checks import (
     descriptors,
     has_native_threads,
@@ -45,7 +45,8 @@ class LibraryImport:
 
     def __init__(self, bundle: str) -> None:
         self._bundle = bundle
-        self._folders = list(filter(os.path.isdir, import_path(bundle, os.environ)))
+        folders = [] if bundle == NO_BUNDLE else import_path(bundle, os.environ)
+        self._folders = list(filter(os.path.isdir, folders))
         self.variables_read: set[str] = set()
         #: The warning filters that each import has added.
         self.filters: dict[str, list[object]] = {}

@@ -42,8 +42,8 @@ from grampus.worker.warm_pool.pool_messages import (
     ModuleReady,
 )
 
-#: Maximum number of a team's fork servers for modules, and again for libraries. The one that was
-#: unused for the longest time is ended to make room.
+#: Maximum number of a team's fork servers for modules, again for slow libraries, and again for
+#: light ones. The one that was unused for the longest time is ended to make room.
 MAX_FORK_SERVERS = 4
 #: A fork server is ended to make room only if it was not used for this time. Otherwise too many
 #: modules would replace each other all the time.
@@ -108,22 +108,30 @@ class WarmPool:
         if home is None and (libraries is None or libraries[0] != LIBRARIES + AIRFLOW):
             return None
         slot = None if module is None else self._acquire(module, launch, home)
-        if slot is None and libraries is not None and self._wants_libraries(launch, module):
-            slot = self._acquire(libraries, launch, home)
-        return slot
+        if slot is not None or libraries is None:
+            return slot
+        if libraries in self._servers or self._wants_libraries(launch, module):
+            return self._acquire(libraries, launch, home)
+        return None
 
     def should_wait(self, launch: Launch) -> bool:
-        """Prepares a slot with the attempt's slow libraries, and returns True until that is ready
+        """Prepares a slot with the attempt's libraries, and returns True until that is ready
         or has failed."""
         wanted = launch.libraries
-        if self.closed or wanted is None or not (wanted.is_slow and wanted.is_checked):
+        if self.closed or wanted is None or not wanted.is_checked:
             return False
         module, key = _keys_of(launch)
         assert key is not None
         if module is not None and module in self._servers and self._servers[module].ready:
             return False
-        if key not in self._servers and wanted.is_shared:
-            self._request_server(key, True)
+        if wanted.is_slow:
+            is_worthwhile = wanted.is_shared
+        elif module is None:
+            is_worthwhile = self._demand.was_requested(key, monotonic_ms())
+        else:
+            return False
+        if key not in self._servers and is_worthwhile:
+            self._request_server(key, True, is_light=not wanted.is_slow)
         server = self._servers.get(key)
         if server is None or server.is_outdated or server.why_unfit(launch):
             return False
@@ -147,7 +155,7 @@ class WarmPool:
         if libraries is not None and libraries in self._servers:
             declined = self._servers[libraries].why_unfit(launch) or declined
         reason = declined[:200] or launch.cold_reason or "no warm process was ready"
-        if not isinstance(slot, WarmSlot):
+        if not isinstance(slot, WarmSlot) or slot.server.is_light:
             return reason
         if _has_libraries(slot.server.key):
             return f"only libraries were preloaded: {reason}"
@@ -157,7 +165,8 @@ class WarmPool:
         server = self._servers.get(key)
         wanted = launch.libraries if _has_libraries(key) else None
         if server is None:
-            self._request_server(key, wanted is not None and wanted.is_shared and wanted.is_slow)
+            is_shared = wanted is not None and wanted.is_shared and wanted.is_slow
+            self._request_server(key, is_shared, is_light=wanted is not None and not wanted.is_slow)
             return None
         server.used_at = monotonic_ms()
         if not server.ready or server.is_outdated:
@@ -271,7 +280,7 @@ class WarmPool:
 
     # Starting fork servers and warm slots
 
-    def _request_server(self, key: ModuleKey, is_shared: bool) -> None:
+    def _request_server(self, key: ModuleKey, is_shared: bool, *, is_light: bool) -> None:
         """Starts a fork server for this module if it is worth one and there is room."""
         now = monotonic_ms()
         if not self._demand.record_request(key, now, is_shared):
@@ -280,7 +289,7 @@ class WarmPool:
             each
             for each in self._servers.values()
             if _has_libraries(each.key) == _has_libraries(key) and not each.waiters
-            if _team_of(each.key) == _team_of(key)
+            if _team_of(each.key) == _team_of(key) and each.is_light == is_light
         ]
         if len(alike) + len(self._dying) >= MAX_FORK_SERVERS:
             idle = [server for server in alike if not server.busy]
@@ -289,6 +298,8 @@ class WarmPool:
                 self._end_server(min(unused, key=lambda server: server.used_at), "")
             return
         self._start_server(key, now)
+        if key in self._servers:
+            self._servers[key].is_light = is_light
 
     def _start_server(self, key: ModuleKey, now: int) -> None:
         module, bundle, python, env, walls = key

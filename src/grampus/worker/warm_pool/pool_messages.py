@@ -14,6 +14,8 @@ LIBRARIES = "libraries: "
 AIRFLOW = "apache-airflow"
 #: Airflow may read any variable with this prefix on import.
 AIRFLOW_SETTING = "AIRFLOW__"
+#: The folder of a fork server that all workflows share.
+NO_BUNDLE = "/"
 #: With this `Ended.cold_reason`, a warm shim asks for its fork server to be replaced.
 OLD_LIBRARIES = "a library or its settings have changed"
 

@@ -26,7 +26,7 @@ from grampus.domain.training.images import read_mount
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import FIRST_RUN
-from grampus.domain.workflow import Python, Score, Task
+from grampus.domain.workflow import Http, Python, Score, Task
 from grampus.protocol import Invocation
 from grampus.system import kept_release
 from grampus.system.team_files import PLACES_VARIABLE
@@ -39,6 +39,7 @@ from grampus.tasks.launch import (
     prepare,
 )
 from grampus.tasks.run_warnings import append_warning
+from grampus.tasks.startup.attempt_host import IMPORT_REPORT
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
@@ -54,6 +55,7 @@ from grampus.worker.staging.environment import api_environment, endpoint_environ
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies
 from grampus.worker.staging.environments.images.image_launch import prepare_in_image
 from grampus.worker.staging.environments.project_python import python_warning
+from grampus.worker.staging.launching.http_forks import http_libraries
 from grampus.worker.staging.launching.import_reports import ImportReports
 from grampus.worker.staging.launching.start_method import choose_start
 from grampus.worker.staging.needed_blobs import (
@@ -63,7 +65,7 @@ from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.write_history import WriteHistory
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.view import TeamView
-from grampus.worker.warm_pool.pool_messages import AIRFLOW
+from grampus.worker.warm_pool.pool_messages import AIRFLOW, NO_BUNDLE
 
 
 class _Attempt(NamedTuple):
@@ -140,6 +142,8 @@ class LaunchSteps:
             staged.has_files_folder = True  # Airflow 2 keeps its database in `Spec.scratch`.
         if isinstance(task.action, Python):
             self._choose_fork_servers(attempt, process)
+        elif isinstance(task.action, Http) and self.settings.warm:
+            staged.libraries = http_libraries(made, process, invocation.inputs.values())
         return process
 
     def _make_command(self, attempt: _Attempt, used: Dependencies) -> Process:
@@ -334,14 +338,15 @@ class LaunchSteps:
             return
         if method == "airflow":
             staged.libraries = WarmLibraries(
-                (AIRFLOW,), "/", is_shared=True, changed=process.unrendered
+                (AIRFLOW,), NO_BUNDLE, is_shared=True, changed=process.unrendered
             )
             return
         if method == "module":
             staged.module = WarmModule(staged.function.partition(":")[0], bundle)
         libraries, obstacle = self.reports.choose_libraries(attempt.plan, process, bundle)
-        # Without slow libraries, a function that will soon share its module needs no other server.
-        if libraries is not None and (libraries.is_slow or staged.cold_reason != FIRST_RUN):
+        # A check may restart a fork, which only slow libraries are worth in a first run.
+        may_restart = staged.cold_reason == FIRST_RUN and IMPORT_REPORT in process.env
+        if libraries is not None and (libraries.is_slow or not may_restart):
             staged.libraries = libraries
         staged.cold_reason = obstacle or staged.cold_reason
 
