@@ -49,6 +49,7 @@ from grampus.worker.staging.booked.checkpoint_sync import (
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses, CannotStartHere
 from grampus.worker.staging.bundles import Archive, BadBundle, Bundles
+from grampus.worker.staging.checks.bundle_use import since_for_bundle
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.checks.warnings import describe_changed_bundle
@@ -190,7 +191,8 @@ class Preparation:
         ):
             return False  # A network disk must not hold up the event loop.
         if staged.bundle is None and (bundle := invocation.dated_bundle):
-            staged.unpacked = self._bundles.acquire(bundle, staged.since)
+            since = since_for_bundle(invocation, staged.since)
+            staged.unpacked = self._bundles.acquire(bundle, since)
             if staged.unpacked is None:
                 return False
             staged.bundle = bundle
@@ -358,7 +360,7 @@ class Preparation:
         bundle = staged.bundle
         if invocation.home and invocation.home.bundle != invocation.bundle:
             bundle = invocation.home.bundle
-        deployed = await self._unpack(staged, bundle)
+        deployed = await self._unpack(staged, bundle, staged.since)
         try:
             staged.home = await asyncio.to_thread(
                 self._homes.open, invocation, staged.folder, deployed.path
@@ -366,7 +368,7 @@ class Preparation:
         finally:
             self._bundles.release(bundle)
 
-    async def _unpack(self, staged: StagedAttempt, bundle: str) -> CheckedTree:
+    async def _unpack(self, staged: StagedAttempt, bundle: str, since: Since) -> CheckedTree:
         """Returns a bundle, which has one more user then. `bundle` is the attempt's
         `dated_bundle`, or the hash of another."""
 
@@ -379,8 +381,8 @@ class Preparation:
             await self._needed.fetch_for(staged.n, needed, staged.since.data)
             return Archive(Path(self._transfer.path(hash)), dates)
 
-        ready = self._bundles.acquire(bundle, staged.since)
-        return ready or await self._bundles.unpack(bundle, fetch, staged.since)
+        ready = self._bundles.acquire(bundle, since)
+        return ready or await self._bundles.unpack(bundle, fetch, since)
 
     async def _fetch_dates(self, staged: StagedAttempt) -> FileDates | None:
         if staged.invocation is None or (given := staged.invocation.file_dates) is None:
@@ -449,7 +451,8 @@ class Preparation:
         invocation = staged.invocation
         assert invocation is not None
         if staged.bundle is None and (bundle := invocation.dated_bundle):
-            staged.unpacked = await self._unpack(staged, bundle)
+            since = since_for_bundle(invocation, staged.since)
+            staged.unpacked = await self._unpack(staged, bundle, since)
             staged.bundle = bundle
         if staged.bundle is None or staged.unpacked is None or staged.folder is not None:
             return
@@ -457,7 +460,7 @@ class Preparation:
             staged.folder = await self._work_folders.take(staged.unpacked, staged.since)
         except (TreeModified, FileNotFoundError):  # The bundle has changed since its check.
             staged.since = Since.at(time.monotonic())
-            staged.unpacked = await self._unpack(staged, staged.bundle)
+            staged.unpacked = await self._unpack(staged, staged.bundle, staged.since)
             self._bundles.release(staged.bundle)
             staged.folder = await self._work_folders.take(staged.unpacked, staged.since)
 

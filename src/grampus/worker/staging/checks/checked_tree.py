@@ -70,7 +70,7 @@ class CheckedTree:
         is_quiet = self._watch.is_quiet()
         if self._checking.locked():
             return None
-        if self.difference or (is_quiet and self._was_read(since)):
+        if self.difference or (is_quiet and self.was_read(since)):
             return not self.difference
         return self.check(since) if self.contents.is_small else None
 
@@ -82,7 +82,7 @@ class CheckedTree:
             changes = self._watch.take()
             try:
                 self._compare_changes(changes or (), is_new=True)
-                if changes is None or not self._was_read(since):
+                if changes is None or not self.was_read(since):
                     self._compare("", is_deep=True, is_new=changes is None)
                     self._read_at = time.monotonic()
             except _Differs as found:
@@ -112,7 +112,7 @@ class CheckedTree:
     def close(self) -> None:
         self._watch.stop()
 
-    def _was_read(self, since: Since) -> bool:
+    def was_read(self, since: Since) -> bool:
         return self._read_at >= (since.data if self.contents.is_small else since.large_bundle)
 
     def _compare_changes(self, changes: Iterable[str], *, is_new: bool) -> None:

@@ -341,7 +341,7 @@ class LaunchSteps:
                 (AIRFLOW,), NO_BUNDLE, is_shared=True, changed=process.unrendered
             )
             return
-        if method == "module":
+        if method == "module" and (not staged.unpacked or staged.unpacked.was_read(staged.since)):
             staged.module = WarmModule(staged.function.partition(":")[0], bundle)
         libraries, obstacle = self.reports.choose_libraries(attempt.plan, process, bundle)
         # A check may restart a fork, which only slow libraries are worth in a first run.
