@@ -32,13 +32,9 @@ def show(
     day: date, at: datetime, price: Decimal, level: Level, days: list[date], rate: float,
     pair: tuple[int, str], until: Optional[date], folder: Path, plain,
 ) -> str:
-    return repr((day, at, price, level, days, rate, pair, until, folder, plain))
-
-
-@task
-def place() -> str:
     command = Path("/proc/self/cmdline").read_text()
-    return "warm" if "worker.warm_pool.forkserver_main" in command else "cold"
+    print("warm" if "worker.warm_pool.forkserver_main" in command else "cold")
+    return repr((day, at, price, level, days, rate, pair, until, folder, plain))
 
 
 @workflow
@@ -55,7 +51,6 @@ def typed(
     mode: Literal["full", "delta"] = "full",
 ):
     show(day, at, price, level, days, rate, pair, until, folder, day)
-    place()
 """
 SEEN = (
     "(datetime.date(2026, 2, 1), datetime.datetime(2026, 1, 2, 3, 0), Decimal('1.10'), "
@@ -79,7 +74,7 @@ def test_a_task_gets_what_its_annotations_say_wherever_it_runs(
         def both() -> bool:
             run = client.wait(client.submit("typed", given).id, 30).id
             assert client.result(run, "show") == SEEN
-            places.add(client.result(run, "place"))
+            places.add("".join(piece.text for piece in client.logs(run)).strip())
             return places == {"cold", "warm"}
 
         until(both)

@@ -48,7 +48,8 @@ def pool(method: str) -> list:
 @workflow(on_failure="continue")
 def pools():
     for method in ("spawn", "forkserver", "fork"):
-        pool.options(name=method)(method)
+        # Tasks with the same `env` would be forks from the second one on.
+        pool.options(name=method, env={"METHOD": method})(method)
 """
 
 

@@ -28,7 +28,7 @@ from grampus import context, task, workflow
 
 def note(place, word):
     here = context()
-    warm = "grampus.worker.warm_pool.forkserver_main" in Path("/proc/self/cmdline").read_text()
+    warm = sys.orig_argv[-1] == __name__  # The last argument of a fork server is its module.
     with open(place + "/lines", "a") as lines:
         lines.write(f"{word} {here.run}.{here.task} {here.attempt} {'warm' if warm else 'cold'}\\n")
 
