@@ -161,7 +161,8 @@ def test_every_statement_is_planned_by_an_index(world: tuple[Database, list[str]
             if WHOLE_SESSION.match(step):
                 wrong.append((sql, step))
             words = step.split()
-            scanned = words[1] if words[0] == "SCAN" else ""
+            is_literal = step.endswith("-ROW VALUES CLAUSE")
+            scanned = words[1] if words[0] == "SCAN" and not is_literal else ""
             if scanned.startswith("(subquery") or not LIVE.isdisjoint(words):
                 continue
             ordered = " LIMIT " in sql and any(index in words for index in ORDERED)

@@ -196,10 +196,11 @@ class Ledger:
                                    f" apply version {version}"))  # fmt: skip
             tx.store_events()
             space.store()
-            # With `key IN (...)`, SQLite would build a temporary table for each entry.
-            self._db.executemany(
-                "UPDATE meta SET value = ? WHERE key = ?",
-                ((index, "applied_index"), (term, "applied_term"), (batch.revision, "revision")),
+            # An UPDATE with `key IN (...)` would build a temporary table for each entry.
+            self._db.execute(
+                "INSERT OR REPLACE INTO meta (key, value)"
+                " VALUES ('applied_index', ?), ('applied_term', ?), ('revision', ?)",
+                (index, term, batch.revision),
             )
         self._applied = index
         self._revision = batch.revision
