@@ -274,7 +274,10 @@ class StateLoader:
                     )
                 )
             if attempt := attempts.pop(down, None):
-                found.append(_ready_task(self._db, graph, run, down, attempt, now, False, priority))
+                task = _ready_task(
+                    self._db, graph, run, down, attempt, now, False, priority, unfinished=index
+                )
+                found.append(task)
         return tuple(found)
 
     def load_readers(self, run: str, index: int) -> list[int]:
@@ -423,6 +426,7 @@ def _ready_task(
     due: int,
     retrying: bool,
     priority: int,
+    unfinished: int | None = None,
 ) -> ReadyTask:
     """Returns the scheduler's entry for a task that can start. `priority` is that of the run."""
     task = current_task(db, graph, run, index)
@@ -430,7 +434,7 @@ def _ready_task(
         run, index, attempt, due, task.group, task.slots, priority + task.priority, retrying,
         longest_wait(task), graph.endpoints.get(index), task.spark or "",
         task_index(index) in graph.notebooks, graph.environment_of(index, run),
-        bool(graph.secrets_of(index).names), definitions_for(db, graph, run, index),
+        bool(graph.secrets_of(index).names), definitions_for(db, graph, run, index, unfinished),
         graph.is_looking(index), task.claims + scheduler_claims(db, graph, run, index),
         needs=graph.needs_of(index), name=graph.label(index), datasets=graph.datasets_of(index),
     )  # fmt: skip

@@ -38,8 +38,11 @@ _SPLIT_ARCHIVE = (
 )
 
 
-def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
-    """Like `Graph.definitions_of`, but also considers the task's inputs in this run."""
+def definitions_for(
+    db: Database, graph: Graph, run: str, index: int, unfinished: int | None = None
+) -> int:
+    """Like `Graph.definitions_of`, but also considers the task's inputs in this run. `unfinished`
+    is an upstream task whose result isn't in the ledger yet."""
     needed = graph.definitions_of(index)
     if graph.has_datasets and _version(db) >= COMPRESSION_VERSION:
         if has_new_format(db, graph.datasets_of(index)):
@@ -55,7 +58,7 @@ def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
             return max(needed, SPLIT_VERSION)
     if needed < LARGE_VALUE_VERSION:
         for up in graph.inputs_of(index):
-            if _is_large(db, run, up):
+            if up != unfinished and _is_large(db, run, up):
                 return LARGE_VALUE_VERSION
     return needed
 
