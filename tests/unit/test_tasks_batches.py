@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from grampus import context, task, workflow
+from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.flow.batches import retry_waits
 from grampus.domain.flow.conditions import Scope, evaluate_list
 from grampus.domain.flow.elements import MAX_ITEM_BYTES
@@ -21,8 +22,11 @@ from grampus.errors import GrampusError, InvalidInput
 from grampus.scheduler.work.batch_work import JoinedBatches, UnreadableBatch
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.local import run_local
-from grampus.tasks.batches import BatchFailure, run_batch
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.batch_calls import BatchCalls
+from grampus.tasks.batches import run_batch
+from grampus.tasks.changes.checks import Checks
+from grampus.tasks.dynamic.arguments import Batch
+from grampus.tasks.failure import BatchFailure, TaskFailure
 from grampus.tasks.value import encode
 
 SCOPE = Scope("r", "w", 1, {}, 0, "UTC", {}, {})
@@ -116,6 +120,32 @@ def test_elements_cannot_overwrite_the_file_that_another_has_returned(tmp_path, 
     monkeypatch.chdir(tmp_path)
     with pytest.raises(TaskFailure, match=r"elements 10 and 12 both return a\.csv"):
         run_batch(spec_of(), 10, ["a.csv", "b.csv", "a.csv"], write)
+
+
+def calls_of(function):
+    return BatchCalls(spec_of(), function, None, Checks(b"", print))
+
+
+def test_arguments_have_their_types_and_their_order():
+    async def describe(day: date, /, since: date, **others):
+        return (day - since).days, list(others)
+
+    args = {"day": "{{ item }}", STARRED: [], "since": "2026-01-01", "z": "{{ item }}", "a": 1}
+    scope = {"item": [0, ["2026-01-02", "2026-01-05"]]}
+    results, _ = calls_of(describe).run_in_graph(Python("m:f", args), scope)
+    assert results == [(1, ["z", "a"]), (4, ["z", "a"])]
+
+
+def test_a_change_of_a_shared_argument_fails_instead_of_reaching_other_elements():
+    def configure(number, settings):
+        settings["number"] = number
+        return settings
+
+    action = Python("m:f", {"number": "{{ item }}", "settings": {"a": 1}})
+    with pytest.raises(TaskFailure, match="changed `settings`"):
+        calls_of(configure).run_in_graph(action, {"item": [0, [1, 2]]})
+    with pytest.raises(TaskFailure, match="changed `settings`"):
+        calls_of(configure).run_called([Batch(0, [1, 2]), {"a": 1}], {})
 
 
 def test_a_batch_that_exits_without_its_results_is_not_joined():

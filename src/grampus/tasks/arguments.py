@@ -64,6 +64,12 @@ def as_declared(function: Any, arguments: Mapping[str, Any]) -> Mapping[str, Any
     return {name: made[name](v) if name in made else v for name, v in arguments.items()}
 
 
+def declared_converter(function: Any) -> Callable[[Mapping[str, Any]], dict[str, Any]]:
+    """Returns `as_declared` for many calls of `function`. It reads the annotations only once."""
+    made = _converters(function)
+    return lambda given: {name: made[name](v) if name in made else v for name, v in given.items()}
+
+
 def as_sent(function: Any, arguments: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns `arguments` with JSON values in place of those that `as_declared` restores."""
     made = _converters(function)

@@ -20,7 +20,7 @@ from grampus.domain.workflow import Retry
 from grampus.system.own_changes import differs_from, original_of
 from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.objects import SCALARS, walk
-from grampus.tasks.failure import ExpressionFailure, TaskFailure, as_utf8, class_names, one_line
+from grampus.tasks.failure import BatchFailure, TaskFailure, as_utf8, class_names, one_line
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
@@ -29,10 +29,6 @@ from grampus.tasks.value import without_view
 from grampus.tasks.values import carried_files
 
 _MAX_ERROR_CHARACTERS = 200
-
-
-class BatchFailure(ExpressionFailure):
-    """More elements have failed than `max_failed` allows. `__cause__` is the first exception."""
 
 
 def run_batch(

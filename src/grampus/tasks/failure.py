@@ -20,6 +20,10 @@ class ExpressionFailure(TaskFailure):
     """An expression of the workflow function has raised the exception in `__cause__`."""
 
 
+class BatchFailure(ExpressionFailure):
+    """More elements have failed than `max_failed` allows. `__cause__` is the first exception."""
+
+
 class NotYet(Exception):
     """Raise this in a task with `poll` to check again after the polling interval.
 

@@ -19,7 +19,7 @@ import msgspec
 
 from grampus.domain.definition.import_path import import_path
 from grampus.domain.definition.polling import NOT_YET_EXIT, poll_interval
-from grampus.domain.templates.references import ITEM, STRICT, WARN, TemplateError
+from grampus.domain.templates.references import STRICT, WARN, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
@@ -227,7 +227,10 @@ def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:
         case Python() as action if spec.task.dynamic:
             return host.run_dynamic(action)
         case Python() as action if spec.task.batch:
-            return _run_batch(host, action, scope)
+            from grampus.tasks.batch_calls import BatchCalls
+
+            calls = BatchCalls(spec, host.function(action), host.hooks, host.checks())
+            return calls.run_in_graph(action, scope)
         case Python() as action:
             with (checks := host.checks()).joins():
                 arguments = python.arguments_of(action, scope)
@@ -264,20 +267,6 @@ def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:
             return host.run_shell(action, scope)
         case action:
             raise TaskFailure(f"{type(action).__name__} is not for the runner")
-
-
-def _run_batch(host: Host, action: Python, scope: dict[str, Any]) -> Any:
-    from grampus.tasks.batches import run_batch
-
-    function, checks = host.function(action), host.checks()
-
-    def call(item: Any) -> Any:
-        with checks.joins():
-            arguments = python.arguments_of(action, {**scope, ITEM: item})
-        return python.call(function, arguments, host.hooks, checks)
-
-    first, items = scope[ITEM]
-    return run_batch(host.spec, first, items, call)
 
 
 def _needs_tick(spec: Spec) -> bool:

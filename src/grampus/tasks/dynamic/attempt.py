@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
@@ -17,7 +17,7 @@ from grampus.domain.workflow import Python
 from grampus.tasks.callables import find
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.arguments import Batch, OwnFolders, decode_arguments
-from grampus.tasks.failure import NotYet, TaskFailure, raised_by_user
+from grampus.tasks.failure import BatchFailure, NotYet, TaskFailure, raised_by_user
 from grampus.tasks.failure_advice import advice_on
 from grampus.tasks.kinds.python import Hooks, awaited
 from grampus.tasks.secret_values import held
@@ -55,34 +55,20 @@ def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None, checks: Checks)
     try:
         if spec.task.dynamic == "driver":  # It runs its own checks.
             return function(*args)
-        call = partial(checks.call, function, finish=partial(awaited, hooks=hooks))
-        if type(batch := next(iter(args or kwargs.values()), None)) is Batch:
-            return _call_each(spec, batch, call, args, kwargs)
-        return call(args, kwargs)
+        if type(next(iter(args or kwargs.values()), None)) is Batch:
+            from grampus.tasks.batch_calls import BatchCalls
+
+            return BatchCalls(spec, function, hooks, checks).run_called(args, kwargs)
+        return checks.call(function, args, kwargs, partial(awaited, hooks=hooks))
+    except BatchFailure as failure:
+        if (raised := raised_by_user(failure)) is not None:
+            write_exception(output, raised, spec)
+        raise
     except (NotYet, TaskFailure):
         raise
     except Exception as error:
         write_exception(output, error, spec)
         raise
-
-
-def _call_each(
-    spec: Spec, batch: Batch, call: Callable[..., Any], args: list[Any], kwargs: dict[str, Any]
-) -> list[Any]:
-    from grampus.tasks.batches import BatchFailure, run_batch
-
-    def call_with(item: Any) -> Any:
-        if args:
-            return call([item, *args[1:]], kwargs)
-        return call(args, {**kwargs, next(iter(kwargs)): item})
-
-    try:
-        results, _ = run_batch(spec, batch.first, batch.items, call_with)
-    except BatchFailure as failure:
-        if (error := raised_by_user(failure)) is not None:
-            write_exception(os.environ["GRAMPUS_OUTPUT"], error, spec)
-        raise
-    return results
 
 
 def write_exception(output: str, error: Exception, spec: Spec) -> None:

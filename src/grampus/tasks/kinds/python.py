@@ -60,13 +60,13 @@ def call(
     """Calls a task's function with arguments of the declared types, and awaits a coroutine."""
     arguments = as_declared(function, arguments)
     if STARRED in arguments:
-        function = _by_position(function)
+        function = by_position(function)
     if checks is None:
         return awaited(function(**arguments), hooks)
     return checks.call(function, (), arguments, partial(awaited, hooks=hooks))
 
 
-def _by_position(function: Callable[..., Any]) -> Callable[..., Any]:
+def by_position(function: Callable[..., Any]) -> Callable[..., Any]:
     """Returns a function that takes all arguments of `function` by name, including `STARRED`."""
     import inspect
 
