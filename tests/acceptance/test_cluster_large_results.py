@@ -23,11 +23,13 @@ from grampus import task, workflow
 @task(group="maker")
 def make(rows: int):
     import numpy as np, pandas as pd
-    return pd.DataFrame({name: np.arange(rows) for name in "abcdefghij"}, copy=False)
+    # Each column is a blob of its own, and has to be large enough for a stream.
+    columns = {name: np.arange(rows) + n * rows for n, name in enumerate("abcd")}
+    return pd.DataFrame(columns, copy=False)
 
 @task(group="user")
 def add(frame):
-    total = int(frame["j"].sum())
+    total = int(frame["a"].sum())
     return [total, int(re.search(r"RssAnon:\\s*(\\d+)", Path("/proc/self/status").read_text())[1])]
 
 @workflow
@@ -57,7 +59,7 @@ def movers_of(node):
     [40_000_000, pytest.param(2 * 10**9, marks=[pytest.mark.peers, pytest.mark.timeout(1200)])],
 )
 def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(on_disk, size):
-    rows = size // 80
+    rows = size // 32
     with site(on_disk, tls=True) as three:
         three.grow()
         for name in ("maker", "user"):
@@ -75,7 +77,7 @@ def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(on_disk, size
             total, private_kib = client.result(run, "add")
             assert total == rows * (rows - 1) // 2
             assert [len(client.task(run, name).attempts) for name in ("make", "add")] == [1, 1]
-            assert client.result_info(run, "make").preview.shape == (rows, 10)
+            assert client.result_info(run, "make").preview.shape == (rows, 4)
             assert movers_of(three.workers["user"])
             # The killed server counts as a follower now, and a worker may try it first.
             for _ in range(2):
@@ -107,7 +109,7 @@ def test_a_transfer_survives_the_death_of_each_party(tmp_path):
             three.worker(name, "--group", name)
         with three.client(timeout=60) as client:
             client.apply(three.write("pair.py", FLOW))
-            for rows, victim in enumerate(["a", "b", "c", "maker", "user"], 1_000_000):
+            for rows, victim in enumerate(["a", "b", "c", "maker", "user"], 2_500_000):
                 earlier = set(tmp_path.glob("*/blobs/incoming/*"))
                 run = client.submit("pair", {"rows": rows}).id
                 until(partial(is_under_way, "a" if victim == "maker" else victim), 300)
