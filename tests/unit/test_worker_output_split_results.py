@@ -27,8 +27,11 @@ from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging import output_reader
 from grampus.worker.staging.attempt_tracking import AttemptTracking
+from grampus.worker.staging.needed_blobs import BlobLost
+from grampus.worker.staging.referenced_inputs import fetch_references
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from tests.promises.releases import unpack_program
+from tests.waiting import PATIENCE
 
 COLUMN, CHUNK = 20_000, 16 * mmap.PAGESIZE
 SECRET = "correct-horse-battery"
@@ -178,6 +181,25 @@ def test_a_column_that_vanishes_during_a_long_upload_is_stored_again(worker, mon
     monkeypatch.setattr(output_reader, "RENEW_AFTER_S", 0)
     worker.upload = upload
     assert worker.load(worker.finish(result_file([A, B]))) == [A, B]
+
+
+def test_a_lost_column_ends_the_other_fetches_and_names_its_task(worker):
+    read, started = worker.finish(result_file([A, B, C])), []
+
+    async def fetch(blob):
+        started.append(blob.hash)
+        if len(started) == 4:
+            raise BlobLost(blob.if_lost)
+        await asyncio.Future()
+
+    async def prepare():
+        invocation = SimpleNamespace(run="r1", inputs={"load": read.output})
+        with pytest.raises(BlobLost, match="load"):
+            await asyncio.wait_for(fetch_references(invocation, fetch, worker.blobs.path), PATIENCE)
+        assert len(asyncio.all_tasks()) == 1
+
+    asyncio.run(prepare())
+    assert tuple(started) == unpack_hashes(read.columns)
 
 
 WHOLE = {

@@ -6,9 +6,10 @@ If both use the same folder (`grampus up`), every blob is already present and no
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
+from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from grampus.cluster.blob_upload import upload_blob
@@ -34,6 +35,8 @@ RETRY_DELAYS_S = (0.2, 0.5, 1.0, 2.0, 5.0)
 
 #: Sends a request and waits at most this many seconds for the response. Raises GrampusError.
 SendRequest = Callable[[Message, float], Awaitable[Message]]
+_Blob = TypeVar("_Blob")
+_Result = TypeVar("_Result")
 
 
 class BlobTransfer:
@@ -241,6 +244,31 @@ async def _piece(request: SendRequest, message: HasBlob | GetBlob | PutBlob) -> 
     if not isinstance(answer, BlobPiece):
         raise ProtocolError(f"{type(message).__name__} got the unexpected response {answer!r:.100}")
     return answer
+
+
+async def transfer_each(
+    transfer: Callable[[_Blob], Awaitable[_Result]], blobs: Collection[_Blob]
+) -> list[_Result]:
+    """Transfers a few blobs at a time. The first error is raised, and cancels the others."""
+    if len(blobs) <= 1:
+        return [await transfer(blob) for blob in blobs]
+    left, results, errors = iter(blobs), list[_Result](), list[Exception]()
+
+    async def transfer_some() -> None:
+        try:
+            results.extend([await transfer(blob) for blob in left])
+        except Exception as error:
+            # On Python 3.11, a failed group can leave its caller marked as cancelled, and a later
+            # timeout would then raise no TimeoutError.
+            errors.append(error)
+            for task in tasks:
+                task.cancel()
+
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(transfer_some()) for _ in range(MAX_UPLOADS)]
+    if errors:
+        raise errors[0]
+    return results
 
 
 def retry_delays() -> Iterator[float]:

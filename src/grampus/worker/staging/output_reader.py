@@ -25,7 +25,7 @@ from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
-from grampus.worker.staging.blob_transfer import MAX_UPLOADS, BlobTransfer, retry_delays
+from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays, transfer_each
 from grampus.worker.staging.datasets.committing import DatasetCommitter
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
@@ -191,19 +191,7 @@ class OutputReader:
     async def _upload_all(self, staged: StagedAttempt, hashes: Collection[str]) -> bool:
         """Only blobs that the servers lack are sent."""
         staged.blobs.update(hashes)
-        left = iter(hashes)
-
-        async def upload_some() -> bool:
-            return all([await self._upload(staged, hash) for hash in left])
-
-        if len(hashes) == 1:
-            return await upload_some()
-        try:
-            async with asyncio.TaskGroup() as group:
-                uploads = [group.create_task(upload_some()) for _ in range(MAX_UPLOADS)]
-        except ExceptionGroup as errors:
-            raise errors.exceptions[0] from None
-        return all(each.result() for each in uploads)
+        return all(await transfer_each(partial(self._upload, staged), hashes))
 
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""

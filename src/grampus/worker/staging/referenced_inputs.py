@@ -12,6 +12,7 @@ from grampus.domain.run import Value, describe_lost_output
 from grampus.domain.values.references import REFERRING
 from grampus.domain.values.trailer import Description, read_trailer
 from grampus.protocol import Invocation
+from grampus.worker.staging.blob_transfer import transfer_each
 from grampus.worker.staging.needed_blobs import NeededBlob
 
 _LOST_ITEM = (
@@ -43,10 +44,16 @@ async def fetch_references(
         todo = [value] if value.encoding == "pickle" else []
         while todo:
             found = await asyncio.to_thread(_describe_referring, todo.pop(), path_of)
-            for hash, size in dict.fromkeys(found.references):
-                await fetch(NeededBlob(hash, what, lost, size, is_column=bool(found.cuts)))
-                if not found.cuts:
-                    todo.append(Value("pickle", None, hash, size))
+            needed = [
+                NeededBlob(hash, what, lost, size, is_column=bool(found.cuts))
+                for hash, size in dict.fromkeys(found.references)
+            ]
+            if found.cuts:
+                await transfer_each(fetch, needed)
+                continue
+            for blob in needed:
+                await fetch(blob)
+                todo.append(Value("pickle", None, blob.hash, blob.size))
 
 
 def _describe_referring(value: Value, path_of: Callable[[str], str]) -> Description:
