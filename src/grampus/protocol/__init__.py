@@ -21,8 +21,10 @@ from grampus.protocol.attempts import (
     ModelFiles,
     Report,
     Reports,
+    RunEnded,
     Sync,
     Synced,
+    WarnAttempt,
 )
 from grampus.protocol.diagnostics import Diagnostics, GetDiagnostics
 from grampus.protocol.endpoints import EndpointContext, EndpointHealth, Health, HealthAck
@@ -219,6 +221,7 @@ __all__ = [
     "Renewed",
     "Report",
     "Reports",
+    "RunEnded",
     "ServiceTraffic",
     "SignedStanding",
     "Stamp",
@@ -236,6 +239,7 @@ __all__ = [
     "UseCommand",
     "VersionTraffic",
     "Vitals",
+    "WarnAttempt",
     "Welcome",
     "WorkersCutOff",
     "accept_welcome",
@@ -271,6 +275,8 @@ Message = (
     | HealthAck
     | Forget
     | FindDeleted
+    | RunEnded
+    | WarnAttempt
     | ReadLog
     | LogChunk
     | HasBlob

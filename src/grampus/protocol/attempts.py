@@ -157,6 +157,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     file_dates: GivenDates | None = None
     #: Whether the large buffers of its result become blobs of their own (`domain.values.columns`).
     splits_columns: bool = False
+    #: With `reuse: run`: no later step of the run can share its process.
+    is_last_step: bool = False
 
     @property
     def dated_bundle(self) -> str | None:
@@ -301,6 +303,20 @@ class Ack(Struct, frozen=True, array_like=True, tag="ack"):
     session: int
     done: list[int]
     stale: list[int]
+
+
+class RunEnded(Struct, frozen=True, array_like=True, tag="run-ended"):
+    """Tells a worker that had steps with `reuse: run` to end the processes of their run."""
+
+    run: str
+
+
+class WarnAttempt(Struct, frozen=True, array_like=True, tag="warn-attempt"):
+    """Adds warnings to an attempt whose process has exited after its report. Answered by Ack."""
+
+    session: Int64
+    n: Int64
+    warnings: WarningTexts
 
 
 class Forget(Struct, frozen=True, array_like=True, tag="forget"):

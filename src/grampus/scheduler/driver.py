@@ -38,7 +38,7 @@ from grampus.ledger.runs.flow_commands import DecideTasks
 from grampus.ledger.runs.story import listed
 from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.vault.events import VaultChanged
-from grampus.protocol import Forget, Message
+from grampus.protocol import Forget, Message, RunEnded
 from grampus.scheduler.core import input_locations
 from grampus.scheduler.core.decisions import (
     Decisions,
@@ -302,6 +302,8 @@ class SchedulerDriver:
         for event in events:
             if isinstance(event, RunFinished):
                 self._assignments.forget_run(event.run)
+                for session in self._assignments.sharing.finish(event.run):
+                    self._workers.send(session, RunEnded(event.run))
             elif isinstance(event, RunDeleted):
                 deleted.append(event.run)
             elif isinstance(event, WorkflowDeleted):

@@ -52,6 +52,11 @@ def run() -> int:
     else:
         # atexit calls the function last that was registered first.
         atexit.register(wait_for_tracker)
+    steps = os.environ.pop("_GRAMPUS_STEPS", "")  # For `reuse: run`, which excludes `python=`.
+    if steps:
+        from grampus.tasks.reuse.run.steps import serve as serve_steps
+
+        return serve_steps(int(steps))
     # For a task with `reuse`: the descriptor of the connection to the shim, and the bundle.
     shim, _, bundle = os.environ.pop("GRAMPUS_REUSE", "").partition(":")
     if shim:

@@ -171,6 +171,8 @@ class Plan(Struct, frozen=True):
     is_shared: bool = False
     #: Whether it is booked or has a `stall`. Its shim then enforces its limits.
     is_booked: bool = False
+    #: Whether it has `reuse: run`.
+    shares_run: bool = False
 
     @property
     def is_shell(self) -> bool:
@@ -216,6 +218,7 @@ def plan(spec: bytes) -> Plan:
         secret_env,
         task.reuse is True and isinstance(task.action, Python),
         is_booked(task) or task.stall is not None,
+        task.reuse == "run" and isinstance(task.action, Python),
     )
 
 

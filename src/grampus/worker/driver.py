@@ -53,6 +53,7 @@ from grampus.worker.process import warden_messages
 from grampus.worker.process.secret_files import folder_of
 from grampus.worker.process.stop_mark import write_stop_mark
 from grampus.worker.registration import Registration
+from grampus.worker.reuse.run.late_exits import LateExits
 from grampus.worker.server_link import Peer, ServerLink
 from grampus.worker.shutdown import Shutdown
 from grampus.worker.staging.blob_cleanup import BlobCleanup
@@ -172,12 +173,14 @@ class Worker:
             self._unsent_logs,
             lambda: self._link is None or self._link.keeps_metrics is not False,
         )
+        self._late_exits = LateExits(self._request, lambda: self._core.session)
         self._notices = NoticeReader(
             self._staged,
             workspace.logs,
             self._health,
             self._health_checks,
             self._log_sender.on_ended,
+            self._late_exits.add,
         )
         self._relay = RelaySupply(
             make_relay,
@@ -242,7 +245,7 @@ class Worker:
             lambda: self._core, lambda: self._link, self._registration, self._supervisor,
             self._health, self._log_sender, send_health=self._send_health,
             handle_inputs=self._handle_inputs, stopped=self._stopped, leased=leased,
-            ephemeral=ephemeral,
+            ephemeral=ephemeral, late_exits=self._late_exits,
         )  # fmt: skip
 
     def blobs_in_use(self) -> set[str]:
@@ -306,6 +309,7 @@ class Worker:
                         ),
                         keep_running("syncing checkpoints", self._staged.sync_checkpoints),
                         keep_running("ending visits", self._visits.run),
+                        keep_running("sending late warnings", self._late_exits.run),
                         keep_running("sending logs", self._log_sender.run),
                         keep_running("recording the times of logs", self._time_recorder.run),
                         keep_running("watching the disk use of attempts", workspace.watch_disk_use),

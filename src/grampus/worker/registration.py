@@ -31,6 +31,7 @@ from grampus.protocol import (
     OpenPort,
     ReadLog,
     Register,
+    RunEnded,
     StartCommand,
     Sync,
     UseCommand,
@@ -53,7 +54,12 @@ from grampus.worker.installed_kernels import has_jupyter
 from grampus.worker.offer import Offer
 from grampus.worker.output.logs import LogHandler
 from grampus.worker.process.isolation.landlock import abi_version
-from grampus.worker.process.warden_messages import ExtendLeases, KeepAliveConfirmed, WatchStall
+from grampus.worker.process.warden_messages import (
+    EndRun,
+    ExtendLeases,
+    KeepAliveConfirmed,
+    WatchStall,
+)
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.staged_attempts import StagedAttempts
 from grampus.worker.teams.levels import find_level
@@ -239,6 +245,8 @@ class Registration:
                 return SyncReceived(session, revision, next_n, *numbers)
             case Forget(runs):
                 self._logs.remove_runs(runs)
+            case RunEnded(run):
+                self._supervisor.send(EndRun(run))
             case MakeEnvironment():
                 self._staged.make_environment(message)
             case Goodbye(reason):

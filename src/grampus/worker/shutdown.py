@@ -14,6 +14,7 @@ from grampus.worker.core.inputs import (
 from grampus.worker.core.worker import WorkerCore
 from grampus.worker.health import WorkerHealth
 from grampus.worker.registration import Registration
+from grampus.worker.reuse.run.late_exits import LateExits
 from grampus.worker.server_link import ServerLink
 from grampus.worker.task_logs.log_sender import LogSender
 from grampus.worker.warden_supervisor import WardenSupervisor
@@ -47,12 +48,14 @@ class Shutdown:
         stopped: asyncio.Event,
         leased: bool,
         ephemeral: bool,
+        late_exits: LateExits,
     ) -> None:
         """`core` and `link` return the present ones. `stopped` is set if the worker fails."""
         self._core, self._link, self._registration = core, link, registration
         self._supervisor, self._health, self._log_sender = supervisor, health, log_sender
         self._send_health, self._handle_inputs = send_health, handle_inputs
         self._stopped, self._leased, self._is_ephemeral = stopped, leased, ephemeral
+        self._late_exits = late_exits
 
     def has_work(self) -> bool:
         """Returns True if attempts are live, or if the servers lack their results or logs."""
@@ -106,6 +109,7 @@ class Shutdown:
                 len(self._core().attempts.outbox) + len(self._core().attempts.live),
                 ": stop workers before the servers" if is_alone else "",
             )
+        await self._late_exits.finish(LAST_LOGS_TIMEOUT_S)
         await self._log_sender.finish(LAST_LOGS_TIMEOUT_S)
         until = loop.time() + (EPHEMERAL_LOGS_TIMEOUT_S if self._is_ephemeral else 0)
         while self._log_sender.unsent() and not self._is_rejected() and loop.time() < until:  # noqa: ASYNC110

@@ -23,6 +23,7 @@ from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.process.warden_messages import (
     Ended,
     KeptSecrets,
+    ProcessExit,
     Ready,
     Started,
     Stuck,
@@ -40,10 +41,12 @@ class NoticeReader:
         health: WorkerHealth,
         health_checks: HealthChecks,
         on_output_ended: Callable[[str, Ended, int], None],
+        on_exit: Callable[[ProcessExit], None] = lambda notice: None,
     ) -> None:
         """`on_output_ended` gets the stem of each ended attempt, its notice, and the size of its
         metrics."""
         self._on_output_ended = on_output_ended
+        self._on_exit = on_exit
         self._staged = staged
         self._logs = logs
         self._health = health
@@ -64,6 +67,7 @@ class NoticeReader:
                         notice = replace(notice, error=staged.masks.mask_text(notice.error))
                     if notice.cause == "spawn":
                         notice = replace(notice, error=self._staged.explain(staged, notice.error))
+                    notice = self._staged.with_process_use(staged, notice)
                     self._logs.on_ended(staged.stem, notice)
                     if metrics := self._staged.collect_metrics(staged):
                         self._logs.remember_length(staged.stem, "metrics", metrics)
@@ -81,6 +85,9 @@ class NoticeReader:
             case Stuck(n, pids):
                 self._health.on_stuck(n)
                 return WardenStuck(n, tuple(pids))
+            case ProcessExit():
+                self._on_exit(notice)
+                return None
             case Trouble(why):
                 self._health.warden_trouble = why
                 return None

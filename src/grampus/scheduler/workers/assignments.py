@@ -77,6 +77,7 @@ from grampus.scheduler.workers.given_dates import DatesReader
 from grampus.scheduler.workers.given_homes import GivenHomes
 from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
+from grampus.scheduler.workers.sharing_runs import SharingRuns
 
 #: Maximum total size of the inputs in one assignment, in bytes. Further inputs are sent as blobs.
 MAX_INLINE_INPUT_BYTES = 64 * 1024
@@ -169,6 +170,7 @@ class AssignmentBuilder:
         self._specs = OrderedDict()
         self._later_uses = LaterUses(queries)
         self._dates = DatesReader(queries)
+        self.sharing = SharingRuns()
         self.homes = GivenHomes(queries)
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
         self._read: dict[tuple[str, int], tuple[frozenset[str], frozenset[str]]] = {}
@@ -271,6 +273,9 @@ class AssignmentBuilder:
         file_dates = None
         if workflow.bundle is not None:
             file_dates = self._dates.read(run.workflow, run.version, self._now(), self._new_blobs)
+        is_last_step = False
+        if task.reuse == "run":
+            is_last_step = self.sharing.add(order.run, workflow, order.session) == task.name
         assign = Assign(
             order.session,
             order.n,
@@ -291,6 +296,7 @@ class AssignmentBuilder:
                 tick_covered=run.covered,
                 states={run.graph.tasks[up].name: state for up, state in states.items()},
                 seen=seen,
+                is_last_step=is_last_step,
                 outlined=self._is_outlined(run, task),
                 files=files,
                 member_files=member_files,

@@ -30,12 +30,14 @@ from grampus.domain.health.clocks import worker_clock_condition
 from grampus.domain.health.condition import Condition
 from grampus.errors import NoQuorum, ProtocolError, Refused, ServerUnreachable
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import EndWorkerSession, Refusal
 from grampus.ledger.services.commands import ReportHealth
 from grampus.protocol import (
     BULK_FRAME,
     CONTROL_FRAME,
     PROTOCOL_VERSION,
+    Ack,
     Drain,
     Draining,
     FindDeleted,
@@ -64,6 +66,7 @@ from grampus.protocol import (
     Report,
     Reports,
     Synced,
+    WarnAttempt,
     Welcome,
     version_mismatch_reason,
 )
@@ -374,6 +377,8 @@ class WorkerConnections:
                 return await self._blob_handler.open_stream(message, hello.role, hello.node)
             case PinPackages() if self._pins and isinstance(connection.greeting, Hello):
                 return await self._pins.answer(connection.greeting.node, message)
+            case WarnAttempt():
+                return await self._add_warnings(connection, message)
             case PutLogs() if self._logs is not None:
                 return await self._put_logs(connection, message, self._logs)
             case FindDeleted(runs) if self._find_deleted is not None:
@@ -538,6 +543,14 @@ class WorkerConnections:
         if not isinstance(hello, Hello) or self._names.get(message.session) != hello.node:
             raise Refused("a worker can send only output of its own session")
         return await logs.put(message)
+
+    async def _add_warnings(self, connection: Peer, message: WarnAttempt) -> Ack:
+        hello, session, n = connection.greeting, message.session, message.n
+        if not isinstance(hello, Hello) or self._names.get(session) != hello.node:
+            raise Refused("a worker can warn only about attempts of its own session")
+        command = AnnotateAttempt(self._clock.now(), session, n, message.warnings, "")
+        await self._proposer.propose(command)
+        return Ack(session, [n], [])
 
     def _on_message(self, connection: Peer) -> None:
         if connection in self._sessions:

@@ -66,7 +66,7 @@ def serve(shim: int) -> int:
 def _end_attempt(state: ProcessState, limits: Limits, logs: LogDescriptors) -> str:
     """Prepares the process to wait for another attempt. Returns why it cannot run one, or ""."""
     try:
-        if reason := _leftovers() or state.restore():
+        if reason := find_leftovers() or state.restore():
             return reason
         descriptors = list(map(int, os.listdir("/proc/self/fd")))
         if reason := limits.exceeded(len(descriptors)):
@@ -78,7 +78,7 @@ def _end_attempt(state: ProcessState, limits: Limits, logs: LogDescriptors) -> s
     return ""
 
 
-def _leftovers() -> str:
+def find_leftovers() -> str:
     """Returns what the attempt has left running, or "". The shim finds processes that have lost
     their parent."""
     if _thread._count() and _thread._count() > _count_progress_monitors():

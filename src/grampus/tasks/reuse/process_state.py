@@ -11,7 +11,7 @@ import _signal  # type: ignore[import-not-found]
 import os
 import sys
 import time
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Mapping
 from contextlib import suppress
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -40,7 +40,7 @@ class ProcessState:
         self._snapshot: Snapshot | None = None
         self._loop: SharedLoop | None = None
 
-    def begin(self, variables: dict[str, str]) -> None:
+    def begin(self, variables: Mapping[str, str | None]) -> None:
         """Begins a further attempt, in which these variables differ from the last one."""
         os.chdir(self._cwd)
         self._variables.update(variables)
@@ -110,7 +110,7 @@ class Variables:
     `os.unsetenv`, which are replaced for that."""
 
     def __init__(self) -> None:
-        self._given = dict(os.environb)
+        self._given: dict[bytes, bytes | None] = dict(os.environb)
         #: The values that imports have set, also those within a function; None for a removal.
         self._imported: dict[bytes, bytes | None] = {}
         self._changed: set[bytes] = set()
@@ -133,11 +133,11 @@ class Variables:
             if _is_importing():
                 self._imported[name] = value
 
-    def update(self, variables: dict[str, str]) -> None:
+    def update(self, variables: Mapping[str, str | None]) -> None:
         """Sets variables that the worker gives to the next attempt."""
         for name, text in variables.items():
             key = name.encode()
-            self._given[key] = value = os.fsencode(text)
+            self._given[key] = value = None if text is None else os.fsencode(text)
             self._set(key, value)
 
     def repeat_imports(self) -> None:

@@ -299,7 +299,7 @@ class Attempts:
         if ended is not None:
             report = replace(
                 report, exit=ended.exit, stdout=ended.stdout, stderr=ended.stderr,
-                ticks=ended.ticks, took=ended.took, startup=ended.startup,
+                ticks=ended.ticks, took=ended.took, startup=ended.startup, process=ended.process,
                 cold_reason=ended.cold_reason and hide_passwords(ended.cold_reason),
             )  # fmt: skip
         self.seen.add(n)

@@ -22,6 +22,8 @@ from typing import Literal
 
 from msgspec import Struct
 
+from grampus.domain.process_use import ProcessUse
+from grampus.tasks.reuse.run.messages import Memory
 from grampus.worker.process.isolation.walls import HiddenPaths, Walls
 
 
@@ -65,6 +67,37 @@ class SharedProcess(Struct, frozen=True, array_like=True):
     folder: str
     #: Whether modules are imported from that folder.
     has_bundle: bool
+
+
+class StepDataset(Struct, frozen=True, array_like=True):
+    """The version of a dataset that a step gets."""
+
+    name: str
+    #: Relative to the step's folder.
+    folder: str
+    hash: str
+    #: The number of the step that has written it, if that was on this worker and in this run.
+    writer: int | None = None
+
+
+class RunStep(Struct, frozen=True, array_like=True):
+    """Lets an attempt share a process with other steps of its run."""
+
+    #: Only steps with the same key share a process.
+    key: bytes
+    run: str
+    label: str
+    module: str
+    #: Its own folder, and the fixed path at which its datasets put that, or "".
+    folder: str
+    path: str = ""
+    datasets: tuple[StepDataset, ...] = ()
+    is_retry: bool = False
+    #: True if the process exits with this step.
+    is_last: bool = False
+    why_new: str = ""
+    #: Set by the warden: where the folder is while the step runs, unless it has a `path`.
+    aside: str = ""
 
 
 class CleanOutput(Struct, frozen=True, array_like=True):
@@ -172,6 +205,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     #: Like `mounts`, at paths inside those. The attempt can't change these folders. Sent only to
     #: wardens whose `Ready.takes_read_only` is set.
     read_only: tuple[tuple[str, str], ...] = ()
+    #: Sent only to wardens whose `Ready.definitions` is at least 13.
+    step: RunStep | None = None
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.
@@ -184,6 +219,12 @@ class End(Struct, frozen=True, array_like=True, tag="end"):
     n: int
     #: Time between the creation of the file GRAMPUS_STOP and TERM.
     notice: int = 0
+
+
+class EndRun(Struct, frozen=True, array_like=True, tag="end-run"):
+    """Ends the processes that wait for further steps of a run."""
+
+    run: str
 
 
 class WatchStall(Struct, frozen=True, array_like=True, tag="watch-stall"):
@@ -357,6 +398,9 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     unfinished: tuple[bytes, ...] = ()
     #: The name of such a process that was neither a server nor a helper, or "".
     killed_job: str = ""
+    #: For a task with `reuse: run`: the record, and what its process holds if that waits.
+    process: ProcessUse | None = None
+    kept: Memory | None = None
 
     @property
     def has_crashed(self) -> bool:
@@ -366,6 +410,24 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     def is_all_clean(self) -> bool:
         """True if an attempt with secrets has left no file that has to be masked."""
         return self.is_clean and not self.output
+
+
+#: The limit of `ProcessExit.output`.
+MAX_EXIT_OUTPUT = 256 * 1024
+
+
+class ProcessExit(Struct, frozen=True, array_like=True, tag="process-exit"):
+    """The process of a run has ended after its last step `n` was reported."""
+
+    warnings: tuple[str, ...]
+    output: bytes = b""
+    run: str = ""
+    n: int = 0
+    #: The worker masks these values.
+    secrets: dict[str, str] = {}
+
+    def __repr__(self) -> str:
+        return f"ProcessExit({self.n})"
 
 
 class Stuck(Struct, frozen=True, array_like=True, tag="stuck"):
@@ -384,6 +446,14 @@ class Trouble(Struct, frozen=True, array_like=True, tag="trouble"):
 
 
 WardenRequest = (
-    Launch | End | Recall | EndsRecorded | KeepAliveConfirmed | ExtendLeases | Shutdown | WatchStall
+    Launch
+    | End
+    | Recall
+    | EndsRecorded
+    | KeepAliveConfirmed
+    | ExtendLeases
+    | Shutdown
+    | WatchStall
+    | EndRun
 )
-WardenNotice = Ready | KeptSecrets | Started | Ended | Stuck | Trouble
+WardenNotice = Ready | KeptSecrets | Started | Ended | Stuck | Trouble | ProcessExit

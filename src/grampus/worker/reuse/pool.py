@@ -35,6 +35,7 @@ class ReusingSlot(BorrowingSlot):
 
     shim_type: type[Shim] = ReusingShim
     first_number = FIRST_NUMBER
+    idle_timeout_ms, retire_timeout_ms = IDLE_TIMEOUT_MS, _RETIRE_TIMEOUT_MS
 
     def __init__(self, number: int, attempts: str, cap: int, instance: str, key: Hashable) -> None:
         super().__init__(number, attempts, cap, instance)
@@ -138,14 +139,15 @@ class ReusePool:
     def check_timeouts(self, now: int) -> list[ReusingSlot]:
         """Ends processes that are idle for too long, and returns the slots whose shims have to be
         killed. Must be called regularly."""
-        while self._idle and now - self._idle[0].idle_since >= IDLE_TIMEOUT_MS:
-            self._retire(self._idle.pop(0))
+        for slot in [each for each in self._idle if now - each.idle_since >= each.idle_timeout_ms]:
+            self._idle.remove(slot)
+            self._retire(slot)
         ending = [each for each in self.slots if each.launch is None and not each.is_lost]
         return [each for each in ending if each.deadline is not None and each.deadline <= now]
 
     def _retire(self, slot: ReusingSlot) -> None:
         """Asks the shim of an idle slot to end. The warden sees that as the end of its
         connection."""
-        slot.is_retired, slot.deadline = True, monotonic_ms() + _RETIRE_TIMEOUT_MS
+        slot.is_retired, slot.deadline = True, monotonic_ms() + slot.retire_timeout_ms
         if slot.channel is not None:
             slot.channel.stop_sending()

@@ -18,7 +18,7 @@ from grampus.tasks.launch import Process, plan
 from grampus.worker.process.warden_messages import SharedProcess
 
 #: The variables that differ between the attempts of a process. Any other one makes a new key.
-_ATTEMPT_VARIABLES = dict.fromkeys(
+ATTEMPT_VARIABLES = dict.fromkeys(
     f"GRAMPUS_{name}"
     for name in (
         *("RUN", "TASK", "ATTEMPT", "FENCING_TOKEN", "API", "API_CREDENTIAL", "METRICS"),
@@ -51,7 +51,7 @@ def shared_process(
         task.cwd,
         made.templated_env,
         "GRAMPUS_API" in process.env,
-        process.env | _ATTEMPT_VARIABLES,
+        process.env | ATTEMPT_VARIABLES,
     ]
     if made.needs_scope:
         # Only the process renders `env` and `cwd`. They cannot use `item`.

@@ -71,7 +71,7 @@ class FileKeeper:
         path = folder.path and os.path.realpath(folder.path)
         # A reused process runs in the renamed folder of its first attempt, and hands that back.
         self._names = re.compile(rf"{re.escape(os.path.dirname(path))}/\d+(\.kept)?(?=/|$)")
-        if folder.shown:
+        if folder.shown and not self._names.match(folder.shown):
             self._names = re.compile(rf"{re.escape(folder.shown)}(?=/|$)")
         if staged.process is not None and staged.process.is_shared:
             path += "/.used" if os.path.isdir(f"{path}/.used") else ""

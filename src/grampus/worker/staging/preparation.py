@@ -155,6 +155,7 @@ class Preparation:
             team=team,
             view=view,
         )
+        self.sharing = self._steps.sharing
         #: Why this machine cannot prepare attempts, and which attempts wait for that.
         self._trouble = ""
         self._waiting: set[int] = set()
@@ -601,6 +602,8 @@ class Preparation:
         elif staged.process.is_shared:
             staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
         else:
+            if staged.step is not None:
+                self._work_folders.excuse_move(staged.folder)
             staged.touched = self._work_folders.touched(staged.folder)
             staged.has_written = staged.touched != frozenset()
         if staged.module is not None and staged.unpacked is not None:

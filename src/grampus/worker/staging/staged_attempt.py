@@ -17,7 +17,7 @@ from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.homes.shown_home import ShownHome
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
 from grampus.worker.process.isolation.walls import Walls
-from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
+from grampus.worker.process.warden_messages import RunStep, WarmLibraries, WarmModule
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.environments.dependencies import Dependencies
@@ -89,6 +89,11 @@ class StagedAttempt(Struct):
     module: WarmModule | None = None
     libraries: WarmLibraries | None = None
     cold_reason: str = ""
+    #: For a task with `reuse: run`: how it shares a process, or else why it doesn't.
+    step: RunStep | None = None
+    why_own_process: str | None = None
+    #: The variables that name its scratch folder.
+    scratch_variables: tuple[str, ...] = ()
     #: The folder of its checkpoints, or "", and the warning if they may be incomplete.
     checkpoints: str = ""
     checkpoint_warning: str = ""

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import KEEP, lease_of
+from grampus.domain.process_use import process_use
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Endpoint, Python, Shell
 from grampus.protocol import Invocation, MakeEnvironment, ReadLog
@@ -244,6 +245,7 @@ class StagedAttempts:
             lease=self._lease(task.lease),
             secrets=secrets,
             reuse=shared,
+            step=staged.step,
             limits=limits_of(task, staged.invocation) if made.is_booked else None,
             fails_on_term=not isinstance(task.action, Shell | Python),
             libraries=staged.libraries,
@@ -290,6 +292,10 @@ class StagedAttempts:
             changed = await self._area(staged).preparation.find_shared_changes(staged)
             read = await self._area(staged).output.read(staged, ended)
             read = replace(read, warnings=(*changed, *read.warnings))
+            if staged.step is not None:
+                self._area(staged).preparation.sharing.on_written(
+                    staged.step, staged.n, read.datasets
+                )
             with suppress(TimeoutError):
                 async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
                     await self._area(staged).preparation.note_writes(
@@ -350,6 +356,15 @@ class StagedAttempts:
     def explain(self, staged: StagedAttempt, error: str) -> str:
         """See `OutputReader.explain`."""
         return self._area(staged).output.explain(error)
+
+    def with_process_use(self, staged: StagedAttempt, ended: Ended) -> Ended:
+        """Adds the record for a step that had its own process, and learns from that of others."""
+        if staged.why_own_process is not None:
+            return replace(ended, process=process_use(why_new=staged.why_own_process))
+        if staged.step is not None and ended.process is not None and ended.exit == 0:
+            sharing = self._area(staged).preparation.sharing
+            sharing.on_ended(staged.step, staged.function, ended.process)
+        return ended
 
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt has more to report than its result. Call it after

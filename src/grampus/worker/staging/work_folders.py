@@ -105,6 +105,10 @@ class WorkFolders:
         self._count += 1
         return f"{self._current}/{self._count}"
 
+    def excuse_move(self, path: str) -> None:
+        """See `CheckedTree.excuse_move`."""
+        self._trees[path].excuse_move()
+
     def touched(self, path: str) -> frozenset[str] | None:
         """Returns the paths that an attempt may have changed in its folder, or None if any may
         have been. It never reads a large tree, because it runs on the event loop."""

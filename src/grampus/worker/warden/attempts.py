@@ -47,10 +47,12 @@ from grampus.worker.process.warden_messages import (
     STOPPED_BY_SIGNAL,
     End,
     Ended,
+    EndRun,
     ExtendLeases,
     KeepAliveConfirmed,
     KnownAttempt,
     Launch,
+    ProcessExit,
     Ready,
     Recall,
     Shutdown,
@@ -62,6 +64,7 @@ from grampus.worker.process.warden_messages import (
     WatchStall,
 )
 from grampus.worker.reuse.pool import ReusePool, ReusingSlot, TeamSlot
+from grampus.worker.reuse.run.pool import RunPool, RunSlot
 from grampus.worker.warden.killed_shims import KilledShims
 from grampus.worker.warden.launch_queue import RETRY_INTERVAL_MS, LaunchQueue, QueuedLaunch
 from grampus.worker.warden.lease_fence import LeaseFence
@@ -82,6 +85,8 @@ SHIM_TIMEOUT_MS = 15_000
 #: a machine that was suspended do not notice it.
 LEASE_CHECK_INTERVAL_MS = 500
 _HOUSEKEEPING_INTERVAL_MS = 5_000
+#: How long the waiting processes of runs get to exit when the warden stops.
+_LAST_EXITS_MS = 3_000
 #: How often a launch that waits for a fork server checks again, unless the pool reports a change.
 _WARM_WAIT_MS = 250
 
@@ -132,7 +137,7 @@ class WardenAttempts:
         self._seen_numbers = IntervalSet()
         self._clock = SystemClock()
         self._encode = msgspec.msgpack.Encoder().encode
-        self._decode_answer = msgspec.msgpack.Decoder(Ended | StillAlive).decode
+        self._decode_answer = msgspec.msgpack.Decoder(Ended | StillAlive | ProcessExit).decode
         #: Whether the warden is stopping: no attempt starts, and it exits when all are over.
         self._stopping = False
         self._is_signalled = False
@@ -148,6 +153,7 @@ class WardenAttempts:
             self._list_shims, homes, self._on_pool_change,
         )  # fmt: skip
         self._reuse_pool = ReusePool(len(slots), attempts, cap, instance)
+        self._run_pool = RunPool(len(slots), attempts, cap, instance)
         self._team_pool = ReusePool(len(slots), attempts, cap, instance, TeamSlot)
         self._isolation, self._why_no_isolation = find_isolation(
             containment, self._make_probe_slot(0), lock, folder
@@ -175,7 +181,7 @@ class WardenAttempts:
         if is_ephemeral and parent is not None:
             self._watch_ephemeral_worker(parent)
         wait: int | None = None
-        while not (self._stopping and not self._running):
+        while not (self._stopping and not self._running and not self._run_pool.slots):
             if self._fence.has_leases or self._queue:
                 wait = (
                     LEASE_CHECK_INTERVAL_MS if wait is None else min(wait, LEASE_CHECK_INTERVAL_MS)
@@ -217,6 +223,8 @@ class WardenAttempts:
                 self._launch(request, payload)
             case End(n, notice):
                 self._end(n, notice)
+            case EndRun(run):
+                self._run_pool.end_run(run)
             case WatchStall(n):
                 if (slot := self._running.get(n)) is not None and slot.channel is not None:
                     slot.channel.send(payload)
@@ -308,6 +316,8 @@ class WardenAttempts:
         slot: Slot
         if launch.reuse is not None:
             slot = self._reuse_pool.acquire((launch.reuse.key, launch.walls), table.acquire())
+        elif launch.step is not None:
+            slot = self._run_pool.acquire_for(launch, table.acquire())
         elif launch.slots:
             slot = table.acquire()
             slot = self._warm_pool.acquire(launch, slot) or slot
@@ -345,6 +355,8 @@ class WardenAttempts:
         self._server.send(started, start_delay(len(self._queue), len(self._slots)))
 
     def _pool_of(self, slot: ReusingSlot) -> ReusePool:
+        if isinstance(slot, RunSlot):
+            return self._run_pool
         return self._team_pool if isinstance(slot, TeamSlot) else self._reuse_pool
 
     def _retry_later(self, queued: QueuedLaunch, why: str, *, is_local: bool = False) -> None:
@@ -448,11 +460,19 @@ class WardenAttempts:
         self._stopping = True
         self._server.stop_listening()
         self._restartable.clear()
+        self._run_pool.retire_all()
+        self._loop.call_later(_LAST_EXITS_MS, self._kill_waiting_processes)
         for launch in self._queue.clear():
             self._refuse(launch.n, "end", "ended before it was started")
         for slot in self._running.values():
             assert slot.launch is not None
             self._halt(slot, min(grace, slot.launch.grace))
+
+    def _kill_waiting_processes(self) -> None:
+        self._loop.call_later(_LAST_EXITS_MS, self._kill_waiting_processes)
+        for slot in self._run_pool.slots:
+            if slot.launch is None and not slot.is_lost:
+                self._kill_shim(slot, "its process does not exit")
 
     # Messages and ends of shims
 
@@ -464,7 +484,10 @@ class WardenAttempts:
             if (answer := self._read_answer(slot, payload)) is None:
                 self._kill_shim(slot, "its shim has sent an invalid message")
                 return
-            if isinstance(answer, Ended):
+            if isinstance(answer, ProcessExit):
+                assert isinstance(slot, RunSlot)
+                self._server.send_exit(slot.on_exit(answer))
+            elif isinstance(answer, Ended):
                 if slot.launch is not None and slot.launch.walls is not None:
                     attempts = f"{self._folder}/attempts"
                     answer = take_output(slot.launch, slot.number, answer, attempts)
@@ -478,6 +501,8 @@ class WardenAttempts:
                 self._slot_table.release(slot)
                 if isinstance(slot, WarmSlot):
                     self._warm_pool.release(slot, answer)
+                elif isinstance(slot, RunSlot):
+                    self._run_pool.on_ended(slot, answer)
                 elif isinstance(slot, ReusingSlot):
                     # A team may have moved the mount points in its home.
                     slot.is_retired |= isinstance(slot, TeamSlot) and answer.cause == "spawn"
@@ -503,12 +528,14 @@ class WardenAttempts:
             slot.prepare_next()
             self._loop.flush_channel(channel)
 
-    def _read_answer(self, slot: Slot, payload: bytes) -> Ended | StillAlive | None:
+    def _read_answer(self, slot: Slot, payload: bytes) -> Ended | StillAlive | ProcessExit | None:
         """A warm shim has imported a user's code, so it is believed only about its own attempt."""
         try:
-            answer: Ended | StillAlive = self._decode_answer(payload)
+            answer: Ended | StillAlive | ProcessExit = self._decode_answer(payload)
         except (msgspec.DecodeError, UnicodeDecodeError):
             return None
+        if isinstance(answer, ProcessExit):
+            return answer if isinstance(slot, RunSlot) else None
         return answer if slot.launch is not None and answer.n == slot.launch.n else None
 
     def _final_notice(self, answer: Ended, payload: bytes) -> bytes:
@@ -544,6 +571,8 @@ class WardenAttempts:
 
     def _on_shim_gone(self, slot: Slot) -> None:
         """Frees the slot of a killed shim, and reports its attempt as lost if it had one."""
+        if isinstance(slot, RunSlot) and (notice := slot.on_shim_gone()):
+            self._server.send_exit(notice)
         launch = slot.launch
         self._slot_table.release(slot)
         if isinstance(slot, WarmSlot):
@@ -559,7 +588,8 @@ class WardenAttempts:
                 homes = self._homes
                 if launch.walls is not None:
                     homes = cgroups.homes_of_team(homes, launch.walls.slots)
-                cgroups.clear(homes.folders, homes.prefix, launch.n)
+                owner = slot.first_n if isinstance(slot, RunSlot) else launch.n
+                cgroups.clear(homes.folders, homes.prefix, owner)
             kept = slot.collect_output(launch)
             self._memory_guard.take_error(launch.n)
             end = make_ended(launch.n, self._clock, None, "lost", None, kept)
@@ -577,7 +607,7 @@ class WardenAttempts:
 
     def _own_slots(self) -> list[Slot]:
         """Returns the slots whose shims are children of the warden, without fork servers."""
-        kept = [*self._reuse_pool.slots, *self._team_pool.slots]
+        kept = [*self._reuse_pool.slots, *self._run_pool.slots, *self._team_pool.slots]
         return [*self._slots, *self._slot_table.endpoint_slots, *kept]
 
     def _follow_hidden_paths(self, launch: Launch) -> None:
@@ -600,6 +630,7 @@ class WardenAttempts:
                 self._kill_shim(slot, "")
         self._warm_pool.on_mounts_changed()
         self._reuse_pool.retire_all()
+        self._run_pool.retire_all()
         self._team_pool.retire_all()
 
     # Housekeeping, and the end of the warden
@@ -613,8 +644,9 @@ class WardenAttempts:
             if slot.deadline is not None and slot.deadline <= now and not slot.is_lost:
                 self._kill_shim(slot, "its shim does not respond")
         self._warm_pool.check_timeouts()
-        for slot in self._reuse_pool.check_timeouts(now) + self._team_pool.check_timeouts(now):
-            self._kill_shim(slot, "its shim does not end")
+        for pool in (self._reuse_pool, self._run_pool, self._team_pool):
+            for slot in pool.check_timeouts(now):
+                self._kill_shim(slot, "its shim does not end")
         if self._start_error and now - self._start_error_at >= _HOUSEKEEPING_INTERVAL_MS:
             self._start_error = ""
             log("attempts can be started again")

@@ -17,6 +17,7 @@ import os
 import select
 import socket
 import struct
+from collections import deque
 from typing import Protocol
 
 import msgspec
@@ -27,6 +28,7 @@ from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import (
     EndsRecorded,
     KeptSecrets,
+    ProcessExit,
     WardenNotice,
     WardenRequest,
 )
@@ -42,6 +44,7 @@ PENDING_ENDS_TIMEOUT_MS = 24 * 3_600_000
 #: Maximum number of ends that are kept; beyond it no attempt starts. The ledger has at most as many
 #: open ones as the worker has slots.
 MAX_PENDING_ENDS = 10_000
+_MAX_PENDING_EXITS = 100
 #: Interval of retries while the worker does not read.
 RETRY_DELAY_MS = 8
 
@@ -79,6 +82,8 @@ class WardenServer:
         self._pending_ends: dict[int, bytes] = {}
         #: The secrets of attempts whose end no worker has recorded, by number.
         self._secrets: dict[int, dict[str, str]] = {}
+        #: Those that have happened while no worker was connected.
+        self._exits = deque[ProcessExit](maxlen=_MAX_PENDING_EXITS)
         #: Since when no worker has been connected and no attempt has ended, in monotonic ms.
         self._no_worker_since = 0
         #: When to write the queued notices, in monotonic ms; None if none are queued.
@@ -139,6 +144,8 @@ class WardenServer:
             self.send(KeptSecrets(n, values))
         for payload in self._pending_ends.values():
             self._queue_payload(payload)
+        while self._exits:
+            self.send(self._exits.popleft())
 
     def _on_readable(self) -> None:
         worker = self._worker
@@ -177,7 +184,7 @@ class WardenServer:
         self._loop.call_later(self._worker_timeout(), self._check_worker_timeout)
 
     def _worker_timeout(self) -> int:
-        return PENDING_ENDS_TIMEOUT_MS if self._pending_ends else IDLE_TIMEOUT_MS
+        return PENDING_ENDS_TIMEOUT_MS if self._pending_ends or self._exits else IDLE_TIMEOUT_MS
 
     def _check_worker_timeout(self) -> None:
         if self._worker is not None or self._listener is None or not self._requests.is_idle():
@@ -209,6 +216,11 @@ class WardenServer:
     def send(self, notice: WardenNotice, delay: int = 0) -> None:
         """Sends a notice if a worker is connected. It may be delayed by `delay` ms."""
         self._queue_payload(self._encode(notice), delay)
+
+    def send_exit(self, notice: ProcessExit) -> None:
+        """Sends it now or to the next worker, if it has anything to say."""
+        if notice.warnings or notice.output:
+            (self.send if self.has_worker else self._exits.append)(notice)
 
     def send_end(self, n: int, payload: bytes, delay: int = 0) -> None:
         """Sends the encoded `Ended` of attempt `n`, and keeps it until a worker has recorded it."""

@@ -155,6 +155,8 @@ def _size(report: Report) -> int:
         size += sum(56 + 4 * len(text) for text in texts)
     if (use := report.cache) is not None:
         size += 160 + 4 * len(use.reason) + sum(40 + 4 * len(name) for name in use.key)
+    if (process := report.process) is not None:
+        size += sum(16 + 4 * len(x) for x in (*process.earlier, process.why_new, process.why_ended))
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out) + len(report.parts)
     size += len(report.columns)

@@ -47,7 +47,7 @@ class Meter:
         )
         self.watches_stall = not limits.defers_stall
         #: A process that runs one attempt after another has the figures of all of them.
-        self._is_shared = launch.reuse is not None
+        self._is_shared = launch.reuse is not None or launch.step is not None
         #: Processor time of the children that have ended, less that of earlier attempts.
         self._ended_cpu = -tree_cpu_time() if self._is_shared else 0
         #: In bytes: the last sample, the greatest one, the largest process, and its mapped files.
@@ -104,13 +104,14 @@ class Meter:
         return f"{text}; {self._limits.advice}" if self._limits.advice else text
 
     def finish(self, now: int) -> tuple[int | None, int]:
-        """Removes the cgroup. Returns `Ended.peak` and `Ended.cpu`."""
-        if self._cgroup is not None:
+        """Removes the cgroup, unless it is shared. Returns `Ended.peak` and `Ended.cpu`."""
+        if self._cgroup is not None and not self._is_shared:
             self._cgroup.remove()
         if not self._is_booked and now - self._began < MIN_MEASURED_MS:
             return None, 0
         if self._is_shared:
-            return self._peak, max(0, self._ended_cpu + tree_cpu_time())
+            peak = max(self._peak, self._memory.read_memory()[0] if self._is_booked else 0)
+            return peak, max(0, self._ended_cpu + tree_cpu_time())
         peak = self._peak
         # A child begins with the size of the shim, which says nothing about the program.
         if self._largest > (resource.getrusage(resource.RUSAGE_SELF).ru_maxrss + 1024) << 10:

@@ -64,6 +64,18 @@ class CheckedTree:
             return changes
         return frozenset(path for path in changes if not _is_from_python(path))
 
+    def excuse_move(self) -> None:
+        """Doesn't count it as a change that the tree was moved away and back."""
+        with suppress(OSError):
+            top = os.lstat(self.path)
+            is_same = (top.st_ino, top.st_mode) == (
+                self._folder_inodes.get(""),
+                self._modes.get(""),
+            )
+            has_new_entry = any(path.count("/") == 1 for path in self._watch.changes() or ())
+            if is_same and (has_new_entry or top.st_mtime_ns == self.contents.time_of("")):
+                self._watch.forget("")
+
     def check_now(self, since: Since) -> bool | None:
         """Like `check`, but returns None where that would hold up the event loop."""
         # In this order, because a check in a thread takes the changes before it looks at them.

@@ -60,6 +60,11 @@ class Watch:
             changes, self._changes = self.changes(), set()
             return changes
 
+    def forget(self, path: str) -> None:
+        with _lock:
+            if self._changes is not None:
+                self._changes.discard(path)
+
     def add_folder(self, path: str) -> None:
         """Watches a folder's entries. Half of the user's watches are left to other programs."""
         most = self._kernel.limit // 2

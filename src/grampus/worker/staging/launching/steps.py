@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -47,6 +47,7 @@ from grampus.worker.core.journal_state import FolderRecord, SparkAccess
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
+from grampus.worker.reuse.run.choice import RunSharing
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
@@ -105,6 +106,7 @@ class LaunchSteps:
     reports: ImportReports
     team: TeamFolders | None = None
     view: TeamView | None = None
+    sharing: RunSharing = field(default_factory=RunSharing)
 
     def build(self, staged: StagedAttempt, folder: str, bundle: str | None) -> Process:
         """Raises CannotStartHere, OSError, and what `tasks.launch.prepare` raises."""
@@ -140,6 +142,12 @@ class LaunchSteps:
                 process = step(attempt, process)
         if task.airflow is not None:
             staged.has_files_folder = True  # Airflow 2 keeps its database in `Spec.scratch`.
+        if made.shares_run:
+            choice = self.sharing.choose(staged, process)
+            if not isinstance(choice, str):
+                staged.step, staged.cold_reason = choice, "it was the first to import its module"
+                return process
+            staged.why_own_process = choice
         if isinstance(task.action, Python):
             self._choose_fork_servers(attempt, process)
         elif isinstance(task.action, Http) and self.settings.warm:
@@ -284,6 +292,7 @@ class LaunchSteps:
             # A cursor that dlt keeps in the home folder would outlast a failure, and skip the rows
             # that were undone. Without one, dlt reads the cursor from its destination.
             process.env["DLT_DATA_DIR"] = f"{self.tracking.scratch_folder(staged.stem)}/dlt"
+            staged.scratch_variables = ("DLT_DATA_DIR",)
             staged.has_files_folder = True
         # A fork server has imported its modules from another path, and has other mounts.
         return replace(process, why_no_fork="it uses a dataset")

@@ -1,0 +1,152 @@
+"""Keeps track of exit handlers, and reports those that fail or come too late.
+
+Only a handler that a library has registered on import may wait for the end of the process. Any
+other may hold the unsaved work of a step.
+"""
+
+from __future__ import annotations
+
+import atexit
+import errno
+import os
+import sys
+import weakref
+from collections.abc import Callable
+from contextlib import suppress
+from functools import wraps
+from typing import Any
+
+from grampus.tasks.failure import one_line
+from grampus.tasks.reuse.run.messages import describe_late_write
+from grampus.tasks.reuse.run.origin import importing_library, is_within
+from grampus.tasks.secret_values import held
+from grampus.tasks.user_traceback import user_traceback
+
+_MAX_TEXT = 200
+_finalize: Any = weakref.finalize
+
+
+class _Handler:
+    """Stands in for a function in `atexit`, which holds the only reference to it."""
+
+    def __init__(self, owner: ExitHandlers, function: Callable[..., Any], library: str) -> None:
+        self._owner, self.function, self.library = owner, function, library
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> None:
+        self._owner.call(self, args, kwargs)
+
+    def __eq__(self, other: object) -> bool:
+        return bool(self.function == other)  # For `atexit.unregister`.
+
+    __hash__ = object.__hash__
+
+    def __repr__(self) -> str:
+        return repr(self.function)
+
+
+class ExitHandlers:
+    """Make it once, before any code of the user runs."""
+
+    def __init__(self, folder: str, warn: Callable[[str], None]) -> None:
+        self._folder, self._warn = folder, warn
+        self._handlers = weakref.WeakValueDictionary[int, _Handler]()
+        #: The finalizers that libraries have made on import.
+        self._of_libraries: dict[object, str] = {}
+        self._has_earlier_steps = self._is_late = self._is_watching = False
+        register: Callable[..., Any] = atexit.register
+        initialize = _finalize.__init__
+
+        @wraps(register)
+        def register_handler(function: Any, /, *args: Any, **kwargs: Any) -> Any:
+            if not callable(function):
+                return register(function)
+            is_weakref = getattr(function, "__self__", None) is _finalize
+            library = "weakref" if is_weakref else importing_library(folder)
+            handler = _Handler(self, function, library)
+            self._handlers[id(handler)] = handler
+            register(handler, *args, **kwargs)
+            return function
+
+        @wraps(initialize)
+        def initialize_finalizer(finalizer: object, /, *args: Any, **kwargs: Any) -> None:
+            initialize(finalizer, *args, **kwargs)
+            if library := importing_library(folder):
+                self._of_libraries[finalizer] = library
+
+        atexit.register, _finalize.__init__ = register_handler, initialize_finalizer
+
+    def find_urgent(self) -> str:
+        """Returns the name of a handler that has to run before the step's commit, or ""."""
+        for handler in self._handlers.values():
+            if not handler.library:
+                return _name(handler.function)
+        for finalizer, info in list(_finalize._registry.items()):
+            if info.atexit and finalizer not in self._of_libraries:
+                return _name(info.func)
+        return ""
+
+    def libraries(self) -> tuple[str, ...]:
+        """Returns those whose handlers wait. Python's and ours have nothing to save by then."""
+        names = {handler.library for handler in self._handlers.values()}
+        return tuple(sorted(names - sys.stdlib_module_names - {"", "grampus"}))
+
+    def before_exit(self, *, has_earlier_steps: bool, is_late: bool) -> None:
+        """`is_late` says that the last step has been reported, too."""
+        self._has_earlier_steps = has_earlier_steps
+        self._is_late = self._is_watching = is_late
+        if has_earlier_steps or is_late:
+            sys.addaudithook(self._on_event)
+
+    def call(self, handler: _Handler, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        is_shared = self._has_earlier_steps and handler.library not in ("", "weakref")
+        self._is_watching = self._is_late or is_shared
+        try:
+            handler.function(*args, **kwargs)
+        except BaseException as error:
+            name = _name(handler.function)
+            self._warn(f"the exit handler {name} failed: {shortened(one_line(error))}")
+            sys.stderr.write(f"Exception ignored in atexit callback: {handler!r}\n")
+            sys.stderr.write(user_traceback(error))
+        finally:
+            self._is_watching = self._is_late
+
+    def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
+        if not self._is_watching:
+            return
+        path = ""
+        with suppress(Exception):  # Python may have taken this module apart by now.
+            if path := self._written_path(event, args):
+                self._warn(describe_late_write(shortened(path)))
+        if path and self._is_late:  # Another task may have a folder at this path by now.
+            raise PermissionError(errno.EACCES, "its step has been committed", path)
+
+    def _written_path(self, event: str, args: tuple[Any, ...]) -> str:
+        """Returns the path in the steps' folder that an audit event writes to, or ""."""
+        if event == "os.rename":
+            given = args[1]
+        elif event == "os.mkdir" or (event == "open" and args[2] & os.O_ACCMODE):
+            given = args[0]
+        elif event == "sqlite3.connect" and args[0] not in ("", ":memory:"):
+            given = args[0]
+        else:
+            return ""
+        path = os.fsdecode(given)
+        if self._is_late and not os.path.isabs(path):
+            return path
+        is_own = is_within(os.path.abspath(path), self._folder)
+        return os.path.relpath(path, self._folder) if is_own else ""
+
+
+def shortened(text: str) -> str:
+    """Masks secrets first, because a part of one wouldn't be recognized later."""
+    if text and held().values:
+        from grampus.tasks.masking.masks import Masks
+
+        text = Masks(held().values).mask_text(text)
+    return text[:_MAX_TEXT].encode(errors="replace").decode()
+
+
+def _name(function: object) -> str:
+    name = getattr(function, "__qualname__", type(function).__name__)
+    module = getattr(function, "__module__", None)
+    return f"{module}.{name}" if module else name

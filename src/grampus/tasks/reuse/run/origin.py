@@ -1,0 +1,23 @@
+"""Tells on whose behalf the current code runs."""
+
+from __future__ import annotations
+
+import os
+import sys
+from types import FrameType
+
+
+def is_within(path: str, folder: str) -> bool:
+    return f"{os.path.normpath(path)}/".startswith(f"{folder}/")
+
+
+def importing_library(project: str) -> str:
+    """Returns the package whose import has led to this call. Returns "" if there is none, or if
+    code in the folder `project` is closer to the call."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None and not frame.f_code.co_filename.startswith(f"{project}/"):
+        if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
+            if (spec := frame.f_locals.get("spec")) is not None:
+                return str(spec.name).partition(".")[0]
+        frame = frame.f_back
+    return ""

@@ -1,0 +1,124 @@
+"""Observes the imports of the project's modules, which a shared process doesn't repeat."""
+
+from __future__ import annotations
+
+import os
+import sys
+from _thread import allocate_lock
+from collections.abc import Iterator
+from contextlib import contextmanager
+from importlib import machinery
+from types import FrameType, ModuleType
+from typing import Any
+
+from grampus.system.own_changes import is_deployed_time
+from grampus.tasks.reuse.run.folder_events import ReadWatch, list_entries, noting_lookups
+from grampus.tasks.reuse.run.origin import importing_library, is_within
+from grampus.tasks.reuse.run.project_globals import ProjectGlobals
+from grampus.tasks.reuse.run.seeds import Seeds
+
+#: A module that has kept one of these would use it in the wrong step.
+_OF_STEP = frozenset(
+    f"GRAMPUS_{name}"
+    for name in ("TASK", "ATTEMPT", "FENCING_TOKEN", "CHECKPOINTS", "METRICS", "API_CREDENTIAL")
+)
+
+
+class ProjectImports:
+    """Make it once, before any code of the user runs."""
+
+    def __init__(self, folder: str) -> None:
+        self._folder = folder
+        self.seeds, self.globals = Seeds(), ProjectGlobals()
+        #: The folders of the running step's datasets, and its `Spec.scratch`.
+        self.datasets: list[str] = []
+        self.scratch = ""
+        #: Why no later step can do without these imports, or "".
+        self.reason = ""
+        self.has_read_data = False
+        #: The paths in the folder that they have looked for.
+        self.lookups: set[str] = set()
+        #: How many imports have seeded a generator, set a variable or changed the directory.
+        self.settings = 0
+        self._outermost = allocate_lock()
+        self._new: dict[str, ModuleType] = {}
+        sys.path_hooks.insert(0, self._make_finder)
+
+    def _make_finder(self, path: str) -> machinery.FileFinder:
+        if not is_within(os.path.abspath(path), self._folder) or not os.path.isdir(path):
+            raise ImportError("not a folder of the project")
+        importing = self._importing
+
+        class Loader(machinery.SourceFileLoader):
+            def exec_module(self, module: ModuleType) -> None:
+                with importing(module, self.path):
+                    exec(self.get_code(module.__name__) or "", vars(module))
+
+        return machinery.FileFinder(
+            path,
+            (machinery.ExtensionFileLoader, machinery.EXTENSION_SUFFIXES),
+            (Loader, machinery.SOURCE_SUFFIXES),
+            (machinery.SourcelessFileLoader, machinery.BYTECODE_SUFFIXES),
+        )
+
+    @contextmanager
+    def _importing(self, module: ModuleType, path: str) -> Iterator[None]:
+        name = module.__name__
+        self._new[name] = module
+        if not is_deployed_time(os.stat(path).st_mtime_ns):
+            self.reason = f"it imported {name}, which isn't a deployed file"
+        if not self._outermost.acquire(blocking=False):
+            yield
+            return
+        try:
+            with self._watching_files(name), self._watching_settings(name):
+                yield
+        finally:
+            new, self._new = self._new, {}
+            self.globals.add(new)
+            self._outermost.release()
+
+    @contextmanager
+    def _watching_files(self, name: str) -> Iterator[None]:
+        folders = self._folder, self.scratch
+        before, reads = list_entries(folders), ReadWatch(self.datasets)
+        try:
+            with noting_lookups(self._folder, self.lookups):
+                yield
+        finally:
+            self.has_read_data |= reads.finish()
+        if changed := before.items() ^ list_entries(folders).items():
+            path = min(changed)[0].removeprefix(f"{self._folder}/").removeprefix(f"{self.scratch}/")
+            self.reason = f"importing {name} wrote {path}, which the next step wouldn't have"
+
+    @contextmanager
+    def _watching_settings(self, name: str) -> Iterator[None]:
+        imports, cwd = self, os.getcwd()
+        plain: Any = type(os.environ)
+
+        class Variables(plain):  # type: ignore[misc]
+            def __getitem__(self, key: str) -> Any:
+                if key in _OF_STEP and imports._is_asking(sys._getframe(1)):
+                    imports.reason = f"importing {name} read {key}, which differs for each step"
+                return super().__getitem__(key)
+
+            def __setitem__(self, key: str, value: str) -> None:
+                if self.get(key) != value and not importing_library(imports._folder):
+                    imports.settings += 1
+                super().__setitem__(key, value)
+
+        self.seeds.before_import()
+        os.environ.__class__ = Variables
+        try:
+            yield
+        finally:
+            os.environ.__class__ = plain
+        if self.seeds.after_import() or os.getcwd() != cwd:
+            self.settings += 1
+
+    def _is_asking(self, frame: FrameType) -> bool:
+        """Returns True if the project or the SDK reads a variable. Libraries copy them all."""
+        while frame.f_code.co_name in ("get", "getenv") and frame.f_back is not None:
+            frame = frame.f_back
+        is_sdk = frame.f_globals.get("__name__", "").startswith("grampus.sdk.")
+        return is_sdk or is_within(frame.f_code.co_filename, self._folder)

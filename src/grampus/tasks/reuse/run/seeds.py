@@ -1,0 +1,76 @@
+"""Gives each step the global generators that a fresh process would have after its imports: seeded
+as the project's import has left them, or else at random."""
+
+from __future__ import annotations
+
+import random
+import sys
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from grampus.tasks.after_import import AfterImport
+
+
+class Seeds:
+    """Make it once, before any code of the user runs."""
+
+    def __init__(self) -> None:
+        #: By module: restores the state of a generator that an import has seeded.
+        self._restore: dict[str, Callable[[], object]] = {}
+        self._is_random_seeded = False
+        self._torch_seed: int | None = None
+        self._numpy_state: tuple[bytes, int] | None = None
+        original = random.seed
+
+        def seed(a: Any = None, version: int = 2) -> None:
+            self._is_random_seeded = a is not None
+            original(a, version)
+
+        seed.__module__, seed.__qualname__ = "random", "seed"  # For `pickle`.
+        random.seed = seed
+        sys.meta_path.insert(0, AfterImport("torch", lambda _: self._note_torch_seed()))
+
+    def _note_torch_seed(self) -> None:
+        if (generator := _torch_generator()) is not None:
+            self._torch_seed = generator.initial_seed()
+
+    def before_import(self) -> None:
+        self._is_random_seeded, self._numpy_state = False, _numpy_state()
+        self._note_torch_seed()
+
+    def after_import(self) -> bool:
+        """Returns True if the import has seeded a generator."""
+        found: dict[str, Callable[[], object]] = {}
+        if self._is_random_seeded:
+            found["random"] = partial(random.setstate, random.getstate())
+        if _numpy_state() != self._numpy_state:
+            numpy = sys.modules["numpy.random"]
+            # `seed` drops the sequence from which NumPy has seeded the generator.
+            if numpy.mtrand._rand._bit_generator._seed_seq is None:
+                found["numpy"] = partial(numpy.set_state, numpy.get_state(legacy=False))
+        torch = _torch_generator()
+        if torch is not None and torch.initial_seed() != self._torch_seed:
+            found["torch"] = partial(torch.set_state, torch.get_state())
+        self._restore |= found
+        return bool(found)
+
+    def reset(self) -> None:
+        random.seed()
+        if (numpy := sys.modules.get("numpy.random")) is not None:
+            numpy.seed()
+        if (torch := _torch_generator()) is not None:
+            torch.seed()
+        for restore in self._restore.values():
+            restore()
+
+
+def _torch_generator() -> Any:
+    return getattr(sys.modules.get("torch"), "default_generator", None)
+
+
+def _numpy_state() -> tuple[bytes, int] | None:
+    if (numpy := sys.modules.get("numpy.random")) is None:
+        return None
+    state = numpy.get_state(legacy=False)["state"]
+    return bytes(state.get("key", b"")), state.get("pos", 0)

@@ -1,0 +1,181 @@
+"""The main loop of a process that runs the steps of one run.
+
+After a step it only waits for the next one if nothing in it can hold unsaved work. Otherwise it
+exits as any Python process does, and the step ends with it.
+"""
+
+from __future__ import annotations
+
+import atexit
+import ctypes
+import gc
+import os
+import sys
+from collections.abc import Coroutine
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.tasks import runner
+from grampus.tasks.reuse.log_descriptors import LogDescriptors
+from grampus.tasks.reuse.loop import MAX_DESCRIPTOR_GROWTH, MAX_MEMORY_GROWTH, find_leftovers
+from grampus.tasks.reuse.process_state import ProcessState
+from grampus.tasks.reuse.run.exit_handlers import ExitHandlers, shortened
+from grampus.tasks.reuse.run.messages import (
+    MAX_BYTES,
+    Begin,
+    Done,
+    Exit,
+    HandlersRan,
+    Memory,
+    Problem,
+)
+from grampus.tasks.reuse.run.open_files import find_open_file
+from grampus.tasks.reuse.run.project_imports import ProjectImports
+from grampus.tasks.spec import decode_spec
+
+#: The part of its memory limit that a step may leave to the next one.
+_LEFT_SHARE = 8
+_LIBC = ctypes.CDLL(None)
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(Begin | Exit).decode
+
+
+def serve(shim: int) -> int:
+    """Returns the exit code of the last step. `shim` is the descriptor of the connection."""
+    os.set_inheritable(shim, False)
+    if secrets := os.environ.pop("GRAMPUS_SECRETS", ""):
+        runner.receive_secrets(int(secrets))  # They are the same in all its steps.
+    first = _decode(os.read(shim, MAX_BYTES))
+    return Steps(shim, first.folder).run(first)
+
+
+class Steps:
+    def __init__(self, shim: int, folder: str) -> None:
+        self._shim, self._folder, self._pid = shim, folder, os.getpid()
+        self._shim_status = os.fstat(shim)
+        atexit.register(self._send, HandlersRan())  # The first one runs last.
+        self._logs, self._state = LogDescriptors(), ProcessState()
+        self._handlers = ExitHandlers(folder, lambda text: self._send(Problem(text)))
+        self._imports = ProjectImports(folder)
+        self._count = 0
+        self._holds_data = False
+        #: After the first import: `ProjectImports.settings`, bytes of memory, and descriptors.
+        self._settings = self._memory = self._descriptors = 0
+        #: The number of modules whose objects the garbage collector skips.
+        self._frozen = 0
+
+    def run(self, message: Begin | Exit) -> int:
+        code = 0
+        while isinstance(message, Begin):
+            code = self._run_step(message)
+            if os.getpid() != self._pid:
+                return code
+            message = Exit() if code else self._finish_step(message)
+        if message.folder:
+            with suppress(OSError):
+                os.chdir(message.folder)
+        gc.unfreeze()
+        self._handlers.before_exit(has_earlier_steps=self._count > 1, is_late=bool(message.folder))
+        return code
+
+    def _run_step(self, step: Begin) -> int:
+        self._count += 1
+        if self._count > 1:
+            self._state.begin(step.variables)
+            self._imports.seeds.reset()
+        with open(os.environ["GRAMPUS_SPEC"], "rb") as file:
+            spec = decode_spec(file.read())
+        self._imports.datasets = [f"{self._folder}/{each}" for each in step.datasets]
+        self._imports.scratch = spec.scratch
+        return runner.main(replace(spec, bundle=spec.bundle and self._folder), hooks=self)
+
+    def on_import(self) -> None:
+        """Called between the import of a step's module and the call."""
+        if self._count == 1:
+            self._settings, self._memory = self._imports.settings, _used_memory()
+            self._descriptors = len(os.listdir("/proc/self/fd"))
+        if self._imports.settings == self._settings:  # Otherwise this would undo a new import.
+            self._state.on_import()
+
+    def run_coroutine(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        return self._state.run_coroutine(coroutine)
+
+    def _finish_step(self, step: Begin) -> Begin | Exit:
+        """Answers the shim, and returns what to do next."""
+        try:
+            reason = self._find_unsaved_work() or self._find_state(step) or self._clean_up(step)
+        except Exception as error:  # The step has its result, and an exit is always safe.
+            reason = f"its process couldn't be reset: {type(error).__name__}"
+        searched = {path.partition("/")[0] for path in self._imports.lookups}
+        memory = Memory(
+            self._holds_data,
+            self._settings > 0,
+            self._handlers.libraries(),
+            tuple(filter(str.isprintable, searched)),
+        )
+        if not self._send(Done(shortened(reason), memory)) or reason:
+            return Exit()
+        data = os.read(self._shim, MAX_BYTES)
+        self._logs.attach()
+        message: Begin | Exit = _decode(data) if data else Exit("/")
+        return message
+
+    def _find_unsaved_work(self) -> str:
+        # Destructors may save something. A library's objects are only searched once.
+        gc.collect()
+        if self._frozen != len(sys.modules):
+            self._frozen = len(sys.modules)
+            gc.freeze()
+        if reason := find_leftovers():
+            return reason
+        if name := self._handlers.find_urgent():
+            return f"the exit handler {name} had to run before its commit"
+        if path := find_open_file(map(int, os.listdir("/proc/self/fd")), self._folder):
+            return f"it left {path} open"
+        return ""
+
+    def _find_state(self, step: Begin) -> str:
+        """Returns what the next step would find different from a fresh process, or ""."""
+        imports, changes = self._imports, self._imports.globals.compare()
+        self._holds_data |= imports.has_read_data or (changes.has_cached and bool(step.datasets))
+        self._holds_data |= any(
+            path.startswith(f"{folder}/") for path in imports.lookups for folder in step.datasets
+        )
+        if imports.settings != self._settings:
+            return "it imported a module that sets a seed, a variable or the working directory"
+        return imports.reason or changes.reason
+
+    def _clean_up(self, step: Begin) -> str:
+        """Prepares the process to wait. Returns why it can't, or ""."""
+        allowed = min(MAX_MEMORY_GROWTH, step.memory // _LEFT_SHARE or MAX_MEMORY_GROWTH)
+        if _used_memory() - self._memory > allowed and hasattr(_LIBC, "malloc_trim"):
+            _LIBC.malloc_trim(0)
+        if _used_memory() - self._memory > allowed:
+            return f"its process had grown by more than {allowed >> 20} MiB"
+        descriptors = list(map(int, os.listdir("/proc/self/fd")))
+        if len(descriptors) - self._descriptors > MAX_DESCRIPTOR_GROWTH:
+            return f"it left more than {MAX_DESCRIPTOR_GROWTH} files or connections open"
+        # A log handler may start a thread when it is flushed.
+        if reason := self._state.restore() or find_leftovers():
+            return reason
+        _LIBC.fflush(None)
+        self._logs.detach(descriptors)
+        return ""
+
+    def _send(self, message: Done | Problem | HandlersRan) -> bool:
+        """Returns False in a fork, and if a step has closed the connection."""
+        with suppress(OSError):
+            is_open = os.path.samestat(os.fstat(self._shim), self._shim_status)
+            if is_open and os.getpid() == self._pid:
+                return os.write(self._shim, _encode(message)) > 0
+        return False
+
+
+def _used_memory() -> int:
+    """Returns the resident bytes, without those of mapped files."""
+    with open("/proc/self/statm", "rb", buffering=0) as file:
+        _, resident, shared, *_ = map(int, file.read().split())
+    return (resident - shared) * os.sysconf("SC_PAGE_SIZE")

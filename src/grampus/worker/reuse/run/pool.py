@@ -1,0 +1,119 @@
+"""Keeps the slots in which the processes of runs wait for their next steps."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Hashable
+from contextlib import suppress
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.system.team_files import pinned
+from grampus.worker.process.slot import Slot
+from grampus.worker.process.warden_messages import Ended, Launch, ProcessExit
+from grampus.worker.reuse.pool import ReusePool, ReusingSlot
+from grampus.worker.reuse.run.history import ProcessHistory
+from grampus.worker.reuse.run.shim import EXIT_TIMEOUT_MS, RunShim, describe_skipped_handlers
+
+#: A waiting process has no booking, so one with a memory limit doesn't wait for long.
+BOOKED_IDLE_TIMEOUT_MS = 5_000
+_MAX_REMEMBERED = 1_000
+
+
+class RunSlot(ReusingSlot):
+    """A slot for the steps of one run. It ends with its process."""
+
+    shim_type = RunShim
+    first_number = 625_000
+    retire_timeout_ms = EXIT_TIMEOUT_MS + 5_000
+
+    def __init__(self, number: int, attempts: str, cap: int, instance: str, key: Hashable) -> None:
+        super().__init__(number, attempts, cap, instance, key)
+        self.history = ProcessHistory()
+        #: Why its first step couldn't use another process.
+        self.why_new = ""
+        #: Its newest launch, and the number of its first, which names its cgroup.
+        self._last: Launch | None = None
+        self.first_n = 0
+        self.run = self._aside = ""
+
+    def start(self, launch: Launch, payload: bytes, deadline: int | None) -> None:
+        step = launch.step
+        assert step is not None
+        if self._last is None:
+            self.run, self.first_n = step.run, launch.n
+            self._aside = f"{os.path.dirname(step.folder)}/{int.from_bytes(os.urandom(6))}.kept"
+            if launch.limits is not None and launch.limits.memory:
+                self.idle_timeout_ms = BOOKED_IDLE_TIMEOUT_MS
+        self.history.add(launch.n, step)
+        self._last = replace(launch, step=replace(step, aside=self._aside, why_new=self.why_new))
+        self.why_new = ""
+        super().start(self._last, msgspec.msgpack.encode(self._last), deadline)
+
+    def on_exit(self, told: ProcessExit) -> ProcessExit:
+        """Returns the notice for the worker. A team's shim is only believed about its texts."""
+        assert self._last is not None
+        self.history.memory = replace(self.history.memory, libraries=())
+        secrets = self._last.secrets.values if self._last.secrets else {}
+        return replace(told, run=self.run, n=self._last.n, secrets=secrets)
+
+    def on_shim_gone(self) -> ProcessExit | None:
+        """Does what a killed shim couldn't. Returns a notice if exit handlers were skipped."""
+        if self.launch is not None and (step := self.launch.step) is not None:
+            with suppress(OSError), pinned(self._aside) as aside, pinned(step.folder) as folder:
+                os.rename(aside, folder)
+        if libraries := self.history.memory.libraries:
+            return self.on_exit(ProcessExit((describe_skipped_handlers(libraries),)))
+        return None
+
+
+class RunPool(ReusePool):
+    def __init__(self, count: int, attempts: str, cap: int, instance: str) -> None:
+        super().__init__(count, attempts, cap, instance, RunSlot)
+        #: By key: why the last process is gone.
+        self._why_gone: dict[Hashable, str] = {}
+
+    def acquire_for(self, launch: Launch, home: Slot) -> RunSlot:
+        """Like `acquire`, but only takes a process whose history suits the step."""
+        step = launch.step
+        assert step is not None
+        key, why_new = (step.key, launch.walls), ""
+        for slot in self._idle[::-1]:
+            if not isinstance(slot, RunSlot) or slot.key != key or slot.is_lost:
+                continue
+            if why_new := slot.history.why_outdated(step):
+                self._idle.remove(slot)
+                self._retire(slot)
+            elif not (why_new := slot.history.why_unfit(step)):
+                self._idle.remove(slot)
+                slot.home = home
+                return slot
+        if not why_new and any(each.key == key and each.launch for each in self.slots):
+            why_new = "it ran at the same time as another step"
+        new = self._add(key)
+        assert isinstance(new, RunSlot)
+        new.home, new.why_new = home, why_new or self._why_gone.get(key, step.why_new)
+        return new
+
+    def on_ended(self, slot: RunSlot, ended: Ended) -> None:
+        """Takes back a slot whose step is over."""
+        slot.history.memory = ended.kept or replace(slot.history.memory, libraries=())
+        slot.is_retired |= ended.kept is None
+        self._why_gone.pop(slot.key, None)
+        if ended.kept is not None:
+            self._why_gone[slot.key] = (
+                "the earlier process had waited too long, or had to make room"
+            )
+            if len(self._why_gone) > _MAX_REMEMBERED:
+                del self._why_gone[next(iter(self._why_gone))]
+        self.release(slot)
+
+    def end_run(self, run: str) -> None:
+        for slot in self.slots:
+            if isinstance(slot, RunSlot) and slot.run == run:
+                slot.is_retired = True
+                self._why_gone.pop(slot.key, None)
+                if slot in self._idle:
+                    self._idle.remove(slot)
+                    self._retire(slot)

@@ -1,0 +1,102 @@
+"""Runs chains of Python steps on a node, with and without `reuse: run`."""
+
+import itertools
+import json
+import textwrap
+from contextlib import contextmanager
+
+from tests.acceptance.node import Ground
+from tests.waiting import PATIENCE
+
+HEAD = """\
+import atexit, functools, os, random, subprocess, sys, threading, time, weakref
+from pathlib import Path
+HERE, OUTSIDE = Path(__file__).resolve().parent, Path(os.environ["OUTSIDE"])
+"""
+#: A library outside the project, which does its work when the process exits.
+LIBRARY = """\
+import atexit
+later = []
+@atexit.register
+def flush():
+    for work in later:
+        work()
+"""
+
+
+class Chain:
+    """A run of the steps `s0`, `s1` and so on."""
+
+    def __init__(self, client, run, count, outside):
+        self.client, self.run, self.outside = client, run, outside
+        self.names = [f"s{at}" for at in range(count)]
+
+    def wait(self, state="SUCCEEDED"):
+        self.run = self.client.wait(self.run, PATIENCE)
+        assert self.run.state == state, self.run.reason
+        return self
+
+    def results(self):
+        return [self.client.result(self.run, name, unpickle=True) for name in self.names]
+
+    def log(self, name, stream="stdout"):
+        last = len(self.client.task(self.run, name).attempts)
+        pieces = self.client.logs(self.run, name, attempt=last, stream=stream)
+        return "".join(piece.text for piece in pieces)
+
+    def process(self, name):
+        return self.client.task(self.run, name).attempts[-1].process
+
+    def counts(self):
+        """Returns how many steps came before each one in its process."""
+        return [use and use.count for use in map(self.process, self.names)]
+
+    def warnings(self):
+        return [each.text for each in self.client.run(self.run.id).warnings]
+
+
+class User:
+    def __init__(self, ground, client, node):
+        self.ground, self.client, self.node = ground, client, node
+        self._numbers = itertools.count()
+
+    def start(self, *steps, top="", reuse="run", files=None):
+        """A step is the body of a function of the previous result `x`, or that with options. The
+        dataset `DATA` is a new one in each chain."""
+        name = f"chain{next(self._numbers)}"
+        folder, outside = self.ground.folder / name, self.ground.folder / f"{name}-outside"
+        folder.mkdir()
+        outside.mkdir()
+        source, tasks = f"{HEAD}{top}\n", {}
+        env = {"OUTSIDE": str(outside), "PYTHONPATH": str(self.ground.folder / "library")}
+        for at, step in enumerate(steps):
+            body, options = (step, {}) if isinstance(step, str) else step
+            source += f"def s{at}(x):\n{textwrap.indent(body, '    ')}\n"
+            given = f"{{{{ tasks.s{at - 1}.output }}}}" if at else 0
+            call = {"call": f"flow:s{at}", "args": {"x": given}}
+            own_env = env | options.get("env", {})
+            tasks[f"s{at}"] = {"python": call, "reuse": reuse, **options, "env": own_env}
+        files = {"flow.py": source, "given.txt": "given", **(files or {})}
+        for file, text in files.items():
+            (folder / file).write_text(text)
+        workflow = json.dumps({"workflow": name, "include": list(files), "tasks": tasks})
+        (folder / "flow.yaml").write_text(workflow.replace("DATA", name))
+        self.client.apply(folder / "flow.yaml")
+        return Chain(self.client, self.client.start(name), len(steps), outside)
+
+    def run(self, *steps, **options):
+        return self.start(*steps, **options).wait()
+
+    def processes(self):
+        return [pid for pid, line in self.ground.processes().items() if "tasks/boot.py" in line]
+
+
+@contextmanager
+def open_user(folder, containment="auto"):
+    ground = Ground(folder)
+    ground.env["GRAMPUS_CONTAINMENT"] = containment
+    (folder / "library").mkdir()
+    ground.write("library/saver.py", LIBRARY)
+    with ground.up(slots=2) as node, ground.client(PATIENCE) as client:
+        ground.wait_for_version()
+        yield User(ground, client, node)

@@ -1,0 +1,218 @@
+"""`reuse: run` shares a process wherever that is safe, and never costs data."""
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from tests.acceptance.sharing import open_user
+from tests.waiting import PATIENCE, until
+
+WRITES = {"writes": {"DATA": "data"}}
+READ = "return Path('data/a').read_text()"
+#: The run ends without this step, so the process is still waiting then.
+SKIPPED = "pass", {"when": "{{ tasks.s0.output == 'never' }}"}
+WAIT = "(OUTSIDE / 'up').touch()\nwhile not (OUTSIDE / 'go').exists(): time.sleep(0.02)"
+
+
+@pytest.fixture(scope="module")
+def user(tmp_path_factory):
+    with open_user(tmp_path_factory.mktemp("sharing")) as user:
+        user.client.secrets.put("token", "open-sesame-1234")
+        yield user
+
+
+def test_each_step_has_its_own_folder_log_and_inputs(user):
+    look = (
+        "print('two'); return [x.read_text(), Path('given.txt').read_text(), os.path.exists('a')]"
+    )
+    chain = user.run(
+        "print('one'); os.remove('given.txt'); (HERE / 'a').write_text('1'); return HERE / 'a'",
+        look,
+        "return os.environ['GRAMPUS_TASK']",
+    )
+    assert chain.results()[1:] == [["1", "given", False], "s2"]
+    assert (chain.log("s0"), chain.log("s1"), chain.warnings()) == ("one\n", "two\n", [])
+    assert list(chain.process("s2").earlier) == ["s0", "s1"]
+    assert not user.processes()
+
+
+def test_runs_and_secrets_have_their_own_processes(user):
+    secret = "return ME", {"env": {"TOKEN": "{{ secrets.token }}"}}
+    chain = user.run(secret, "return ME", secret, "return ME", top="ME = os.urandom(8).hex()")
+    first = chain.results()
+    assert first[0] == first[2] != first[1] == first[3]
+    assert "other secrets" in chain.process("s1").why_new
+    chain.run = user.client.start(chain.run.workflow)
+    assert not set(first) & set(chain.wait().results())
+
+
+def test_steps_with_equal_resources_share_a_process_and_keep_their_limit(user):
+    small, large = ({"resources": {"memory": size}} for size in ("100MiB", "200MiB"))
+    greedy = "data = b'x' * (150 << 20); time.sleep(30)"
+    chain = user.start(("pass", small), ("pass", small), ("pass", large), (greedy, small))
+    assert "ran out of memory" in chain.wait("FAILED").run.reason
+    assert chain.counts()[:3] == [0, 1, 0]
+    assert "`resources`" in chain.process("s2").why_new
+
+
+SAVE = "def save(): time.sleep(0.05); Path('data/a').write_text('saved')\n"
+UNSAVED = {
+    "thread": ("", "threading.Thread(target=save).start()", "threads"),
+    "child": ("", "subprocess.Popen('sleep 1; printf saved > data/a', shell=True)", "processes"),
+    "orphan": ("", "os.system('(sleep 1; printf saved > data/a) &')", "processes"),
+    "file": ("", "sys.file = open('data/a', 'w'); sys.file.write('saved')", "data/a open"),
+    "handler": ("", "atexit.register(save)", "flow.save"),
+    "handler of the project": ("atexit.register(save)", "pass", "flow.save"),
+    "finalizer": ("", "weakref.finalize(sys, save)", "flow.save"),
+    "destructor": (
+        "class Buffer:\n def __del__(self, os=os):\n"
+        "  os.write(os.open('data/a', 65), b'saved')\nBUFFER = Buffer()",
+        "pass",
+        "__del__",
+    ),
+}
+
+
+@pytest.mark.parametrize("kind", UNSAVED)
+def test_unsaved_work_is_saved_before_the_commit(user, kind):
+    top, body, reason = UNSAVED[kind]
+    chain = user.run((body, WRITES), (READ, WRITES), top=SAVE + top)
+    assert chain.results()[1] == "saved"
+    assert reason in chain.process("s0").why_ended
+
+
+def test_finished_work_keeps_the_process(user):
+    chain = user.run(
+        "atexit.register(print); atexit.unregister(print)",
+        "import tempfile\nwith tempfile.TemporaryDirectory(): subprocess.run('true')",
+        "import saver; logging.warning('logged')",
+        "cycle = Cycle(); cycle.me = cycle",
+        "return [(OUTSIDE / 'log').read_text(), (OUTSIDE / 'freed').exists()]",
+        top="import logging; logging.basicConfig(filename=OUTSIDE / 'log', format='%(message)s')\n"
+        "class Cycle:\n def __del__(self): (OUTSIDE / 'freed').touch()",
+    )
+    assert chain.results()[-1] == ["logged\n", True]
+    assert (chain.counts(), chain.warnings()) == ([0, 1, 2, 3, 4], [])
+
+
+@pytest.mark.parametrize(
+    ("top", "body", "results"),
+    [
+        ("SEEN = []", "vars(sys.modules['flow'])['SEEN'].append(1); return len(SEEN)", [1, 1]),
+        ("os.mkdir('out')", "return os.listdir('out')", [[], []]),
+        ("TASK = os.getenv('GRAMPUS_TASK')", "return TASK", ["s0", "s1"]),
+    ],
+)
+def test_a_step_sees_its_module_as_a_fresh_import_leaves_it(user, top, body, results):
+    chain = user.run(body, body, top=top)
+    assert chain.results() == results
+    assert chain.process("s0").why_ended
+
+
+def test_seeds_are_those_of_a_fresh_process(user):
+    top, draw = "import numpy.random as npr\n", "return [random.random(), npr.rand()]"
+    seed = "random.seed(1); npr.seed(1)\n"
+    seeded = user.run(draw, draw, top=top + seed)
+    first, second = seeded.results()
+    assert (first, seeded.counts()) == (second, [0, 1])
+    free = user.run(seed, draw, seed, draw, top=top + "random.random(), npr.rand()")
+    assert len({*first, *free.results()[1], *free.results()[3]}) == 6
+    assert free.counts() == [0, 1, 2, 3]
+
+
+def write(text, **options):
+    return f"Path('data/a').write_text('{text}')", WRITES | options
+
+
+def test_a_process_follows_its_own_writes_and_ends_at_those_of_others(user):
+    read = READ, WRITES
+    chain = user.run(write(1), read, write(2), read, write(3, reuse=False), read)
+    assert chain.results()[1::2] == ["1", "2", "3"]
+    assert chain.counts() == [0, 1, 2, 3, None, 0]
+    assert "changed outside" in chain.process("s5").why_new
+
+
+@pytest.mark.parametrize(
+    "top",
+    [
+        f"@functools.lru_cache\ndef load(): {READ}",
+        "TEXT = ''.join(map(Path.read_text, Path('data').glob('a')))\ndef load(): return TEXT",
+        "TEXT = ''.join(map(Path.read_text, Path('data').iterdir()))\ndef load(): return TEXT",
+    ],
+)
+def test_no_step_gets_a_cached_file_of_an_older_version(user, top):
+    load = "return load()", WRITES
+    chain = user.run(write(1), load, write(2), load, top=top)
+    assert chain.results()[1::2] == ["1", "2"]
+    assert "global or cache" in chain.process("s3").why_new
+
+
+def test_a_library_saves_with_the_last_step_and_a_late_write_is_reported(user):
+    later = "saver.later += [lambda: print('bye'), Path('data/a').touch, lambda: 1 / 0]"
+    chain = user.run((later, WRITES), ("pass", WRITES), top="import saver")
+    assert chain.log("s1") == "bye\n"
+    wrote, failed = chain.warnings()
+    assert "an exit handler wrote to data/a" in wrote
+    assert "saver.flush failed: ZeroDivisionError" in failed
+
+
+def test_a_waiting_process_ends_with_its_run_and_reports_its_handlers(user):
+    later = "saver.later += [functools.partial(print, 'bye', os.getenv('T')), save]"
+    top = "import saver\ndef save():\n try: (HERE / 'a').touch()\n except PermissionError: os._exit(3)"
+    chain = user.run((later, {"env": {"T": "{{ secrets.token }}"}}), SKIPPED, top=top)
+    wrote, skipped, failed = until(chain.warnings)
+    assert "an exit handler wrote to a " in wrote
+    assert "exit handlers of saver" in skipped
+    assert "with the code 3" in failed
+    assert "\nbye " in user.node.said()
+    assert "sesame" not in user.node.said()
+    assert not user.processes()
+
+
+def test_a_process_that_is_killed_as_it_waits_is_replaced_with_a_warning(user):
+    keep = "import saver; Path('/proc/self/comm').write_text('waiting')"
+    chain = user.start(keep, (WAIT, {"reuse": False}), "pass")
+    until((chain.outside / "up").exists)
+    (pid,) = [x for x in user.processes() if Path(f"/proc/{x}/comm").read_text() == "waiting\n"]
+    os.kill(pid, signal.SIGKILL)
+    until(lambda: Path(f"/proc/{pid}/stat").read_text().split()[2] == "Z")
+    (chain.outside / "go").touch()
+    assert chain.wait().process("s2").why_new == "the earlier process was killed"
+    assert "exit handlers of saver" in until(chain.warnings)[0]
+
+
+def test_a_timeout_ends_only_its_step(user):
+    hang = "if os.environ['GRAMPUS_ATTEMPT'] == '1': time.sleep(600)"
+    chain = user.start("return 1", (hang, {"timeout": "1s"}), "pass").wait("FAILED")
+    assert (user.client.result(chain.run, "s0"), chain.process("s1").count) == (1, 1)
+
+
+DYNAMIC = """\
+import os
+from grampus import task, workflow
+ME = os.urandom(8).hex()
+
+@task(reuse="run")
+def step(n):
+    if n == 3:
+        raise KeyError(ME)
+    return ME
+
+@workflow(dynamic=True)
+def calls():
+    seen = []
+    try:
+        for n in range(4):
+            seen.append(step(n))
+    except KeyError as error:
+        return len({*seen, *error.args})
+"""
+
+
+def test_the_calls_of_a_dynamic_workflow_share_a_process(user):
+    (user.ground.folder / "calls").mkdir()
+    user.client.apply(user.ground.write("calls/calls.py", DYNAMIC))
+    run = user.client.wait(user.client.start("calls"), PATIENCE)
+    assert user.client.result(run, "calls") == 1
