@@ -17,6 +17,9 @@ HERE, OUTSIDE = Path(__file__).resolve().parent, Path(os.environ["OUTSIDE"])
 LIBRARY = """\
 import atexit
 later = []
+class Buffer:
+    def __del__(self, open=open):
+        open("rows", "wb").close()
 @atexit.register
 def flush():
     for work in later:

@@ -158,9 +158,14 @@ def test_a_library_saves_with_the_last_step_and_a_late_write_is_reported(user):
     assert "saver.flush failed: ZeroDivisionError" in failed
 
 
+def test_a_library_that_saves_in_a_destructor_is_reported(user):
+    chain = user.run("pass", "pass", top="import saver; BUFFER = saver.Buffer()")
+    assert any("an exit handler wrote to rows" in text for text in chain.warnings())
+
+
 def test_a_waiting_process_ends_with_its_run_and_reports_its_handlers(user):
     later = "saver.later += [functools.partial(print, 'bye', os.getenv('T')), save]"
-    top = "import saver\ndef save():\n try: (HERE / 'a').touch()\n except PermissionError: os._exit(3)"
+    top = "import saver\ndef save():\n try: (HERE / 'a').touch()\n except OSError: os._exit(3)"
     chain = user.run((later, {"env": {"T": "{{ secrets.token }}"}}), SKIPPED, top=top)
     wrote, skipped, failed = until(chain.warnings)
     assert "an exit handler wrote to a " in wrote

@@ -35,6 +35,7 @@ def worker_with(work="", answer=0, is_registered=True):
         lambda: worker._core, lambda: worker._link, worker._registration, Mock(), worker._health,
         worker._log_sender, send_health=worker._send_health, handle_inputs=Mock(), stopped=Mock(),
         leased=True, ephemeral=False,
+        late_exits=None,
     )  # fmt: skip
     return worker
 

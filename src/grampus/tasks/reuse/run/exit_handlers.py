@@ -90,16 +90,17 @@ class ExitHandlers:
         names = {handler.library for handler in self._handlers.values()}
         return tuple(sorted(names - sys.stdlib_module_names - {"", "grampus"}))
 
-    def before_exit(self, *, has_earlier_steps: bool, is_late: bool) -> None:
-        """`is_late` says that the last step has been reported, too."""
+    def before_exit(self, *, has_earlier_steps: bool, is_clean: bool, is_late: bool) -> None:
+        """`is_clean` says that the last step has left no work, so that even a destructor's write
+        may be an earlier step's. `is_late` says that the last step has been reported, too."""
         self._has_earlier_steps = has_earlier_steps
-        self._is_late = self._is_watching = is_late
+        self._is_late, self._is_watching = is_late, is_clean
         if has_earlier_steps or is_late:
             sys.addaudithook(self._on_event)
 
     def call(self, handler: _Handler, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         is_shared = self._has_earlier_steps and handler.library not in ("", "weakref")
-        self._is_watching = self._is_late or is_shared
+        was_watching, self._is_watching = self._is_watching, self._is_watching or is_shared
         try:
             handler.function(*args, **kwargs)
         except BaseException as error:
@@ -108,7 +109,7 @@ class ExitHandlers:
             sys.stderr.write(f"Exception ignored in atexit callback: {handler!r}\n")
             sys.stderr.write(user_traceback(error))
         finally:
-            self._is_watching = self._is_late
+            self._is_watching = was_watching
 
     def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
         if not self._is_watching:

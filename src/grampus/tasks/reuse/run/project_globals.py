@@ -1,20 +1,26 @@
 """Finds out whether a step has changed the globals of the project's modules.
 
 It looks into containers, and into the project's own functions, classes and objects. It runs none of
-their code, and doesn't look into the objects of libraries.
+their code, and of other objects it only looks into arrays and random generators.
 """
 
 from __future__ import annotations
 
 import gc
+import random
+import sys
+import zlib
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
 from functools import _lru_cache_wrapper
+from itertools import chain, count, islice
 from types import CellType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 
 #: How many objects are compared for each global. Of the others, only their number is.
 _MAX_OBJECTS = 1_000
+_MAX_BYTES = 1 << 20
 _SCALARS = (str, bytes, int, float, bool)
 _CONTAINERS = (dict, list, tuple, set, frozenset, deque, bytearray)
 
@@ -22,9 +28,10 @@ _CONTAINERS = (dict, list, tuple, set, frozenset, deque, bytearray)
 class _State(NamedTuple):
     #: The plain data, and the identity of all that it contains.
     data: list[object]
-    #: The fill of its caches, and the identity of a library's object, such as a client.
+    #: How often each of its caches was filled.
     caches: list[object]
     has_destructor: bool
+    is_class: bool = False
 
 
 _UNSET = _State([], [], False)
@@ -52,6 +59,8 @@ class ProjectGlobals:
         has_cached = False
         for name in before | self._states:
             old, new = before.get(name, _UNSET), self._states.get(name, _UNSET)
+            if old is _UNSET and new.is_class:
+                continue  # Libraries put generated classes there, so that `pickle` finds them.
             if new.has_destructor:
                 return Changes(f"the global {name} holds an object with `__del__`", True)
             if old.data != new.data:
@@ -90,8 +99,8 @@ def _state_of(top: object, modules: Collection[str]) -> _State:
         elif issubclass(kind, _CONTAINERS):
             base: Any = next(each for each in _CONTAINERS if issubclass(kind, each))
             data.append(base.__len__(value))
-            items = dict.values(value) if base is dict else base.__iter__(value)
-            parts = [item for item, _ in zip(items, range(_MAX_OBJECTS - len(todo)), strict=False)]
+            items = chain.from_iterable(dict.items(value)) if base is dict else base.__iter__(value)
+            parts = list(islice(items, _MAX_OBJECTS - len(todo)))
         elif issubclass(kind, type | FunctionType):
             parts = list(_parts_of_definition(value)) if value.__module__ in modules else []
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):
@@ -99,9 +108,22 @@ def _state_of(top: object, modules: Collection[str]) -> _State:
                 object.__getattribute__(value, "__dict__")  # Python makes it on first use.
             parts = gc.get_referents(value)
         else:
-            (caches if value is top else data).append(id(value))
+            data += id(value), _content_of(value)
         todo += parts[: _MAX_OBJECTS - len(todo)]
-    return _State(data, caches, has_destructor)
+    return _State(data, caches, has_destructor, issubclass(type(top), type))
+
+
+def _content_of(value: Any) -> object:
+    kind, numpy = type(value), sys.modules.get("numpy.random")
+    if kind is count:
+        return repr(value)
+    if kind is random.Random:
+        return value.getstate()
+    if numpy is not None and kind in (numpy.Generator, numpy.RandomState):
+        return repr(value._bit_generator.state)
+    with suppress(BufferError, TypeError, ValueError), memoryview(value) as view:
+        return zlib.crc32(view.cast("B")[:_MAX_BYTES])
+    return None
 
 
 def _parts_of_definition(value: type | FunctionType) -> Iterator[object]:

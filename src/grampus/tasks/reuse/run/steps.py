@@ -62,6 +62,8 @@ class Steps:
         self._imports = ProjectImports(folder)
         self._count = 0
         self._holds_data = False
+        #: True while it has no unsaved work that is known to be the last step's.
+        self._is_clean = False
         #: After the first import: `ProjectImports.settings`, bytes of memory, and descriptors.
         self._settings = self._memory = self._descriptors = 0
         #: The number of modules whose objects the garbage collector skips.
@@ -78,11 +80,14 @@ class Steps:
             with suppress(OSError):
                 os.chdir(message.folder)
         gc.unfreeze()
-        self._handlers.before_exit(has_earlier_steps=self._count > 1, is_late=bool(message.folder))
+        self._handlers.before_exit(
+            has_earlier_steps=self._count > 1, is_clean=self._is_clean, is_late=bool(message.folder)
+        )
         return code
 
     def _run_step(self, step: Begin) -> int:
         self._count += 1
+        self._is_clean = False
         if self._count > 1:
             self._state.begin(step.variables)
             self._imports.seeds.reset()
@@ -96,9 +101,16 @@ class Steps:
         """Called between the import of a step's module and the call."""
         if self._count == 1:
             self._settings, self._memory = self._imports.settings, _used_memory()
+            self._freeze_imports()
             self._descriptors = len(os.listdir("/proc/self/fd"))
         if self._imports.settings == self._settings:  # Otherwise this would undo a new import.
             self._state.on_import()
+
+    def _freeze_imports(self) -> None:
+        """Keeps the collector from searching the objects of libraries after every step."""
+        if self._frozen != len(sys.modules):
+            self._frozen = len(sys.modules)
+            gc.freeze()
 
     def run_coroutine(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         return self._state.run_coroutine(coroutine)
@@ -118,17 +130,15 @@ class Steps:
         )
         if not self._send(Done(shortened(reason), memory)) or reason:
             return Exit()
+        self._is_clean = True
         data = os.read(self._shim, MAX_BYTES)
         self._logs.attach()
         message: Begin | Exit = _decode(data) if data else Exit("/")
         return message
 
     def _find_unsaved_work(self) -> str:
-        # Destructors may save something. A library's objects are only searched once.
-        gc.collect()
-        if self._frozen != len(sys.modules):
-            self._frozen = len(sys.modules)
-            gc.freeze()
+        gc.collect()  # Destructors may save something.
+        self._freeze_imports()
         if reason := find_leftovers():
             return reason
         if name := self._handlers.find_urgent():

@@ -1,0 +1,191 @@
+"""The decisions behind `reuse: run`, without processes."""
+
+import itertools
+import os
+import random
+import types
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from grampus.domain.flow.last_step import find_last_step
+from grampus.domain.process_use import ProcessUse
+from grampus.domain.workflow import Python, Task, Workflow
+from grampus.protocol import Invocation
+from grampus.tasks.launch import LaunchSettings, prepare
+from grampus.tasks.reuse.run.messages import Memory
+from grampus.tasks.reuse.run.open_files import find_open_file
+from grampus.tasks.reuse.run.project_globals import ProjectGlobals
+from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
+from grampus.worker.reuse.run.choice import RunSharing
+from grampus.worker.reuse.run.history import ProcessHistory
+from grampus.worker.reuse.run.pool import BOOKED_IDLE_TIMEOUT_MS, RunPool
+from grampus.worker.staging.staged_attempt import StagedAttempt
+
+TASK = Task("t", Python("flow:step", {}), reuse="run")
+STEP = RunStep(b"key", "run", "t", "flow", "/copies/1")
+
+
+def choose(sharing, options=None, **fields):
+    spec = msgspec.json.encode(replace(TASK, **(options or {})))
+    work = replace(Invocation("run", "w", 1, "t", 1, 1, spec, b"{}", 0, "UTC", "h", {}), **fields)
+    process = prepare(work, LaunchSettings({}), "/bundle", str, "/copies/1")
+    return sharing.choose(StagedAttempt(1, work, "run/t.1", False, folder="/copies/1"), process)
+
+
+def test_the_key_separates_runs_teams_secrets_and_settings():
+    sharing = RunSharing()
+    fields = [{}, {"run": "b"}, {"team": "b"}, {"secrets": {"a": "1"}}, {"secrets": {"a": "2"}}]
+    fields += [{"options": {"env": {"A": "1"}}}, {"options": {"cwd": "sub"}}, {"bundle": "b"}]
+    keys = [choose(sharing, **each).key for each in fields]
+    assert len(set(keys)) == len(keys)
+    other = choose(sharing, {"action": Python("other:f", {})}, task="u", attempt=2)
+    assert (other.key, other.is_retry) == (keys[0], True)
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"mlflow": True}, "`mlflow`"),
+        ({"cwd": "{{ run.id }}"}, "`cwd`"),
+        ({"env": {"A": "{{ tasks.a.output }}"}}, "value of A"),
+        ({"env": {"A": "{{ item }}"}, "map": "{{ params.a }}"}, "value of A"),
+        ({"env": {"PYTHONPATH": "{{ run.id | upper }}"}}, "new interpreter"),
+    ],
+)
+def test_a_step_that_cannot_share_says_why(options, reason):
+    assert reason in choose(RunSharing(), options)
+
+
+def test_steps_that_gain_nothing_start_as_usual():
+    sharing = RunSharing()
+    assert choose(sharing, is_last_step=True) == ""
+    wasted = ProcessUse(why_ended="threads")
+    for use in (wasted, replace(wasted, count=1), wasted, wasted):
+        sharing.on_ended(choose(sharing), "flow:step", use)
+    assert choose(sharing).endswith("threads")
+
+
+def test_a_process_continues_exactly_if_it_has_made_every_change_itself():
+    rng, hashes = random.Random(1), map(str, itertools.count())
+    versions = {name: StepDataset(name, name, next(hashes)) for name in "abc"}
+    history, seen, missed = ProcessHistory(), set(), set()
+    for n in range(500):
+        names = set(rng.sample("abc", rng.randint(1, 2)))
+        is_elsewhere = rng.random() < 0.2
+        if not is_elsewhere:
+            step = replace(STEP, datasets=tuple(versions[name] for name in names))
+            assert bool(history.why_outdated(step)) == bool(names & missed)
+            if names & missed:
+                history, seen, missed = ProcessHistory(), set(), set()
+            history.add(n, step)
+            seen |= names
+        if rng.random() < 0.5:
+            versions |= {name: StepDataset(name, name, next(hashes), n) for name in names}
+            missed |= names & seen if is_elsewhere else set()
+
+
+def test_what_a_process_holds_keeps_some_steps_away():
+    def using(name, folder):
+        return replace(STEP, datasets=(StepDataset(name, folder, "1"),))
+
+    history, other = ProcessHistory(), replace(STEP, module="other")
+    history.add(1, using("a", "data"))
+    assert history.why_unfit(other) == history.why_unfit(using("b", "raw/b")) == ""
+    assert "retry" in history.why_unfit(replace(STEP, is_retry=True))
+    history.memory = Memory(holds_data=True, is_bound=True, searched=("raw", "data"))
+    assert "dataset a" in history.why_unfit(using("b", "data"))
+    assert "importing flow" in history.why_unfit(other)
+    assert "raw/b/" in history.why_unfit(using("b", "raw/b"))
+    assert history.why_unfit(using("a", "data")) == ""
+
+
+def test_waiting_processes_end_with_their_run_and_booked_ones_soon(tmp_path):
+    pool = RunPool(2, str(tmp_path), 1, "instance")
+
+    def run_step(run, limits=None):
+        step = replace(STEP, key=run.encode(), run=run)
+        launch = Launch(1, [], {}, "/", None, 0, "run/t.1", limits=limits, step=step)
+        slot = pool.acquire_for(launch, None)
+        slot.channel = types.SimpleNamespace(send=len, stop_sending=list)
+        slot.start(launch, b"", None)
+        slot.clear_launch()
+        kept = Memory(libraries=("saver",))
+        pool.on_ended(slot, Ended(1, 0, "exit", 0, "", 0, 0, False, kept=kept))
+        return slot
+
+    slots = [run_step("a"), run_step("b"), run_step("c", Limits(memory=1))]
+    pool.end_run("a")
+    assert [each.is_retired for each in slots] == [True, False, False]
+    pool.check_timeouts(slots[2].idle_since + BOOKED_IDLE_TIMEOUT_MS)
+    assert [each.is_retired for each in slots] == [True, False, True]
+    assert run_step("b") is slots[1]
+    assert "saver" in slots[1].on_shim_gone().warnings[0]
+
+
+def test_the_last_step_comes_after_all_others_that_share():
+    def last(*tasks):
+        return find_last_step(Workflow("w", tasks=(TASK, *tasks)))
+
+    between = replace(TASK, name="u", after=("t",), reuse=False)
+    end = replace(TASK, name="v", after=("u",))
+    assert (last(between), last(between, end)) == ("t", "v")
+    assert last(between, replace(end, after=())) == ""
+    assert last(between, replace(end, map="{{ params.a }}")) == ""
+
+
+MODULE = """
+import enum, functools, itertools, random, re, numpy as np
+RNG, OLD, OWN = np.random.default_rng(1), np.random.RandomState(1), random.Random(1)
+ARRAY, IDS = np.ones((2, 2)), itertools.count()
+RATES, COUNT, CLIENT, LARGE = {"eur": [1]}, 0, None, list(range(5000))
+class Box:
+    shared = []
+    @functools.cache
+    def load(self): pass
+BOX = Box()
+class Kind(enum.Flag):
+    A, B = 1, 2
+def remember(seen=[]): seen.append(1)
+def counter():
+    n = 0
+    def count():
+        nonlocal n
+        n += 1
+    return count
+count = counter()
+"""
+CHANGES = [
+    "RATES['eur'][0] = 2", "RATES['usd'] = RATES.pop('eur')", "COUNT += 1", "del COUNT", "NEW = 1",
+    "LARGE.pop()", "BOX.a = 1", "Box.shared.append(1)", "remember()", "count()", "CLIENT = []",
+    "CLIENT = re.compile('a')", "RNG.random()", "OLD.rand()", "OWN.random()", "ARRAY[0] = 2",
+    "next(IDS)",
+]  # fmt: skip
+CACHES = ["BOX.load()"]
+HARMLESS = [
+    "class Made: a = 1",
+    "vars(BOX), BOX.__reduce_ex__(4)",
+    "Kind.A | Kind.B",
+    "RATES['eur'][0] = 1",
+]
+
+
+@pytest.mark.parametrize("code", CHANGES + CACHES + HARMLESS)
+def test_changed_globals_are_found(code):
+    module, watched = types.ModuleType("flow"), ProjectGlobals()
+    exec(MODULE, vars(module))
+    watched.add({"flow": module})
+    exec(code, vars(module))
+    reason, has_cached = watched.compare()
+    assert (bool(reason), has_cached) == (code in CHANGES, code not in HARMLESS)
+
+
+def test_open_files_count_if_they_are_written_or_in_the_folder(tmp_path):
+    path = tmp_path / "a"
+    with open(path, "w") as written, open(path) as read, open(os.devnull, "w") as null:
+        assert find_open_file([written.fileno()], "/work") == str(path)
+        assert find_open_file([read.fileno(), null.fileno()], "/work") == ""
+        assert find_open_file([read.fileno()], str(tmp_path)) == "a"
+        path.unlink()
+        assert find_open_file([written.fileno()], "/work") == ""
