@@ -268,6 +268,13 @@ def test_cold_warm_and_reused_python_tasks(teams):
     until(lambda: not list(teams.ground.data.glob("worker/teams/*/given/inputs/*")))
 
 
+def test_steps_that_share_a_process(teams):
+    source = KINDS.replace("reuse=True", "").replace("@workflow(", '@workflow(reuse="run", ')
+    run = teams.run("steps.py", source.replace("etl_python", "etl_steps"))
+    assert teams.client.result(run, "reused") == OWN
+    assert teams.client.task(run, "reused").attempts[0].process.count == 2
+
+
 def test_sub_workflows_dynamic_calls_local_runs_and_reruns(teams):
     (file := teams.project("nested") / "nested.py").write_text(NESTED)
     client = teams.client

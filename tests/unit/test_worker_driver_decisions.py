@@ -34,8 +34,7 @@ def worker_with(work="", answer=0, is_registered=True):
     worker._shutdown = Shutdown(
         lambda: worker._core, lambda: worker._link, worker._registration, Mock(), worker._health,
         worker._log_sender, send_health=worker._send_health, handle_inputs=Mock(), stopped=Mock(),
-        leased=True, ephemeral=False,
-        late_exits=None,
+        leased=True, ephemeral=False, late_exits=Mock(),
     )  # fmt: skip
     return worker
 

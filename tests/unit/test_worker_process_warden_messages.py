@@ -70,6 +70,7 @@ LAUNCH = Launch(
                 None,
                 None,
                 [],
+                None,
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
@@ -108,7 +109,7 @@ LAUNCH = Launch(
             # Earlier releases do not read the last items.
             [
                 *("ended", 1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True),
-                *(None, 0, 0, "", "", False, [], ""),
+                *(None, 0, 0, "", "", False, [], "", None, None),
             ],
         ),
         (Stuck(1, [10]), ["stuck", 1, [10]]),
