@@ -367,3 +367,25 @@ def test_a_parent_of_other_workflows_gets_no_warning(world):
     world.plan_by(at(5), Task("call", StartWorkflow("inner")))
     load(world, "11-02", selected="all")
     assert not any(warnings_of(world, run.id) for run in world.of("load"))
+
+
+@pytest.mark.parametrize("successor", [CATCHING_UP, LOAD])
+@pytest.mark.parametrize("how", ["retry", "rollback"])
+def test_a_version_from_before_the_template_is_warned_too(world, successor, how):
+    world.plan_by(at(2), LOAD)
+    load(world, "11-01")
+    world.on_attempt = lambda *_: False
+    run = world.by_hand("2026-11-02")
+    world.finish()
+    assert warnings_of(world, run) == []
+    world.on_attempt = lambda *_: True
+    world.plan_by(at(2), successor)
+    load(world, "11-03")
+    if how == "retry":
+        world.retry(run)
+    else:
+        world.plan_by(at(2), LOAD)
+        run = world.by_hand("2026-11-02")
+    world.finish()
+    expected = [True] if successor is CATCHING_UP else []
+    assert [OVERLAP in text for text in warnings_of(world, run)] == expected

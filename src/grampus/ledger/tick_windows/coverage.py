@@ -31,6 +31,9 @@ WITH RECURSIVE line (id) AS (
     SELECT ? UNION SELECT owner FROM line CROSS JOIN origin ON run = id AND owner != ''
 ) UPDATE run_coverage SET start = covered WHERE run IN line AND covered IS NOT NULL
 """
+_MARK_CAUGHT_UP = """
+UPDATE tick_window SET has_caught_up = 1 WHERE schedule = ? AND tick = ? AND start > ?
+"""
 #: A rerun may reuse the sub-run that has loaded from `tick.covered`.
 _HAS_SOURCE_LOADED = """
 SELECT 1 FROM rerun r CROSS JOIN run_coverage c ON c.run = r.source
@@ -73,10 +76,12 @@ def on_started(tx: RunTransaction, event: RunStarted) -> None:
 
 def on_success(tx: RunTransaction, run: str, schedule: str, tick: int) -> None:
     """`schedule` only counts for a run from before apply version 13."""
-    sql = "SELECT schedule, start FROM run_coverage WHERE run = ?"
-    schedule, loaded_from = tx.db.one(sql, (run,)) or (schedule, None)
+    sql = "SELECT schedule, start, start = covered FROM run_coverage WHERE run = ?"
+    schedule, loaded_from, is_from_covered = tx.db.one(sql, (run,)) or (schedule, None, False)
     if schedule:
         rows.record_success(tx.db, schedule, tick, loaded_from)
+        if is_from_covered:
+            tx.db.execute(_MARK_CAUGHT_UP, (schedule, tick, loaded_from))
 
 
 def on_tick_done(tx: RunTransaction, event: TickDone) -> None:

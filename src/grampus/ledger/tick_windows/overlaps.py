@@ -1,4 +1,4 @@
-"""Warns a run that loads from `tick.covered` if another tick has loaded some of the same time."""
+"""Warns a run if `tick.covered` makes it and another tick load some of the same time."""
 
 from __future__ import annotations
 
@@ -25,6 +25,10 @@ _OVERLAP = """
 SELECT count(*), min(tick), max(min(loaded_from), ?2), min(max(tick), ?3) FROM tick_window
 WHERE schedule = ?1 AND tick > ?2 AND tick != ?3 AND loaded_from < min(tick, ?3) AND ?2 < ?3
 """
+#: A run's own version may be older than the first use of `tick.covered`.
+_CAUGHT_UP = """
+SELECT 1 FROM tick_window WHERE schedule = ?1 AND tick > ?2 AND has_caught_up AND loaded_from < ?2
+"""
 _BEGINNING = "because of `tick.covered`, "
 _AFTER_FAILURE = (
     "the next tick will load this run's window too. If your load appends, only retry this run"
@@ -38,9 +42,10 @@ def warn_of_overlap(tx: RunTransaction, event: RunStarted | RunRetried | RunFini
     if (row := tx.db.one(_LOAD, (run,))) is None:
         return
     workflow, version, schedule, start, tick = row
-    if not tx.graph(workflow, version).can_read_covered:
-        return
-    if not any(tx.graph(*each).uses_covered for each in tx.db.query(_DEFINITIONS, (run,))):
+    uses_covered = tx.graph(workflow, version).can_read_covered and any(
+        tx.graph(*each).uses_covered for each in tx.db.query(_DEFINITIONS, (run,))
+    )
+    if not uses_covered and not tx.db.one(_CAUGHT_UP, (schedule, tick)):
         return
     withdraw_warning(tx, run, WHOLE_RUN, _BEGINNING)
     count, other, since, until = tx.db.one(_OVERLAP, (schedule, start, tick))
@@ -52,7 +57,7 @@ def warn_of_overlap(tx: RunTransaction, event: RunStarted | RunRetried | RunFini
             f" which {who} already loaded. If your load appends, check for duplicate rows"
         )
         add_warning(tx, run, _BEGINNING + text)
-    elif isinstance(event, RunFinished) and event.state == RunState.FAILED:
+    elif uses_covered and isinstance(event, RunFinished) and event.state == RunState.FAILED:
         reach = covered_before(tx.db, schedule, NO_END)
         if reach is not None and reach < tick:
             add_warning(tx, run, _BEGINNING + _AFTER_FAILURE)

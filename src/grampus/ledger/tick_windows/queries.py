@@ -68,7 +68,7 @@ class WindowHistory:
 
     def for_backfill(self, *, is_first: bool, repeats_all: bool) -> Window:
         """The ticks of a backfill meet each other, so only its earliest looks further back. One
-        that `repeats_all` under a changed schedule divides its time anew, without shortening it."""
+        that `repeats_all` under a changed schedule splits its time again, without shortening it."""
         own = self._own()
         if own is None:
             return self.for_user() if is_first else self._of_followed() or self._window

@@ -5,12 +5,15 @@
 -- was_due: 1 if the schedule itself has reached the tick.
 -- loaded_from: the earliest time from which a success has loaded it; NULL without a success.
 -- reach: `tick.covered` for the ticks after it; NULL if an earlier row decides that.
+-- has_caught_up: 1 if a success has loaded from a `tick.covered` before its window.
 CREATE TABLE tick_window (
     schedule TEXT NOT NULL, tick INTEGER NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL,
     start INTEGER, was_due INTEGER NOT NULL DEFAULT 0, loaded_from INTEGER, reach INTEGER,
+    has_caught_up INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (schedule, tick)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX tick_window_reach ON tick_window (schedule, tick, reach) WHERE reach IS NOT NULL;
+CREATE INDEX tick_window_caught_up ON tick_window (schedule, tick, loaded_from) WHERE has_caught_up;
 
 -- schedule: whose coverage the run's success extends, or ''. start: of what it loads, if known.
 -- covered: its `tick.covered`; NULL if that is the start of its window, or it hasn't started yet.

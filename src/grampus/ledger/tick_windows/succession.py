@@ -13,7 +13,8 @@ from grampus.storage.sqlite import Database
 
 _OF_WORKFLOW = "schedule = ? OR schedule > ? AND schedule < ?"
 _COPY = """
-INSERT INTO tick_window SELECT ?, tick, workflow, version, start, was_due, loaded_from, reach
+INSERT INTO tick_window
+SELECT ?, tick, workflow, version, start, was_due, loaded_from, reach, has_caught_up
 FROM tick_window WHERE schedule = ?
 """
 _NEWEST = """
