@@ -1,10 +1,12 @@
 """Two teams share a worker: each kind of process against each marker of the other team."""
 
+import fcntl
 import json
 import os
 import shutil
 import signal
 import sys
+import tempfile
 import uuid
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
@@ -223,6 +225,9 @@ def teams(request, tmp_path_factory):
     ground.env["GRAMPUS_CHECKPOINT_DIR"] = str(top / "checkpoints")
     if shutil.which("busybox"):
         ground.env["PATH"] = f"{make_podman(top / 'podman')}:{os.environ['PATH']}"
+    (top / "home/.local/bin").mkdir(parents=True)
+    shutil.copy("/bin/false", top / "home/.local/bin/grampus-tool")
+    ground.env["PATH"] = f"{ground.env.get('PATH', os.environ['PATH'])}:{top}/home/.local/bin"
     made = Teams(ground, containment, prefix)
     made.node = made.start_node()
     with ExitStack() as stack:
@@ -349,6 +354,33 @@ def test_a_refusal_names_its_fix(teams, script, fix):
 def test_a_working_directory_that_is_closed_names_its_fix(teams):
     run = teams.run_task("FAILED", shell="true", cwd="TOP/hr/m")
     assert "team_paths" in teams.client.tasks(run)[0].attempts[0].error
+
+
+def warnings_of(teams, run):
+    return [each.text for each in teams.client.run(run).warnings]
+
+
+def test_the_teams_own_program_comes_before_the_accounts(teams):
+    install = "install -D /bin/true ~/.local/bin/grampus-tool"
+    teams.run_task(shell=f"env grampus-tool || test $? = 1 && {install} && env grampus-tool")
+
+
+def test_a_lock_in_tmp_excludes_outside_programs_or_warns(teams):
+    with tempfile.NamedTemporaryFile(dir="/tmp", suffix=".lock") as file:
+        script = f"flock -n {file.name} echo taken || true"
+        fcntl.flock(file, fcntl.LOCK_EX)
+        run = teams.run_task(shell=script)
+        is_taken = "taken" in teams.log(run, "t")
+        assert [file.name in text for text in warnings_of(teams, run)] == [True] * is_taken
+        fcntl.flock(file, fcntl.LOCK_UN)
+        assert warnings_of(teams, teams.run_task(shell=script)) == []
+
+
+@pytest.mark.parametrize("folder", ["TOP", "TOP/etl"])
+def test_a_pattern_finds_its_files_or_warns(teams, folder):
+    run = teams.run_task(python={"call": "glob:glob", "args": {"pathname": f"{folder}/*"}})
+    is_empty = not teams.client.result(run, "t")
+    assert ["can't list" in text for text in warnings_of(teams, run)] == [True] * is_empty
 
 
 def test_files_metrics_and_checkpoints_are_kept(teams):

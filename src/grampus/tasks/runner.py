@@ -202,6 +202,10 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
             sys.path[:0] = folders
         if WATCHED in os.environ:
             watch_imports(spec.bundle)
+    if unlistable := os.environ.get("_GRAMPUS_UNLISTABLE"):
+        from grampus.tasks.startup.refused_listings import watch_listings
+
+        watch_listings(unlistable)
     if arguments is not None:
         assert isinstance(spec.task.action, Python)
         host.import_module(spec.task.action)

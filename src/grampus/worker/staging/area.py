@@ -27,6 +27,7 @@ from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.teams.folders import TeamFolders
+from grampus.worker.teams.outside_locks import describe_outside_locks
 from grampus.worker.teams.paths import NodePaths
 from grampus.worker.teams.surroundings import Surroundings
 from grampus.worker.teams.trusted_work import TrustedWork
@@ -110,6 +111,7 @@ class Areas:
                 area.team.repair_if_changed()
                 if area.around.misses_mounts():
                     area.around.refresh(self.paths)
+                staged.outside_locks.update(describe_outside_locks(area.around.view))
             staged.team, staged.walls = team, area.around.view.walls
             self.teams[staged.stem] = area.team
         elif self._trusted_work and (given := staged.invocation) and given.hide_data is not None:

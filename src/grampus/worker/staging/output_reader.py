@@ -30,6 +30,7 @@ from grampus.worker.staging.datasets.committing import DatasetCommitter
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.teams.outside_locks import describe_outside_locks
 from grampus.worker.teams.refusals import with_fix
 from grampus.worker.teams.view import TeamView
 
@@ -73,9 +74,13 @@ class OutputReader:
         self._tracking.release_unknown(known)
         self._masked.remove_unknown()
 
+    def check_locks(self, staged: StagedAttempt) -> None:
+        if self._view is not None and not staged.port:
+            staged.outside_locks.update(describe_outside_locks(self._view))
+
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt may have metrics, files or warnings to report."""
-        if staged.miss is not None or staged.doubts_shared:
+        if staged.miss is not None or staged.doubts_shared or staged.outside_locks:
             return True
         is_cut = max(ended.stdout, ended.stderr) > DEFAULT_CAP
         return bool(staged.metrics or staged.keeps_files or staged.has_written or is_cut)
@@ -163,6 +168,7 @@ class OutputReader:
     async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         read = await self._upload_result(staged, ended, await self._read_patiently(staged, ended))
         stream, warnings = StreamReader(), _cut_streams(staged, ended)
+        warnings += sorted(staged.outside_locks)
         if staged.metrics:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
             warnings += [*find_omissions(stream, summary), *stream.warnings]

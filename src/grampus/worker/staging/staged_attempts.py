@@ -370,6 +370,7 @@ class StagedAttempts:
         """Returns True if an ended attempt has more to report than its result. Call it after
         `collect_metrics`."""
         self._area(staged).preparation.check_folder(staged)
+        self._area(staged).output.check_locks(staged)
         return bool(staged.checkpoints) or self._area(staged).output.has_left_more(staged, ended)
 
     async def sync_checkpoints(self) -> None:

@@ -74,12 +74,21 @@ def with_programs(walls: Walls, programs: list[str], *, has_mounts: bool) -> Wal
 
 def with_moved_folders(env: Mapping[str, str]) -> dict[str, str]:
     """Returns variables that search each moved folder right after the team's own."""
-    places, changed = _moved_folders(), dict(env)
+    return _with_entries(env, {path: (path, place) for path, place in _moved_folders().items()})
+
+
+def with_own_folders(env: Mapping[str, str], home: Path) -> dict[str, str]:
+    """Gives the same order without mounts, where the team's `home` has a path of its own."""
+    pairs = {path: (f"{home}/.local/{os.path.basename(path)}", path) for path in _moved_folders()}
+    return _with_entries(env, pairs)
+
+
+def _with_entries(env: Mapping[str, str], pairs: Mapping[str, tuple[str, str]]) -> dict[str, str]:
+    changed = dict(env)
     for variable in env.keys() & SEARCH_PATHS:
-        entries = []
+        entries: list[str] = []
         for entry in env[variable].split(os.pathsep):
-            place = places.get(os.path.normpath(entry))
-            entries += [entry, place] if place else [entry]
+            entries += pairs.get(os.path.normpath(entry), [entry])
         changed[variable] = os.pathsep.join(entries)
     return changed
 

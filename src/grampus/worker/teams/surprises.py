@@ -35,7 +35,7 @@ def find_surprises(
             f"Teams can't see {_listed(hidden)}, so they may run other programs of the same names."
             " Move the programs elsewhere, or open their folders with team_paths"
         )
-    if not has_mounts and (unlistable := _find_unlistable(node, walls)):
+    if not has_mounts and (unlistable := find_unlistable(node, walls)):
         texts.append(
             f"Because of team_paths, other teams can't list {_listed(unlistable)}, so a pattern"
             " such as *.csv finds nothing there. Keep shared files in a subfolder"
@@ -61,7 +61,8 @@ def _find_hidden(env: Mapping[str, str], variable: str, view: TeamView) -> Itera
                     yield from filter(is_hidden, [os.path.realpath(link)])
 
 
-def _find_unlistable(node: NodePaths, walls: Walls) -> list[str]:
+def find_unlistable(node: NodePaths, walls: Walls) -> list[str]:
+    """Returns the folders that Landlock can't let a team list, because of `team_paths`."""
     denied = set(map(os.path.realpath, split_team_paths(node.team_paths, STRANGER)[1]))
     closed = denied.intersection(map(os.path.realpath, walls.closed))
     # The deepest folders come first, because they are the likeliest to have shared files.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -30,8 +31,14 @@ from grampus.worker.teams.paths import (
     walls_for_installers,
     walls_for_tasks,
 )
-from grampus.worker.teams.programs import find_program_paths, with_moved_folders, with_programs
+from grampus.worker.teams.programs import (
+    find_program_paths,
+    with_moved_folders,
+    with_own_folders,
+    with_programs,
+)
 from grampus.worker.teams.reach import set_view
+from grampus.worker.teams.surprises import find_unlistable
 from grampus.worker.teams.view import TeamView
 
 #: These name the account's folders. Without them, programs use HOME and TMPDIR.
@@ -75,6 +82,7 @@ class Surroundings:
         self._read_only: list[str] = []
         self._mounted: list[str] = []
         self._mount_table = b""
+        self._unlistable: list[str] = []
         self.view = TeamView(folders, has_mounts=method == MOUNTS)
         self._building = TeamView(folders, has_mounts=method == MOUNTS)
         for folder in (folders.top, *checkpoints):
@@ -108,6 +116,7 @@ class Surroundings:
             if self._authority and self.authority:
                 _update(self.authority, self._authority.read_bytes())
         if not has_mounts:
+            self._unlistable = find_unlistable(node, walls)
             self._link_tmp()
             self._link_into(folders.home, walls, programs)
             self._link_into(folders.build, building, programs)
@@ -158,6 +167,10 @@ class Surroundings:
         tasks = self._with_home(common.tasks, folders.home)
         if self._method == MOUNTS:
             tasks = with_moved_folders(tasks)
+        else:
+            tasks = with_own_folders(tasks, folders.home)
+        if self._unlistable:  # See `tasks/startup/refused_listings.py`.
+            tasks["_GRAMPUS_UNLISTABLE"] = json.dumps(self._unlistable)
         return Variables(tasks, self._with_home(common.kernels, folders.home), installers)
 
     def _with_home(self, given: Mapping[str, str], home: Path) -> dict[str, str]:

@@ -1,0 +1,47 @@
+"""Finds the locks in the machine's `/tmp` at whose paths a team has files of its own."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+from grampus.worker.teams.view import TeamView
+
+_TEMPORARY = ("/tmp", "/var/tmp")
+#: It runs on the event loop, at the start and the end of each of a team's attempts.
+_MAX_NAMES = 500
+_LOCKED_INODE = re.compile(r" [0-9a-f]+:[0-9a-f]+:(\d+) ")
+
+
+def describe_outside_locks(view: TeamView) -> list[str]:
+    """Returns a warning for each such lock that a program holds right now."""
+    if not view.has_mounts or not (namesakes := _find_namesakes(view)):
+        return []
+    try:
+        locked = set(map(int, _LOCKED_INODE.findall(Path("/proc/locks").read_text("ascii"))))
+    except OSError:
+        return []
+    return [
+        f"a program outside the team {view.team} holds a lock on {path}. The team has its own file"
+        " at that path, so its tasks can take that lock at the same time. Let both lock a file in"
+        " /run/lock instead"
+        for path, inode in namesakes.items()
+        if inode in locked and path.isprintable()
+    ]
+
+
+def _find_namesakes(view: TeamView) -> dict[str, int]:
+    """Returns the machine's paths with their inodes."""
+    found = {}
+    for own, folder in view.walls.replacing:
+        if folder in _TEMPORARY:
+            with suppress(OSError), os.scandir(own) as entries:
+                for entry in islice(entries, _MAX_NAMES):
+                    path = f"{folder}/{entry.name}"
+                    if view.on_disk(path) != path:  # `team_paths` may have opened it.
+                        with suppress(OSError):
+                            found[path] = os.lstat(path).st_ino
+    return found
