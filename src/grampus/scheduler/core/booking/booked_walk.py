@@ -32,6 +32,7 @@ from grampus.scheduler.core.booking.kept_room import Left
 from grampus.scheduler.core.booking.room_index import RoomIndex
 from grampus.scheduler.core.booking.selection import Rank, Ranking, first_cohort
 from grampus.scheduler.core.booking.spread import pick_worker
+from grampus.scheduler.core.input_locations import Holders
 from grampus.scheduler.core.inputs import BookedLine, LiveAttempt, ReadyTask
 from grampus.scheduler.core.placement.avoidance import Preference
 from grampus.scheduler.core.placement.bookings import Used
@@ -82,6 +83,21 @@ class BookedWalk:
             found = pick_worker((each for each in room.roomy if rank(each) is not None), endpoint)
             return [] if found is None else [found]
         return self._best(line, "now", room.roomy, rank, frozenset())
+
+    def prefer_holder(
+        self, line: BookedLine, task: ReadyTask, best: WorkerCapacity, holders: Holders
+    ) -> WorkerCapacity:
+        """Returns a worker that has the task's data and is as good as `best`, or else that one. A
+        dataset outweighs the load, but never the packing of GPUs."""
+        roomy = self._index.of(line).roomy
+        compared = slice(1 if holders.is_firm and not line.needs.gpu else None)
+        best_rank = (self._rank_now(line, task, best) or ())[compared]
+        for session in holders.sessions:
+            if (holder := self._index.worker(session)) is not None and holder in roomy:
+                rank = self._rank_now(line, task, holder)
+                if rank is not None and rank[compared] == best_rank:
+                    return holder
+        return best
 
     def able(self, line: BookedLine) -> Collection[WorkerCapacity]:
         """Returns the workers that could run the tasks of the line, now or later."""

@@ -91,6 +91,9 @@ class RoomIndex:
                 room.add(worker, self.yielders.get(worker))
         return room
 
+    def worker(self, session: int) -> WorkerCapacity | None:
+        return self._workers.get(session)
+
     def keep_only(self, lines: Collection[BookedLine]) -> None:
         self._lines = {line: room for line, room in self._lines.items() if line in lines}
 

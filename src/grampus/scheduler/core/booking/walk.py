@@ -225,6 +225,9 @@ class Walk:
                     return True
                 if self._avoidance.step_aside(self._queue, task, preference):
                     return True
+        elif len(workers) == 1 and task.endpoint is None:
+            if (holders := self._queue.inputs.holders(task)).sessions:
+                workers = [self._booked.prefer_holder(line, task, workers[0], holders)]
         if workers and not lacking:
             self._start(task, self._booked.start(line, task, workers))
             return True
