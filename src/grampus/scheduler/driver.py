@@ -57,6 +57,7 @@ from grampus.scheduler.core.inputs import (
     Stopping,
 )
 from grampus.scheduler.core.scheduler import Scheduler
+from grampus.scheduler.core.small_disks import excuse_small_disk
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.proposing import LeadershipLost, propose_or_refuse
 from grampus.scheduler.state_loader import StateLoader
@@ -219,6 +220,11 @@ class SchedulerDriver:
         ready with them. Returns the answers to `reports`, and raises what `Proposer.propose`
         does."""
         self._note_locations(reports)
+        if (scheduler := self.scheduler) is not None:
+            reports = [
+                excuse_small_disk(scheduler, each) if isinstance(each, ReportAttempt) else each
+                for each in reports
+            ]
         starts = self._early_starts(reports)
         if not starts:
             return await self._proposer.propose(*reports)

@@ -1,11 +1,12 @@
-"""Decides which workers a task keeps away from: those on which it has failed, and the suspects of
-`failure_streaks`. Times are in ms since boot."""
+"""Decides which workers a task keeps away from: those on which it has failed, those whose disks
+are too small for it, and the suspects of `failure_streaks`. Times are in ms since boot."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterator, Mapping
 from typing import NamedTuple
 
+from grampus.domain.cluster.small_disks import is_small_disk
 from grampus.domain.datasets.damage import find_damage
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run import AttemptState
@@ -35,7 +36,7 @@ class Preference(NamedTuple):
     #: Workers that come last, and those of them that it doesn't use even if it has to wait.
     avoided: frozenset[WorkerCapacity]
     barred: frozenset[WorkerCapacity]
-    #: Those of `avoided` on which other tasks keep failing.
+    #: Those of `avoided` on which other tasks keep failing, or whose disks are too small.
     suspects: frozenset[WorkerCapacity]
     #: Tasks with the same value wait for the same workers. See `ReadyTask.detour`.
     detour: tuple[object, ...]
@@ -54,6 +55,8 @@ class Avoidance:
         #: By run and index: where a task has failed, and since when it waits for another worker.
         self._failed_on: dict[str, dict[int, list[str]]] = {}
         self._waits_since: dict[str, dict[int, int]] = {}
+        #: By run and index: the workers whose disks have turned out too small for a task.
+        self._too_small: dict[str, dict[int, set[str]]] = {}
         #: The scopes with suspects that have an attempt on some other worker.
         self._running_elsewhere: set[Scope] = set()
         self._now = self._reviewed = 0
@@ -85,7 +88,7 @@ class Avoidance:
         self.streaks.forget(worker)
 
     def forget_run(self, run: str) -> None:
-        for by_run in (self.plans, self._failed_on, self._waits_since):
+        for by_run in (self.plans, self._failed_on, self._waits_since, self._too_small):
             by_run.pop(run, None)
 
     def on_finished(
@@ -97,6 +100,9 @@ class Avoidance:
             has_failed = bool(failed_on and failed_on.pop(attempt.index, None))
             if self.streaks.tallies and (scope := self._scope_of(attempt)):
                 self.streaks.on_success(worker, scope, has_failed)
+        elif event.state == AttemptState.CANCELLED and is_small_disk(event.error):
+            run, index = attempt.key
+            self._too_small.setdefault(run, {}).setdefault(index, set()).add(worker.name)
         elif event.state in (AttemptState.FAILED, AttemptState.TIMED_OUT):
             self._on_failure(worker, attempt, event.error, now)
 
@@ -151,7 +157,21 @@ class Avoidance:
         """Returns False if the task has no preference, which is quick to find out."""
         if task.run in self._failed_on and task.index in self._failed_on[task.run]:
             return True
+        if self._too_small and self.too_small_for(task.run, task.index):
+            return True
         return bool(self.streaks.tallies and self._tallies_with_suspects(task))
+
+    def too_small_for(self, run: str, index: int) -> set[str]:
+        return self._too_small.get(run, {}).get(index, set())
+
+    def may_fit_elsewhere(self, worker: WorkerCapacity, attempt: LiveAttempt) -> bool:
+        """Returns True if an attempt whose data doesn't fit on its worker should be returned rather
+        than fail. A task only comes back to that worker if no other one can run it."""
+        small = self.too_small_for(*attempt.key)
+        if attempt.endpoint is not None or worker.name in small:
+            return False
+        others = (x for x in self._workers.values() if x is not worker and x.name not in small)
+        return any(each.group == worker.group for each in others)
 
     def failed_on(self, task: ReadyTask) -> list[str]:
         return self._failed_on.get(task.run, {}).get(task.index, [])
@@ -161,6 +181,23 @@ class Avoidance:
 
     def preference(self, task: ReadyTask, able: Collection[WorkerCapacity]) -> Preference:
         """`able` are the workers that could run the task if they were free. It never avoids all."""
+        names = self.too_small_for(task.run, task.index)
+        small = frozenset(worker for worker in able if worker.name in names) if names else None
+        if not small:
+            return self._preference(task, able)
+        larger = [worker for worker in able if worker not in small]
+        coming = [worker for worker in self._expected(task, able) if worker.name not in names]
+        if len(larger) + len(coming) < (task.needs.nodes if task.needs else 1):
+            return self._preference(task, able)
+        found = self._preference(task, larger)
+        return found._replace(
+            avoided=found.avoided | small,
+            barred=found.barred | small,
+            suspects=found.suspects | small,
+            detour=(*found.detour, "small disks", *sorted(names)),
+        )
+
+    def _preference(self, task: ReadyTask, able: Collection[WorkerCapacity]) -> Preference:
         tried = [worker for worker in self._tried(task) if worker in able]
         failed = set(tried)
         spare = len(able) - (task.needs.nodes if task.needs else 1)

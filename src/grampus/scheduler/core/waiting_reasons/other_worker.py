@@ -26,7 +26,9 @@ def waits_for_other_worker(scheduler: Scheduler, task: ReadyTask, now: int) -> R
         return None
     names = sorted(worker.name for worker in unused)
     where = listed(names, MAX_NAMES)
-    if preference.suspects.isdisjoint(unused):
+    if scheduler.avoidance.too_small_for(task.run, task.index).issuperset(names):
+        why = f"for another worker, because its data doesn't fit on the disk of {where}"
+    elif preference.suspects.isdisjoint(unused):
         patience = span(preference.patience)
         why = f"up to {patience} for another worker, because it has failed on {where}"
     else:

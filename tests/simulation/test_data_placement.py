@@ -1,0 +1,68 @@
+"""Tasks go to the workers that have their data, and leave those whose disks are too small."""
+
+import pytest
+
+from grampus.domain.cluster.small_disks import describe_small_disk
+from grampus.domain.run import AttemptState
+from grampus.domain.workflow import Resources
+from grampus.ledger.runs.commands import ReportAttempt
+from grampus.scheduler.core.small_disks import excuse_small_disk
+from tests.failing_world import GIB, FailingWorld, task
+from tests.simulation.test_failing_workers import BOOKED, every_kind, never
+
+
+class SmallDisks(FailingWorld):
+    error = describe_small_disk(2 * GIB, GIB)
+
+    def report(self, session, n, state, exit=0, error=""):
+        exit = None if state == AttemptState.FAILED else exit
+        report = ReportAttempt(self.now, session, n, state, self.now, exit, error, (), None, 0, 0)
+        state = excuse_small_disk(self.scheduler, report).state
+        return super().report(session, n, state, exit, error)
+
+
+@every_kind
+@pytest.mark.parametrize("large", ["w3", "none"])
+def test_a_task_without_retries_tries_each_disk_once(fields, large):
+    world = SmallDisks(3, fails=lambda worker, _: worker != large)
+    world.publish(task(retries=0, **fields))
+    world.submit()
+    assert world.finish() == (large == "none")
+    assert world.workers_of("r") == ["w1", "w2", "w3"]
+
+
+@every_kind
+def test_it_waits_for_a_larger_disk_and_holds_up_no_other_task(fields):
+    world = SmallDisks(slots=1, takes=100_000, fails=lambda w, x: w == "w1" and x.run != "small")
+    world.publish(task(retries=0, **fields))
+    for run in ("first", "second"):
+        world.submit(run)
+        world.wait(40_000)
+    assert "doesn't fit on the disk of w1" in world.reasons("second")["other-worker"]
+    world.submit("small")
+    world.wait(2_000)
+    assert world.workers_of("small") == ["w1"]
+    assert world.finish() == 0
+    assert world.workers_of("second") == ["w1", "w2"]
+
+
+def test_it_fails_if_the_other_workers_cannot_run_it():
+    world = SmallDisks()
+    world.scheduler.workers[max(world.names)].bookings.memory = GIB
+    world.publish(task(retries=0, **BOOKED))
+    world.submit()
+    assert world.finish() == 1
+    assert world.workers_of("r") == ["w1", "w1"]
+
+
+def test_booked_tasks_go_to_their_dataset_while_they_fit_there():
+    world = FailingWorld(3, fails=never)
+    world.scheduler.queue.inputs.on_datasets(["shop"], max(world.names))
+    world.publish(task(writes={"shop": "out"}, resources=Resources(memory=4 * GIB)))
+    world.submit()
+    assert world.workers_of("r") == ["w3"]
+    world.scheduler.queue.inputs.on_datasets(["second", "third"], max(world.names))
+    for name in ("second", "third"):
+        world.publish(task(writes={name: "out"}, resources=Resources(memory=4 * GIB)), name=name)
+        world.submit(name, name)
+    assert world.workers_of("second") + world.workers_of("third") == ["w3", "w1"]
