@@ -16,6 +16,7 @@ from grampus.protocol import BlobPiece, HasBlob, PutBlob
 from grampus.scheduler.workers import blob_handler
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.worker.disk.owner import Disk
 from grampus.worker.staging import blob_transfer
 from grampus.worker.staging.blob_cleanup import BlobCleanup
 from grampus.worker.staging.blob_transfer import BlobTransfer
@@ -109,6 +110,9 @@ def test_the_least_recently_used_blobs_make_room_unless_they_are_in_use(tmp_path
     for number, hash in enumerate(hashes[:4]):
         os.utime(blobs.path(hash), (0, clock.now() / 1000 - 1000 + number))
     blobs.space = lambda: (800 - 100 * len(list(blobs.hashes())), 0)
-    for wanted, left in [(0, [0, 2, 3, 4]), (500, [0, 3, 4]), (9000, [0, 4])]:
-        BlobCleanup(blobs, clock).remove_unused({hashes[0]}, wanted)
+    cleanup, disk = BlobCleanup(blobs, clock, lambda: {hashes[0]}), Disk(blobs)
+    disk.stores.append(cleanup.list_idle)
+    cleanup.remove_unused({hashes[0]})
+    for wanted, left in [(0, [0, 2, 3, 4]), (500, [0, 3, 4]), (9000, [0, 3, 4]), (600, [0, 4])]:
+        asyncio.run(disk.make_room(wanted))
         assert [n for n, hash in enumerate(hashes) if blobs.size(hash) > 0] == left

@@ -168,7 +168,7 @@ def test_a_result_waits_for_room_and_the_worker_says_so(store, tmp_path, monkeyp
     assert "no room for its result" in reasons[7]
     asyncio.run(worker.check())
     assert reasons == {7: ""}
-    transfer.make_room.assert_awaited_once()
+    transfer.disk.make_room.assert_awaited_once()
     transfer.blobs.make_way.assert_called_once()
 
 

@@ -106,3 +106,12 @@ async def test_a_shared_copy_stays_for_a_reader_that_counts_on_it(tmp_path):
     go_on.set()
     await machine.finish(await slow)
     await asyncio.wait_for(third, PATIENCE)
+
+
+@in_loop
+async def test_a_reader_with_its_copy_starts_while_another_one_fills_the_disk(tmp_path):
+    machine, content = await small_disk(tmp_path, 2)
+    await machine.finish(await machine.start(content, "reads"))
+    async with machine.lending._room.booking(lambda: room.Need([], len(BIG)), print):
+        (machine.folder / "big").touch()
+        await asyncio.wait_for(machine.start(content, "reads"), PATIENCE)

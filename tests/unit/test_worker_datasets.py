@@ -132,6 +132,11 @@ class Machine:
         return (await self.finish(staged)).datasets[0]
 
 
+async def evict_all(store):
+    for entry in await store.list_idle():
+        await entry.drop()
+
+
 def data(staged):
     return Path(staged.datasets.work, staged.datasets.folders[0])
 
@@ -184,7 +189,7 @@ async def test_the_closest_copy_serves_and_spare_ones_go_first(one):
     await one.finish(await one.start(new))
     for later, left in ((copies.KEEP_SPARE_MS - 1, 2), (2, 1), (copies.KEEP_MS, 0)):
         one.now += later
-        one.lending.evict()
+        one.lending.copies.evict()
         assert len(one.lending.copies) == left
 
 

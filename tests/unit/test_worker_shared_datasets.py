@@ -14,7 +14,7 @@ from grampus.worker.datasets import shares
 from grampus.worker.staging.checks.sharing import Since
 from grampus.worker.staging.datasets import filling
 from grampus.worker.staging.staged_attempt import StagedAttempt
-from tests.unit.test_worker_datasets import BIG, Machine, data, files_in, in_loop
+from tests.unit.test_worker_datasets import BIG, Machine, data, evict_all, files_in, in_loop
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ async def test_readers_share_the_writers_copy_until_the_last_one_ends(one):
         assert shared(reader) == shared(last)
         assert (await one.finish(reader)).warnings == ()
     await one.write(content, big=b"changed")
-    one.lending.copies.evict(lacking=10**9)
+    await evict_all(one.lending.copies)
     assert files_in(shared(last)) == {"big": BIG}
     await one.finish(last)
     assert files_in(data(await one.start(content))) == {"big": BIG}
@@ -77,7 +77,7 @@ async def test_the_next_process_knows_who_still_shares_a_copy(one, is_running):
     if is_running:
         adopted = StagedAttempt(1, None, before.stem, True, folder_record=before.folder_record)
         one.lending.adopt(adopted)
-        one.lending.copies.evict(lacking=10**9)
+        await evict_all(one.lending.copies)
         assert files_in(shared(before)) == {"big": BIG}
         assert (await one.finish(adopted)).warnings == ()
     assert files_in(data(await one.start(content))) == {"big": BIG}

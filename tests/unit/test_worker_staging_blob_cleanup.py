@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.staging.blob_cleanup import MAX_UNUSED_S, BlobCleanup
 from grampus.worker.staging.blob_transfer import BlobTransfer
+from tests.unit.test_worker_datasets import evict_all
 
 NOW = 10 * MAX_UNUSED_S
 
@@ -57,5 +59,5 @@ def test_a_full_disk_leaves_the_blobs_that_are_in_use_or_were_just_used(tmp_path
     idle, in_use, recent = (blobs.put(data) for data in (b"idle", b"in use", b"recent"))
     for hash, age in (idle, 61), (in_use, 61), (recent, 59):
         os.utime(blobs.path(hash), (NOW - age,) * 2)
-    BlobCleanup(blobs, Clock()).remove_unused({in_use}, wanted=1 << 62)
+    asyncio.run(evict_all(BlobCleanup(blobs, Clock(), lambda: {in_use})))
     assert {hash for hash, _ in blobs.hashes()} == {in_use, recent}

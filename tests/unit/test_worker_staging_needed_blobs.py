@@ -107,4 +107,4 @@ def test_room_is_made_for_the_largest_waiting_result_until_none_waits(tmp_path):
     assert check() == [1]
     running.clear()
     assert check() == []
-    assert [call.args for call in transfer.make_room.mock_calls] == [(900,), (100,)]
+    assert [call.args for call in transfer.disk.make_room.mock_calls] == [(900,), (100,)]

@@ -8,6 +8,7 @@ import re
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -48,6 +49,7 @@ class NoBlobs:
 
     def __init__(self) -> None:
         self.error: GrampusError = NotFound("the server does not have the blob")
+        self.disk = AsyncMock(stores=[], **{"make_room_after.return_value": False})
 
     def path(self, hash: str) -> str:
         return hash

@@ -33,6 +33,7 @@ from grampus.storage.blob_threads import sync_together
 from grampus.storage.damage_notes import record_damage
 from grampus.storage.partial_blobs import PartialBlob, PartialBlobs, out_of_order
 from grampus.system.disk_space import free_and_reserve
+from grampus.system.portable import disk_bytes
 
 log = logging.getLogger("grampus.blobs")
 
@@ -49,8 +50,10 @@ class DiskFull(Refused, OSError):
     """A blob would take space that is reserved for the log and the ledger. A client is refused,
     and this machine treats it like any full disk."""
 
-    def __init__(self) -> None:
+    def __init__(self, size: int = 0) -> None:
         super().__init__()
+        #: The bytes that were asked for; 0 if unknown.
+        self.size = size
         self.errno = errno.ENOSPC
         self.strerror = "the disk is almost full: free some space, or delete old runs"
 
@@ -224,17 +227,21 @@ class LocalBlobStore:
         if size > self.spare_bytes():
             self.lacked_room = True
             self.refusals += 1
-            raise DiskFull
+            raise DiskFull(size)
 
-    def require_room(self, size: int) -> None:
+    def require_room(self, size: int, booked: int = 0) -> None:
         """Raises DiskFull if `size` bytes would take more than half of the reserve. What people
         save may use that half, and so may copies between nodes, which don't say who made them."""
-        self.make_way(size)
+        self.make_way(total := size + booked)
         free, reserve = self.space()
-        if size and size > free - reserve // 2:
+        if total and total > free - reserve // 2:
             self.lacked_room = True
             self.refusals += 1
-            raise DiskFull
+            raise DiskFull(size)
+
+    def disk_size(self) -> int:
+        total, _ = disk_bytes(self._folder)
+        return total
 
     def space(self) -> tuple[int, int]:
         """Returns the free bytes of the disk, and its reserve."""
@@ -456,7 +463,7 @@ class LocalBlobStore:
             if is_result:
                 self.require_spare(size)
             else:
-                self.require_room(size + self._partial.booked_bytes())
+                self.require_room(size, self._partial.booked_bytes())
             return self._partial.begin(hash, by, self._temporary(), size)
 
     def book_stream(self, hash: str, by: str, size: int, is_result: bool = False) -> PartialBlob:
@@ -507,7 +514,8 @@ class LocalBlobStore:
         for folder in sorted(self._folder.iterdir()):
             if len(folder.name) == 2:
                 for file in sorted(folder.iterdir()):
-                    yield file.name, file.stat().st_mtime
+                    with contextlib.suppress(FileNotFoundError):  # It was evicted just now.
+                        yield file.name, file.stat().st_mtime
 
     def _temporary(self) -> Path:
         return self._incoming / os.urandom(16).hex()

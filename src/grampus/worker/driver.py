@@ -261,7 +261,7 @@ class Worker:
         cleanup = BlobCleanup(
             self._workspace.transfer.blobs, self._clock, self._staged.blobs_in_use
         )
-        self._workspace.transfer.cleanup = cleanup
+        self._workspace.transfer.enable_eviction(cleanup)
         return cleanup
 
     async def run(self) -> None:

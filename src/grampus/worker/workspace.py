@@ -143,6 +143,7 @@ class Workspace:
             calls.on_log_without_launch,
             self.gpus,
         )
+        self.transfer.disk.count_tasks = self.staged.count_tasks
         self.image_support = self.areas.common.shared.image_support
         self._waiting_results = WaitingResults(
             self.staged.running,
@@ -181,6 +182,7 @@ class Workspace:
             transfer.path,
             calls.send_health,
             calls.request,
+            transfer,
         )
         history, homes = WriteHistory(top / "habits"), AirflowHomes(disks, calls.has_mounts)
         records = team.records / "datasets" if team else None
@@ -193,11 +195,14 @@ class Workspace:
             records,
             self._room,
         )
+        bundles = Bundles(given / "bundles")
+        work_folders = WorkFolders(own / "copies", os.urandom(8).hex(), history)
+        transfer.disk.stores += bundles.list_idle, work_folders.list_idle
         preparation = Preparation(
             self._folder,
             settings,
-            Bundles(given / "bundles"),
-            WorkFolders(own / "copies", os.urandom(8).hex(), history),
+            bundles,
+            work_folders,
             history,
             transfer,
             self._ports,
@@ -297,8 +302,9 @@ class Workspace:
         await self.areas.common.preparation.tracking.enforce_caps(self._check_room)
 
     async def _check_room(self) -> None:
+        await self.transfer.disk.keep_reserve(self._clock.now())
         for area in self.areas:
-            area.datasets.evict()
+            area.datasets.copies.evict()
             if area.team is not None:
                 await asyncio.to_thread(area.preparation.tracking.metrics.enforce_caps)
         await self._waiting_results.check()

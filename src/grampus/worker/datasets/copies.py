@@ -17,6 +17,7 @@ import stat
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -27,6 +28,7 @@ from grampus.domain.datasets.formats import FIRST_FORMAT
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.worker.datasets.shares import Share
+from grampus.worker.disk.idle import Idle
 from grampus.worker.process.file_tree import remove
 
 #: How many unused copies stay.
@@ -242,16 +244,26 @@ class Copies:
         if copy.base is not None:
             self._end_sharing(copy.base)
 
-    def evict(self, lacking: int = 0, spared: Collection[Copy] = ()) -> None:
-        """Removes the copies that aren't worth keeping, and further ones to free `lacking` bytes.
-        The longest unused go first."""
-        free = [copy for copy in self._copies if copy.is_free and copy not in spared]
+    async def list_idle(self) -> list[Idle]:
+        return [
+            Idle(copy, copy.record.size, copy.record.used_at, partial(self._drop, copy))
+            for copy in self._copies
+            if copy.is_free
+        ]
+
+    async def _drop(self, copy: Copy) -> None:
+        if copy.is_free and copy in self._copies:
+            self.discard(copy)
+            await asyncio.wait(self.removals)
+
+    def evict(self) -> None:
+        """Removes the copies that aren't worth keeping. The longest unused go first."""
+        free = [copy for copy in self._copies if copy.is_free]
         free.sort(key=lambda copy: copy.record.used_at)
         newest = {copy.record.dataset: copy for copy in free}
         for left, copy in zip(range(len(free), 0, -1), free, strict=True):
             keep = KEEP_MS if newest[copy.record.dataset] is copy else KEEP_SPARE_MS
-            if lacking > 0 or left > MAX_UNUSED or self._now() - copy.record.used_at > keep:
-                lacking -= copy.record.size
+            if left > MAX_UNUSED or self._now() - copy.record.used_at > keep:
                 self.discard(copy)
 
     def _remove_later(self, folder: Path) -> None:

@@ -1,5 +1,5 @@
 """Evicts blobs from a worker's store: those unused for a week, and the least recently used ones
-when the store is too large or the disk too full.
+when the store is too large. The disk's owner evicts others when a task needs room.
 
 The servers have a copy of each, except for outputs that are still being uploaded. Those stay, as do
 the inputs of current attempts.
@@ -9,11 +9,17 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Set
+import math
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Collection, Set
+from contextlib import asynccontextmanager, suppress
+from functools import partial
 from operator import itemgetter
 
 from grampus.clock import Clock
+from grampus.errors import NotFound
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.worker.disk.idle import Idle
 
 log = logging.getLogger("grampus.worker")
 
@@ -37,6 +43,47 @@ class BlobCleanup:
         self._clock = clock
         self._in_use = in_use
         self._brief: set[str] = set()
+        self._joining = Counter[str]()
+
+    def _needed(self) -> Set[str]:
+        return self._in_use() | self._joining.keys()
+
+    @asynccontextmanager
+    async def joining(self, parts: Collection[str]) -> AsyncIterator[None]:
+        """Keeps blobs while the block copies them into a folder, and then removes them."""
+        self._joining += Counter(parts)
+        try:
+            yield
+        finally:
+            self._joining -= Counter(parts)
+        for hash in parts:
+            if self._blobs.size(hash) > _SMALL_BYTES:
+                await self._drop(hash, math.inf)
+
+    async def list_idle(self) -> list[Idle]:
+        blobs, brief, now = self._blobs, set(self._brief), self._clock.now() / 1000
+        needed = self._needed()
+
+        def read() -> list[Idle]:
+            entries = []
+            for hash, used_at in blobs.hashes():
+                before = math.inf if hash in brief else now - MIN_UNUSED_S
+                if used_at < before and hash not in needed:
+                    # The worker has a brief one's bytes twice, so it goes first.
+                    used_ms = 0 if hash in brief else int(used_at * 1000)
+                    drop = partial(self._drop, hash, before)
+                    entries.append(Idle(hash, max(blobs.size(hash), 0), used_ms, drop))
+            return entries
+
+        return await asyncio.to_thread(read)
+
+    async def _drop(self, hash: str, before: float) -> None:
+        """The name goes at once, so no attempt can take the blob meanwhile. Freeing its bytes takes
+        long, and happens when the file is closed."""
+        if hash not in self._needed():
+            with suppress(NotFound), self._blobs.open_unchecked(hash) as file:
+                self._blobs.remove(hash, before)
+                await asyncio.to_thread(file.close)
 
     def evict_soon(self, hash: str) -> None:
         """Shortens the stay of a blob whose bytes the worker also has in another form."""
@@ -49,14 +96,14 @@ class BlobCleanup:
             await asyncio.sleep(INTERVAL_S)
             await self.run_once()
 
-    async def run_once(self, wanted: int = 0) -> None:
+    async def run_once(self) -> None:
         try:
-            await asyncio.to_thread(self.remove_unused, self._in_use(), wanted)
+            await asyncio.to_thread(self.remove_unused, self._needed())
         except OSError as error:
             log.warning("old blobs cannot be removed: %s", error)
 
-    def remove_unused(self, in_use: Set[str] = frozenset(), wanted: int = 0) -> int:
-        """Removes unused blobs and returns their number. `wanted` bytes are to become spare."""
+    def remove_unused(self, in_use: Set[str] = frozenset()) -> int:
+        """Removes unused blobs and returns their number."""
         blobs, now = self._blobs, self._clock.now() / 1000
         blobs.discard_idle_uploads()
         for hash in self._brief - in_use:
@@ -66,7 +113,7 @@ class BlobCleanup:
         stored = sorted(blobs.hashes(), key=itemgetter(1))
         total, removed = sum(blobs.size(hash) for hash, _ in stored), 0
         for hash, used_at in stored:
-            is_tight = blobs.spare_bytes() < max(total, wanted)
+            is_tight = blobs.spare_bytes() < total
             before = now - (MIN_UNUSED_S if is_tight else MAX_UNUSED_S)
             if used_at >= before:
                 break

@@ -6,8 +6,8 @@ If both use the same folder (`grampus up`), every blob is already present and no
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import TypeVar
 from weakref import WeakValueDictionary
@@ -20,6 +20,7 @@ from grampus.errors import InvalidInput, NotFound, ProtocolError, ServerUnreacha
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, OpenStream, PutBlob
 from grampus.protocol.direct import Direct
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
+from grampus.worker.disk.owner import Disk
 from grampus.worker.link.followers import Followers
 from grampus.worker.server_selection import Address
 from grampus.worker.staging.blob_cleanup import BlobCleanup
@@ -28,6 +29,8 @@ from grampus.worker.staging.direct_transfer import DirectTransfer
 PIECE_BYTES = 4 * 1024 * 1024
 #: How many blobs are uploaded at a time. A server limits their number too.
 MAX_UPLOADS = 4
+#: How many blobs one attempt fetches or uploads at a time.
+MAX_TRANSFERS = 4
 #: How long a server may take to answer the request for one piece.
 RESPONSE_TIMEOUT_S = 60.0
 #: Delays between tries. The last one repeats.
@@ -51,6 +54,7 @@ class BlobTransfer:
         self._upload_slots = asyncio.Semaphore(MAX_UPLOADS)
         self._watchers: list[tuple[str, Callable[[int], None]]] = []
         self.direct = DirectTransfer(blobs, partial(_piece, request))
+        self.disk = Disk(blobs)
         #: Set if the store belongs to the worker alone.
         self.cleanup: BlobCleanup | None = None
         #: Set once the worker has a link to the servers.
@@ -83,10 +87,9 @@ class BlobTransfer:
         given = request.hash, request.offset, PIECE_BYTES
         return BlobPiece(size, await asyncio.to_thread(self._blobs.read, *given))
 
-    async def make_room(self, size: int) -> None:
-        """Evicts unused blobs until `size` bytes are spare, as far as that is possible."""
-        if self.cleanup is not None:
-            await self.cleanup.run_once(size)
+    def enable_eviction(self, cleanup: BlobCleanup) -> None:
+        self.cleanup = cleanup
+        self.disk.stores.append(cleanup.list_idle)
 
     @contextmanager
     def watching(self, hash: str, on_progress: Callable[[int], None]) -> Iterator[None]:
@@ -110,6 +113,10 @@ class BlobTransfer:
                 try:
                     await self._fetch(hash)
                 except InvalidInput:  # By now, the server has replaced a damaged copy.
+                    await self._fetch(hash)
+                except DiskFull as error:
+                    if not await self.disk.make_room_after(error):
+                        raise
                     await self._fetch(hash)
 
     async def _fetch(self, hash: str) -> None:
@@ -141,8 +148,7 @@ class BlobTransfer:
                 raise ProtocolError(f"the size of the blob {hash} has changed")
             if piece.streams and self.streams is not None and server is not None:
                 on_progress = partial(self._on_progress, hash, size)
-                async with self._making_room(size):
-                    await self.streams.pull(_remote(server, request), hash, size, on_progress)
+                await self.streams.pull(_remote(server, request), hash, size, on_progress)
             may_stream = False
 
     async def _fetch_piece(
@@ -171,27 +177,16 @@ class BlobTransfer:
                 raise
             return piece
         on_progress = partial(self._on_progress, hash, size)
-        async with self._making_room(size):
-            if await self.direct.fetch(hash, size, piece.link, on_progress):
-                return piece
+        if await self.direct.fetch(hash, size, piece.link, on_progress):
+            return piece
         return await self._fetch_piece(hash, request, self.direct.refusal(), streams)
 
     async def _store(self, hash: str, offset: int, data: bytes, size: int) -> None:
         if not data and offset < size:
             raise ProtocolError(f"the blob {hash} is shorter than its size")
         last = offset + len(data) >= size
-        async with self._making_room(size):
-            await asyncio.to_thread(self._blobs.append, hash, offset, data, last, size=size)
+        await asyncio.to_thread(self._blobs.append, hash, offset, data, last, size=size)
         self._on_progress(hash, size)
-
-    @asynccontextmanager
-    async def _making_room(self, size: int) -> AsyncIterator[None]:
-        """If the disk turns out to be full, makes room for the next try."""
-        try:
-            yield
-        except DiskFull:
-            await self.make_room(size)
-            raise
 
     def _on_progress(self, hash: str, size: int) -> None:
         for watched, on_progress in self._watchers:
@@ -265,7 +260,7 @@ async def transfer_each(
                 task.cancel()
 
     async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(transfer_some()) for _ in range(MAX_UPLOADS)]
+        tasks = [group.create_task(transfer_some()) for _ in range(MAX_TRANSFERS)]
     if errors:
         raise errors[0]
     return results

@@ -16,10 +16,12 @@ import os
 import shutil
 import stat
 import tempfile
+import time
 import zipfile
 import zlib
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import IO, NamedTuple
 from weakref import WeakValueDictionary
@@ -28,6 +30,7 @@ from grampus.domain.definition.file_dates import FileDates
 from grampus.errors import GrampusError
 from grampus.system.disk_space import require_room
 from grampus.system.own_changes import deployed_time
+from grampus.worker.disk.idle import Idle
 from grampus.worker.process.file_tree import TreeModified, mark_unmodified, remove
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.contents import Contents
@@ -70,6 +73,8 @@ class Bundles:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         #: Number of users by name of the folder, the longest unused first.
         self._users: dict[str, int] = {}
+        #: When each was last released, in wall ms.
+        self._used_at: dict[str, int] = {}
         #: The folders that this process has unpacked or compared, by name.
         self._trees: dict[str, CheckedTree] = {}
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
@@ -144,21 +149,35 @@ class Bundles:
     def release(self, bundle: str) -> None:
         """Removes a user."""
         self._users[_name(bundle)] -= 1
+        self._used_at[_name(bundle)] = time.time_ns() // 1_000_000
 
     async def _remove_old(self) -> None:
-        """Removes unused bundles beyond the limit. Each is renamed first, so that an incomplete
-        folder never has the final name."""
+        """Removes unused bundles beyond the limit."""
         unused = [name for name, users in self._users.items() if users == 0]
         for name in unused[: max(0, len(self._users) - self._max_bundles)]:
-            if self._users.get(name) != 0:  # An attempt has taken or removed it meanwhile.
-                continue
-            del self._users[name]
-            if name in self._trees:
-                self._trees.pop(name).close()
-            aside = self._aside(name)
-            with suppress(FileNotFoundError):
-                (self._folder / name).rename(aside)
-            await asyncio.to_thread(remove, str(aside))
+            await self._drop(name)
+
+    async def list_idle(self) -> list[Idle]:
+        """Bundles from an earlier process have no known size, and go first."""
+        sizes = {name: tree.contents.size for name, tree in self._trees.items()}
+        return [
+            Idle(name, sizes.get(name, 0), self._used_at.get(name, 0), partial(self._drop, name))
+            for name, users in self._users.items()
+            if not users
+        ]
+
+    async def _drop(self, name: str) -> None:
+        """Renames it first, so that an incomplete folder never has the final name."""
+        if self._users.get(name) != 0:  # An attempt has taken or removed it meanwhile.
+            return
+        del self._users[name]
+        self._used_at.pop(name, None)
+        if name in self._trees:
+            self._trees.pop(name).close()
+        aside = self._aside(name)
+        with suppress(FileNotFoundError):
+            (self._folder / name).rename(aside)
+        await asyncio.to_thread(remove, str(aside))
 
     def _aside(self, name: str) -> Path:
         """Returns a path for temporary use. The next start removes what is left there."""

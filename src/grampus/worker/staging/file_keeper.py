@@ -35,6 +35,7 @@ from grampus.tasks.returned_paths import check_recorded_folders
 from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.disk.owner import Disk
 from grampus.worker.process.file_tree import written_files
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
@@ -57,7 +58,9 @@ class FileKeeper:
         staged: StagedAttempt,
         ended: Ended,
         set_waiting: Callable[[int, str], None],
+        disk: Disk | None = None,
     ) -> None:
+        self._disk = disk
         self._set_waiting = set_waiting
         #: The paths whose content is in its result, relative to its folder.
         self._carried = frozenset[PurePath]()
@@ -112,6 +115,8 @@ class FileKeeper:
             except OSError as error:
                 text = f"its files can't be stored yet: {error.strerror}"
                 self._set_waiting(self._staged.n, text)
+                if self._disk is not None:
+                    await self._disk.make_room_after(error)
             await asyncio.sleep(next(delays))
 
     def _pack(self, blobs: LocalBlobStore, may_repeat: bool) -> tuple[KeptFiles | None, Packed]:

@@ -13,9 +13,11 @@ each user has a *claim*, `NAME/FOLDER`. A plain name stands for the current fold
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -23,6 +25,8 @@ from msgspec import Struct
 
 from grampus.clock import Clock
 from grampus.storage.machine_id import boot_id
+from grampus.worker.disk.idle import Idle
+from grampus.worker.process.file_tree import remove
 
 #: A folder that was not used for this time is removed.
 MAX_UNUSED_MS = 7 * 24 * 3600 * 1000
@@ -152,6 +156,25 @@ class KeptFolders:
             os.utime(kept.path / _MARK, (kept.used_at / 1000, kept.used_at / 1000))
         except OSError:
             self.retire(claim.partition("/")[0])  # The folder was deleted, so it is made again.
+
+    def list_idle(self, on_evicted: Callable[[Path], None]) -> list[Idle]:
+        """`on_evicted` is called when a folder is forgotten, before its files are removed."""
+
+        async def drop(index: dict[str, _Kept], name: str, kept: _Kept) -> None:
+            if index.get(name) is kept and not kept.users:
+                # After a crash, a folder that is partly removed must not count as complete.
+                with suppress(FileNotFoundError, NotADirectoryError):
+                    (kept.path / _MARK).unlink()
+                del index[name]
+                on_evicted(kept.path)
+                await asyncio.to_thread(remove, str(kept.path))
+
+        return [
+            Idle(kept.path, kept.size, kept.used_at, partial(drop, index, name, kept))
+            for index in (self._retired, self._kept)
+            for name, kept in index.items()
+            if not kept.users
+        ]
 
     def take_old(self) -> list[Path]:
         """Forgets folders without a user that were not used for long, or for which there is no

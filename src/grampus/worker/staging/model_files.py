@@ -16,7 +16,8 @@ import math
 import os
 import shutil
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -34,7 +35,10 @@ from grampus.domain.model import (
 from grampus.errors import GrampusError
 from grampus.protocol import ModelFiles
 from grampus.storage.damage_notes import record_damage
+from grampus.system.disk_space import has_room
+from grampus.worker.disk.idle import Idle
 from grampus.worker.process.file_tree import remove
+from grampus.worker.staging.blob_transfer import BlobTransfer, transfer_each
 from grampus.worker.staging.bundles import MAX_NAME_BYTES
 from grampus.worker.staging.checks.contents import COMPILED
 from grampus.worker.staging.checks.sealed_folder import SealedFolder
@@ -72,8 +76,16 @@ class ModelFolder(NamedTuple):
 class ModelFolders:
     """The models of a worker. Use it from one event loop."""
 
-    def __init__(self, folder: Path, clock: Clock, blob_path: Callable[[str], str]) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        clock: Clock,
+        blob_path: Callable[[str], str],
+        on_evicted: Callable[[], None] = lambda: None,
+        transfer: BlobTransfer | None = None,
+    ) -> None:
         """`blob_path` returns the path of a blob in the worker's store."""
+        self._on_evicted, self._transfer = on_evicted, transfer
         self._kept = KeptFolders(folder, clock, MAX_BYTES)
         self._blob_path = blob_path
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
@@ -104,6 +116,16 @@ class ModelFolders:
     def release(self, claim: str) -> None:
         """Removes a user."""
         self._kept.release(claim)
+
+    @contextmanager
+    def holding(self, model: ModelFiles | None) -> Iterator[None]:
+        """Keeps a model while the rest is made, or the two could evict each other forever."""
+        folder = None if model is None else self.acquire(model.manifest)
+        try:
+            yield
+        finally:
+            if folder is not None:
+                self.release(folder.claim)
 
     async def make(self, hash: str, fetch: FetchBlob, since: float = -math.inf) -> Manifest:
         """Puts a version into its folder, unless it is intact there. `since` is as for `acquire`.
@@ -138,11 +160,29 @@ class ModelFolders:
     async def _make(self, hash: str, fetch: FetchBlob) -> None:
         await fetch(hash)
         manifest = await asyncio.to_thread(_read, Path(self._blob_path(hash)), hash)
-        for part in dict.fromkeys(part for file in manifest.files for part in file.parts):
-            await fetch(part)
-        old = self._kept.take_old()
+        parts = list(dict.fromkeys(part for file in manifest.files for part in file.parts))
+        cleanup = None if self._transfer is None else self._transfer.cleanup
+        async with nullcontext() if cleanup is None else cleanup.joining([hash, *parts]):
+            await transfer_each(fetch, parts)
+            if self._transfer is not None and not has_room(self._kept.folder, manifest.size):
+                await self._transfer.disk.make_room(manifest.size)
+                self._transfer.blobs.require_room(manifest.size)
+            await self._add(hash, manifest)
+
+    def _forget_removed(self) -> None:
         for gone in [each for each in self._checked if each not in self._kept]:
             self._checked.pop(gone).seal.close()
+
+    async def list_idle(self) -> list[Idle]:
+        def on_evicted(path: Path) -> None:
+            self._forget_removed()
+            self._on_evicted()
+
+        return self._kept.list_idle(on_evicted)
+
+    async def _add(self, hash: str, manifest: Manifest) -> None:
+        old = self._kept.take_old()
+        self._forget_removed()
         for path in old:
             await asyncio.to_thread(remove, str(path))
         folder = self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}"

@@ -178,7 +178,7 @@ class OutputReader:
         read = replace(read, warnings=(*read.warnings, *warnings))
         if staged.keeps_files or staged.has_written:
             keeper, upload = (
-                FileKeeper(self._tracking, staged, ended, self._set_waiting),
+                FileKeeper(self._tracking, staged, ended, self._set_waiting, self._transfer.disk),
                 partial(self._upload, staged),
             )
             read = await keeper.keep(
@@ -243,6 +243,7 @@ class OutputReader:
                 if not is_logged:
                     log.warning("the result of %s cannot be stored yet: %s", staged.stem, error)
                     is_logged = True
+                await self._transfer.disk.make_room_after(error)
             await asyncio.sleep(wait)
         return await asyncio.to_thread(self._read, staged, ended, may_repeat=False)
 

@@ -27,6 +27,8 @@ from grampus.domain.definition.requirements import local_path
 from grampus.domain.run import AttemptState
 from grampus.errors import GrampusError, InvalidInput, Refused
 from grampus.protocol import MakeEnvironment
+from grampus.storage.blob_store import DiskFull
+from grampus.system.disk_space import FULL_DISK
 from grampus.system.side_work import contained, log_failure
 from grampus.tasks.launch import LaunchSettings, TaskFailure, TemplateError, plan
 from grampus.worker.cache.surroundings import surroundings_of
@@ -40,7 +42,7 @@ from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.file_tree import TreeModified, is_top_unmodified, remove
 from grampus.worker.staging.airflow_homes import AirflowHomes, has_home
 from grampus.worker.staging.attempt_tracking import AttemptTracking
-from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays, transfer_each
 from grampus.worker.staging.booked.checkpoint_sync import (
     IsSuspect,
     describe_suspects,
@@ -68,6 +70,7 @@ from grampus.worker.staging.needed_blobs import (
     needed_model_part,
 )
 from grampus.worker.staging.referenced_inputs import fetch_references, has_references
+from grampus.worker.staging.small_disk import describe_too_large, describe_vain_wait
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
@@ -219,6 +222,7 @@ class Preparation:
     async def prepare(self, staged: StagedAttempt) -> bool | PrepareFailed | CacheHit:
         """Fetches what is missing and prepares the attempt. Returns True if it can be launched."""
         trouble, delay, is_repaired = "", "", False
+        last_error: OSError | None = None
         try:
             async with self._needed.time_limit(staged.n, PREPARE_TIMEOUT_S) as limit:
                 await self._wait_for_spark(staged)
@@ -240,6 +244,10 @@ class Preparation:
                             is_repaired = True
                             await asyncio.to_thread(self._team.repair)
                             continue
+                        is_first, last_error = last_error is None, error
+                        if error.errno in FULL_DISK and await self._make_room(staged, error):
+                            if is_first:  # Otherwise it may be evicting its own downloads.
+                                continue
                         if not trouble:
                             log.warning("%s cannot be prepared yet: %s", staged.stem, error)
                         trouble = self._trouble = str(error)
@@ -247,6 +255,9 @@ class Preparation:
                         await asyncio.sleep(wait)
         except TimeoutError:
             delay = self._shared.waiting().get(staged.n, "")
+            if isinstance(last_error, DiskFull):
+                if text := await describe_vain_wait(last_error, self._transfer.disk):
+                    return PrepareFailed(staged.n, AttemptState.FAILED, text)
             if trouble:
                 text = f"this machine could not prepare it: {trouble}"
                 return PrepareFailed(staged.n, AttemptState.CANCELLED, text)
@@ -267,6 +278,14 @@ class Preparation:
         if delay:
             text += f": {delay}"
         return PrepareFailed(staged.n, AttemptState.LOST, text)
+
+    async def _make_room(self, staged: StagedAttempt, error: OSError) -> bool:
+        """Returns True if there is more room now. Raises TaskFailure if there can't be enough."""
+        disk = self._transfer.disk
+        if isinstance(error, DiskFull) and staged.invocation is not None:
+            if text := describe_too_large(staged.invocation, error, disk):
+                raise TaskFailure(text)
+        return await disk.make_room_after(error)
 
     async def _look_up(self, staged: StagedAttempt, limit: asyncio.Timeout) -> Hit | None:
         """Looks for a cached result. That needs the task's code and packages, but no input."""
@@ -428,11 +447,10 @@ class Preparation:
                 describe_suspects, self._checkpoints.path(staged.checkpoints), self._is_suspect
             )
             self._shared.set_waiting(staged.n, "")
-        for blob in needed_inputs(invocation):
-            await self._give_input(staged, limit, blob)
-        await fetch_references(
-            invocation, partial(self._give_input, staged, limit), self._transfer.path
-        )
+        give_input = partial(self._give_input, staged, limit)
+        inputs = {blob.hash: blob for blob in needed_inputs(invocation)}
+        await transfer_each(give_input, inputs.values())
+        await fetch_references(invocation, give_input, self._transfer.path)
         if invocation.files or invocation.earlier_files:
             staged.has_files_folder = True
             staged.invocation, staged.file_warnings = await self.tracking.unpack_inputs(
@@ -493,7 +511,6 @@ class Preparation:
         limit.reschedule(None)
 
         async def fetch_part(hash: str) -> None:
-            staged.blobs.add(hash)
             await self._needed.fetch_for(staged.n, needed_model_part(invocation, hash))
 
         try:

@@ -48,12 +48,9 @@ async def fetch_references(
                 NeededBlob(hash, what, lost, size, is_column=bool(found.cuts))
                 for hash, size in dict.fromkeys(found.references)
             ]
-            if found.cuts:
-                await transfer_each(fetch, needed)
-                continue
-            for blob in needed:
-                await fetch(blob)
-                todo.append(Value("pickle", None, blob.hash, blob.size))
+            await transfer_each(fetch, needed)
+            if not found.cuts:
+                todo += (Value("pickle", None, blob.hash, blob.size) for blob in needed)
 
 
 def _describe_referring(value: Value, path_of: Callable[[str], str]) -> Description:

@@ -107,6 +107,9 @@ class StagedAttempts:
         #: Attempts of earlier processes that are not over, each with `EndpointRecord.folder` or "".
         self._adopted: dict[int, str] = {}
 
+    def count_tasks(self) -> int:
+        return sum(not staged.port for staged in self._staged.values())
+
     def blobs_in_use(self) -> set[str]:
         """Returns the blobs that attempts may still read or upload."""
         hashes = set[str]()

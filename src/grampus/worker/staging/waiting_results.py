@@ -1,4 +1,4 @@
-"""Reports the tasks that have no room to write their results, and evicts blobs for them."""
+"""Reports the tasks that have no room to write their results, and makes room for them."""
 
 from __future__ import annotations
 
@@ -39,4 +39,4 @@ class WaitingResults:
             self._set_waiting(n, f"{text}: free some space")
         if sizes:
             await on_blob_thread(self._transfer.blobs.make_way, max(sizes.values()))
-            await self._transfer.make_room(max(sizes.values()))
+            await self._transfer.disk.make_room(max(sizes.values()))

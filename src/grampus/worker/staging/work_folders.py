@@ -17,10 +17,12 @@ import logging
 import os
 from collections.abc import Coroutine, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.worker.disk.idle import Idle
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.checks.checked_tree import CheckedTree
 from grampus.worker.staging.checks.contents import Contents
@@ -95,6 +97,16 @@ class WorkFolders:
         with self._discarded_on_error(path):
             await asyncio.to_thread(self._trees[path].copy_from, bundle)
         return path
+
+    async def list_idle(self) -> list[Idle]:
+        """They are only copies of bundles that are here too, so they go first."""
+        sizes = {path: self._trees[path].contents.size for path in self._idle}
+        return [Idle(x, size, 0, partial(self._drop, x)) for x, size in sizes.items() if size]
+
+    async def _drop(self, path: str) -> None:
+        if self._idle.pop(path, None) is not None:
+            self._trees.pop(path).close()
+            await _remove(path)
 
     def _idle_copies(self, bundle: str) -> list[str]:
         return [path for path, source in reversed(self._idle.items()) if source == bundle]

@@ -33,8 +33,8 @@ class Contents:
         for member in members:
             self._add(member)
         entries = len(self.files) + len(self.folders)
-        size = sum(file.size for file in self.files.values())
-        self.is_small = entries <= _MAX_SMALL_ENTRIES and size <= _MAX_SMALL_BYTES
+        self.size = sum(file.size for file in self.files.values())
+        self.is_small = entries <= _MAX_SMALL_ENTRIES and self.size <= _MAX_SMALL_BYTES
         #: The modification time of each path that has a date, in ns.
         self.times: dict[str, int] = {}
         if dates is not None:

@@ -216,12 +216,12 @@ class DatasetCommitter:
                 blobs.put_pieces(hash, [data])
 
         self._staged.blobs.add(hash)
-        await self._patiently(put, len(data))
+        await self._patiently(put)
         while not await self._upload(hash):
-            await self._patiently(put, len(data))
+            await self._patiently(put)
         self._lending.filler.let_go(self._staged, hash)
 
-    async def _patiently(self, write: Callable[[], T], size: int = 0) -> T:
+    async def _patiently(self, write: Callable[[], T]) -> T:
         """Calls `write` in a thread, and again for up to ROOM_TIMEOUT_S while the disk is full."""
         loop, delays = asyncio.get_running_loop(), retry_delays()
         until = loop.time() + ROOM_TIMEOUT_S
@@ -232,8 +232,7 @@ class DatasetCommitter:
                 if error.errno not in FULL_DISK or loop.time() >= until:
                     raise
                 self._set_waiting(f"its datasets can't be stored yet: {error.strerror}")
-            await self._transfer.make_room(size)
-            self._lending.copies.evict(size - self._transfer.blobs.spare_bytes())
+                await self._transfer.disk.make_room_after(error)
             await asyncio.sleep(next(delays))
 
     async def _check_reader(self, copy: Copy, loan: Loan) -> None:

@@ -7,10 +7,18 @@ import math
 import os
 import threading
 import time
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import (
+    AbstractContextManager,
+    ExitStack,
+    asynccontextmanager,
+    contextmanager,
+    suppress,
+)
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import IO
 from weakref import WeakValueDictionary
@@ -18,12 +26,12 @@ from weakref import WeakValueDictionary
 from msgspec.structs import replace
 
 from grampus.datasets.blobs import MISSING, Damaged, Fetch
-from grampus.datasets.index import Index
+from grampus.datasets.index import Index, Pack
 from grampus.datasets.restore import restore
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset, version_name
-from grampus.errors import Refused
+from grampus.errors import NotFound, Refused
 from grampus.storage.damage_notes import record_damage
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.datasets.cloning import clone, shares_blocks
@@ -37,7 +45,7 @@ from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.datasets.work_paths import (
     WORK_PATH,
 )
-from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.blob_transfer import MAX_TRANSFERS, BlobTransfer, transfer_each
 from grampus.worker.staging.datasets.room import DiskRoom, Need
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -249,6 +257,14 @@ class CopyFiller:
         thread, neighbor = part.thread(), self._copies.find_taken(given.dataset, hash)
         open_blob = partial(self.open_blob, staged, given, thread, part.fetch)
 
+        coming = deque[Pack]()
+
+        def open_pack(hash: str) -> AbstractContextManager[IO[bytes]]:
+            if len(coming) > 1 and coming[0].hash == hash and not self._transfer.has(hash):
+                thread.call(self._fetch_ahead(part, list(islice(coming, MAX_TRANSFERS))))
+            coming.popleft()
+            return open_blob(hash)
+
         def work() -> bytes:
             if is_records(given.dataset):
                 write_records(
@@ -262,8 +278,8 @@ class CopyFiller:
             shares_check = not part.writes and copy.hashed_at >= staged.since.data
             on_damage = None if shares_check else partial(record_damage, is_repaired=True)
             scan = restore(
-                copy.files, index, open_blob, scan=copy.record.scan, progress=thread.progress,
-                on_damage=on_damage,
+                copy.files, index, open_pack, scan=copy.record.scan, progress=thread.progress,
+                announce=coming.extend, on_damage=on_damage,
             )  # fmt: skip
             if not shares_check:
                 copy.hashed_at = time.monotonic()
@@ -281,6 +297,13 @@ class CopyFiller:
         with _reporting_damage(given):
             scan = await thread.run(work)
         copy.record = replace(copy.record, hash=hash, trial=given.trial, size=size, scan=scan)
+
+    async def _fetch_ahead(self, part: Part, packs: list[Pack]) -> None:
+        """Fetches the next packs together, unless the copy may need their room."""
+        if part.size + sum(pack.size for pack in packs) <= self._transfer.blobs.spare_bytes():
+            what = f"dataset {version_name(part.given.dataset, part.given.version)}"
+            with suppress(NotFound):  # `open_blob` says what that means.
+                await transfer_each(part.fetch, [NeededBlob(pack.hash, what, "") for pack in packs])
 
     @contextmanager
     def open_blob(
@@ -331,10 +354,9 @@ class CopyFiller:
         return any(self._transfer.blobs.size(pack.hash) < 0 for pack in index.packs.values())
 
     async def _make_room(self, size: int) -> None:
-        """Raises DiskFull, so that the preparation waits until the evicted files are gone."""
-        if size > 0 and (lacking := size - self._transfer.blobs.spare_bytes()) > 0:
-            await self._transfer.make_room(size)
-            self._copies.evict(min(lacking, size - self._transfer.blobs.spare_bytes()))
+        """Raises DiskFull."""
+        if size > self._transfer.blobs.spare_bytes():
+            await self._transfer.disk.make_room(size)
             self._transfer.blobs.require_spare(size)
 
 

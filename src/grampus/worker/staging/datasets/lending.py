@@ -64,6 +64,7 @@ class DatasetLending:
         self._has_read_only = has_read_only
         self._room = room or DiskRoom(transfer)
         self._room.stores.add(self.copies)
+        transfer.disk.stores.append(self.copies.list_idle)
         self.filler = CopyFiller(self.copies, transfer, now, self._room)
         #: The fixed folders that attempts have.
         self._occupied: set[str] = set()
@@ -221,11 +222,6 @@ class DatasetLending:
             aside = f"{self._fixed}/.{os.urandom(8).hex()}"
             os.rename(folder, aside)
             asyncio.get_running_loop().run_in_executor(None, remove, aside)
-
-    def evict(self) -> None:
-        """Removes old copies, and one more for each call while the disk is almost full."""
-        if len(self.copies):
-            self.copies.evict(0 if self._transfer.blobs.spare_bytes() else 1)
 
 
 def _find_deployed(bundle: str | None, dataset: str, folder: str) -> str:

@@ -65,14 +65,16 @@ class DiskRoom:
     async def _wait(self, measure: Callable[[], Need], on_progress: Callable[[str], None]) -> None:
         loop = asyncio.get_running_loop()
         until = loop.time() + TURN_TIMEOUT_S
-        while not self._fits(measure()):
+        while not self._fits(need := measure()):
             woken = self._waiting[measure] = loop.create_future()
-            await self._transfer.make_room(measure().size)
-            if self._fits(need := measure()):
+            idle_bytes = await self._transfer.disk.make_room(need.size, need.copies)
+            if self._fits(measure()):
                 return
-            removals = self._evict(need)
-            is_hopeless = need.size > self._transfer.blobs.spare_bytes() + self._held_bytes()
-            if is_hopeless and not (removals or self._booked):
+            if measure() != need:
+                self.wake()
+            removals = {each for copies in self.stores for each in copies.removals}
+            most = self._transfer.blobs.spare_bytes() + idle_bytes + self._held_bytes()
+            if need.size > most and not (removals or self._booked or woken.done()):
                 return
             why = (
                 f"its datasets need {describe_size(need.size)} on the worker's disk, which has no"
@@ -85,15 +87,6 @@ class DiskRoom:
 
     def _fits(self, need: Need) -> bool:
         return not need.size or need.size + self._booked <= self._transfer.blobs.spare_bytes()
-
-    def _evict(self, need: Need) -> set[asyncio.Future[None]]:
-        """Removes unused copies, and returns the removals to wait for before it removes more."""
-        for copies in self.stores:
-            if not copies.removals:
-                copies.evict(need.size - self._transfer.blobs.spare_bytes(), need.copies)
-            if copies.removals:
-                return set(copies.removals)
-        return set()
 
     def _held_bytes(self) -> int:
         """Returns the size of the copies that will become free."""

@@ -35,7 +35,7 @@ from grampus.protocol import (
     PinScope,
 )
 from grampus.tasks.launch import PythonEnvironment
-from grampus.worker.staging.blob_transfer import SendRequest
+from grampus.worker.staging.blob_transfer import BlobTransfer, SendRequest
 from grampus.worker.staging.checks.sealed_folder import SealedFolder
 from grampus.worker.staging.checks.warnings import (
     are_inside_packages,
@@ -131,10 +131,12 @@ class SharedFolders:
         blob_path: Callable[[str], str],
         on_change: Callable[[], None] = lambda: None,
         request: SendRequest = _no_servers,
+        transfer: BlobTransfer | None = None,
     ) -> None:
         """`env` are the variables of an installer. `folder` is that of the worker. `on_change` is
         called when the making of an environment begins or ends."""
-        self.environments = Environments(folder / "environments", env, clock, on_change)
+        disk = None if transfer is None else transfer.disk
+        self.environments = Environments(folder / "environments", env, clock, on_change, disk)
         #: Lists that need no environment.
         self._installed = InstalledPackages()
         self._pinning = Pinning(self.environments, self._installed, request)
@@ -146,8 +148,14 @@ class SharedFolders:
         self._asked: dict[str, _Asked] = {}
         #: Names of the requests that are being worked on.
         self._requested: set[str] = set()
-        self._models = ModelFolders(folder / "models", clock, blob_path)
-        self._images = Images(folder / "images", os.environ, clock)
+        self._models = ModelFolders(folder / "models", clock, blob_path, on_change, transfer)
+        self._images = Images(folder / "images", os.environ, clock, on_change, disk)
+        if disk is not None:
+            disk.stores += (
+                self.environments.list_idle,
+                self._models.list_idle,
+                self._images.list_idle,
+            )
         self.image_support = self._images.support
 
     def take_now(
@@ -251,14 +259,16 @@ class SharedFolders:
                 if task.image is not None:
                     tell(f"its image {task.image} is being pulled")
                     key, is_service = _image_key(invocation, task.image), task.endpoint is not None
-                    await self._images.make(key, task.image, may_repeat=is_service)
+                    with self._models.holding(invocation.model):
+                        await self._images.make(key, task.image, may_repeat=is_service)
                     continue
                 # Servers ask for no other installation while any variant of the list is ready.
                 is_ready = self.states().get(environment_key(task.requires)) == "ready"
                 waiter = Waiter(name, task.endpoint is None and not is_ready)
-                _, scope = await self._make(
-                    task.requires, model, invocation.pins, bundle, fetch, waiter, tell
-                )
+                with self._models.holding(invocation.model):
+                    _, scope = await self._make(
+                        task.requires, model, invocation.pins, bundle, fetch, waiter, tell
+                    )
                 invocation = replace(invocation, pins=scope)
         finally:
             tell("")
@@ -285,11 +295,12 @@ class SharedFolders:
             return lines, scope
         if not await self._installed.check(lines):
             tell("its Python packages are being installed")
-        if scope is not None:
-            label = "" if model is None else f"{model.model}/{model.version}"
-            scope = await self._pinning.provide(lines, scope, label, bundle, waiter)
-        elif lines not in self._installed:
-            await self.environments.make(lines, bundle, waiter)
+        with self._models.holding(model):
+            if scope is not None:
+                label = "" if model is None else f"{model.model}/{model.version}"
+                scope = await self._pinning.provide(lines, scope, label, bundle, waiter)
+            elif lines not in self._installed:
+                await self.environments.make(lines, bundle, waiter)
         self._on_change()
         return lines, scope
 

@@ -16,6 +16,7 @@ import shutil
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
@@ -25,6 +26,8 @@ from grampus.domain.definition.requirements import environment_key
 from grampus.protocol import EnvironmentState
 from grampus.system.side_work import contained
 from grampus.tasks.launch import PythonEnvironment
+from grampus.worker.disk.idle import Idle
+from grampus.worker.disk.owner import Disk
 from grampus.worker.staging.checks.sealed_folder import SealedFolder
 from grampus.worker.staging.environments.cached_wheels import CachedWheels
 from grampus.worker.staging.environments.environment_build import (
@@ -81,10 +84,11 @@ class Environments:
         env: Mapping[str, str],
         clock: Clock,
         on_change: Callable[[], None] = lambda: None,
+        disk: Disk | None = None,
     ) -> None:
         """`env` are the variables of an installer. `on_change` is called when `states` returns
         something else."""
-        self._folder = folder
+        self._folder, self._disk = folder, disk
         # With links, a change in one environment would reach uv's cache, and all others.
         self._env = {**env, "UV_LINK_MODE": "copy"}
         self._wheels = CachedWheels(folder, env)
@@ -312,7 +316,8 @@ class Environments:
                     await self._remove_old()
                 began = self._clock.ticks()
                 log.info("an environment is being made: %.200s", listed)
-                pins = await self._install(folder, requires, source, fill)
+                install = partial(self._install, folder, requires, source, fill)
+                pins = await (install() if self._disk is None else self._disk.build(install))
                 self._failures.pop(name, None)
                 if self.has(requires, _variant(pins)):
                     return pins  # `fill` may have left the folder empty.
@@ -341,6 +346,7 @@ class Environments:
     ) -> Pins | None:
         """Starts over if it may have taken a changed package from uv's cache."""
         for tries in range(_MAX_TRIES):
+            await _remove(folder)
             before = await asyncio.to_thread(self._wheels.list)
             build = Build(folder, requires, source, self._env)
             try:
@@ -353,8 +359,15 @@ class Environments:
             else:
                 if await asyncio.to_thread(self._wheels.were_intact, folder, before):
                     return pins
-            await _remove(folder)
         raise EnvironmentFailed("packages keep changing in uv's cache: check the worker's disk")
+
+    async def list_idle(self) -> list[Idle]:
+        def on_evicted(path: Path) -> None:
+            if path in self._seals:
+                self._seals.pop(path).close()
+            self._on_change()
+
+        return self._kept.list_idle(on_evicted)
 
     async def _remove_old(self) -> None:
         for path in self._kept.take_old():

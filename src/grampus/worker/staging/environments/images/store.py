@@ -12,8 +12,9 @@ import logging
 import os
 import shutil
 import subprocess
-from collections.abc import Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,8 @@ from grampus.clock import Clock
 from grampus.system.side_work import contained
 from grampus.system.team_files import is_team_path
 from grampus.tasks.installer.process import bound_to_parent
+from grampus.worker.disk.idle import Idle
+from grampus.worker.disk.owner import Disk
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
 from grampus.worker.staging.environments.environments import REMEMBERED_MS
@@ -59,7 +62,15 @@ class Images:
 
     A `key` is that of `domain.training.images.image_key`."""
 
-    def __init__(self, folder: Path, environ: Mapping[str, str], clock: Clock) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        environ: Mapping[str, str],
+        clock: Clock,
+        on_evicted: Callable[[], None] = lambda: None,
+        disk: Disk | None = None,
+    ) -> None:
+        self._on_evicted, self._disk = on_evicted, disk
         self._folder = folder = folder.absolute()
         self._environ = environ
         self._clock = clock
@@ -120,6 +131,9 @@ class Images:
         self._kept.release(name)
         self._start(_remove(self._folder / "scratch" / scratch))
 
+    async def list_idle(self) -> list[Idle]:
+        return self._kept.list_idle(lambda path: self._on_evicted())
+
     async def make(self, key: str, image: str, *, may_repeat: bool = True) -> None:
         """Waits until the image is there. Without `may_repeat`, a pull that has just failed is not
         tried again. Raises EnvironmentFailed."""
@@ -135,7 +149,8 @@ class Images:
     async def _pull(self, key: str, image: str) -> None:
         try:
             try:
-                pulled = await self._fetch(image)
+                fetch = partial(self._fetch, image)
+                pulled = await (fetch() if self._disk is None else self._disk.build(fetch))
             except OSError as error:
                 raise EnvironmentFailed(f"image {image} cannot be unpacked: {error}") from None
         except EnvironmentFailed as error:

@@ -1,0 +1,23 @@
+"""Decides which idle copies give way."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from typing import NamedTuple
+
+
+class Idle(NamedTuple):
+    """Something on the disk that no attempt uses, and that the worker can fetch or make again."""
+
+    #: What its store knows it by.
+    key: object
+    size: int
+    #: Wall time in ms.
+    used_at: int
+    #: Removes it, unless an attempt has taken it since it was listed.
+    drop: Callable[[], Awaitable[None]]
+
+
+def eviction_order(entries: Iterable[Idle], spared: Collection[object] = ()) -> list[Idle]:
+    """Returns the longest unused first. `spared` has the keys that the asking attempt will use."""
+    return sorted((each for each in entries if each.key not in spared), key=lambda x: x.used_at)
