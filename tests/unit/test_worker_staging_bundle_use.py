@@ -20,6 +20,7 @@ SHELL = Task("t", Shell("true"))
         (SHELL, {}, False),
         ("unreadable", {}, False),
         (Task("t", Python("m:f"), reuse=True), {}, False),
+        (Task("t", Python("m:f"), reuse="run"), {}, False),
         (Task("t", Python("m:f")), {}, True),
         (Task("t", Shell("true"), requires=("./own.whl",)), {}, True),
         (SHELL, {"cache": Mock()}, True),

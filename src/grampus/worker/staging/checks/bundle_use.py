@@ -19,6 +19,6 @@ def _uses_bundle(invocation: Invocation) -> bool:
         made = plan(invocation.spec)
     except TaskFailure:
         return False  # The attempt will fail with this error.
-    may_fork = isinstance(made.task.action, Python) and not made.is_shared
+    may_fork = isinstance(made.task.action, Python) and not (made.is_shared or made.shares_run)
     # Environments are built from the bundle, and the cache and datasets read deployed files there.
     return bool(may_fork or made.task.requires or invocation.cache or invocation.datasets)
