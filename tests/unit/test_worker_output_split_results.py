@@ -17,6 +17,8 @@ from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.domain.values.references import REFERRING
 from grampus.domain.values.trailer import Description, encode_trailer, read_trailer
 from grampus.errors import NotFound
+from grampus.protocol import BlobPiece
+from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.values.reading import ResultReader
@@ -25,7 +27,7 @@ from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
 from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.warden_messages import Ended
-from grampus.worker.staging import output_reader
+from grampus.worker.staging import direct_transfer, output_reader
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.needed_blobs import BlobLost
 from grampus.worker.staging.referenced_inputs import fetch_references
@@ -202,6 +204,19 @@ def test_a_lost_column_ends_the_other_fetches_and_names_its_task(worker):
     assert tuple(started) == unpack_hashes(read.columns)
 
 
+@pytest.mark.parametrize(("stored", "checks"), [(COLUMN, 0), (-1, 1)])
+def test_a_column_is_hashed_again_only_if_it_has_to_be_sent(worker, monkeypatch, stored, checks):
+    async def ask(_):
+        return BlobPiece(stored)
+
+    monkeypatch.setattr(direct_transfer, "SMALL_BYTES", 0)
+    monkeypatch.setattr(blob_checks, "SHARED_BYTES_PER_S", -1)
+    hash, checked = worker.blobs.put(A), []
+    worker.blobs._check = checked.append
+    is_stored = asyncio.run(direct_transfer.DirectTransfer(worker.blobs, ask).upload(hash))
+    assert (is_stored, len(checked)) == (stored >= 0, checks)
+
+
 WHOLE = {
     "a column that looks like a reference": result_file([A, REFERRING + B]),
     "parts": result_file([A], b'[{"like":1,"pickle":null,"part":0}]'),
@@ -218,13 +233,16 @@ def test_what_cannot_be_split_stays_whole(worker, name):
     assert (worker.blobs.path(read.output.blob).read_bytes(), read.columns) == (WHOLE[name], b"")
 
 
-@pytest.mark.parametrize("reason", ["not asked", "little room", "the disk fills up"])
+@pytest.mark.parametrize("reason", ["not asked", "little room", "the disk fills up", "no spare"])
 def test_a_result_is_linked_if_it_may_not_be_copied(worker, reason):
     def fail():
         raise OSError(errno.ENOSPC, "full")
 
     if reason == "little room":
         worker.blobs.space = lambda: (3 * COLUMN, 0)
+    if reason == "no spare":
+        rooms = iter([1 << 40])
+        worker.blobs.spare_bytes = lambda: next(rooms, COLUMN - 1)
     if reason == "the disk fills up":
         worker.blobs.begin = fail
     read = worker.finish(result_file([A, B]), splits=reason != "not asked")
@@ -274,6 +292,11 @@ def test_a_secret_is_found_at_the_edge_of_a_searched_chunk(worker, at, changed):
     first = worker.finish(result_file([block]), secret=SECRET)
     assert first.columns
     assert "contains the value of secrets.s" in worker.finish(leaking, first, SECRET).error
+
+
+def test_a_whole_result_is_searched_after_a_split_one(worker):
+    first = worker.finish(result_file([A]), secret=SECRET)
+    assert "secrets.s" in worker.finish(result_file([SECRET.encode()]), first, SECRET).error
 
 
 def test_an_earlier_release_reads_a_split_result(worker, tmp_path):

@@ -183,12 +183,17 @@ class DirectTransfer:
         return True
 
     async def _upload(self, hash: str) -> bool:
-        if (size := await asyncio.to_thread(self._blobs.verify, hash)) < 0:
+        if (size := await asyncio.to_thread(self._blobs.intact_size, hash)) < 0:
             return False
         if (progress := self._uploads.get(hash)) is None:
             found = await self._ask(HasBlob(hash, direct=replace(self.request(), size=size)))
+            if found.size >= 0:
+                return True  # Such as an unchanged column, which then isn't hashed again.
+        if await asyncio.to_thread(self._blobs.verify, hash) < 0:
+            return False
+        if progress is None:
             if found.link is None or found.link.upload is None:
-                return found.size >= 0
+                return False
             progress = _Progress(found.link.upload, size, await asyncio.to_thread(self._tail, hash))
             if not progress.upload.id:
                 await shared_folder.write(found.link.url, self._blobs.pieces(hash, is_new=True))
