@@ -51,10 +51,10 @@ def test_runs_and_secrets_have_their_own_processes(user):
 def test_steps_with_equal_resources_share_a_process_and_keep_their_limit(user):
     small, large = ({"resources": {"memory": size}} for size in ("100MiB", "200MiB"))
     greedy = "data = b'x' * (150 << 20); time.sleep(30)"
-    chain = user.start(("pass", small), ("pass", small), ("pass", large), (greedy, small))
+    chain = user.start(("pass", large), ("pass", small), ("pass", small), (greedy, small))
     assert "ran out of memory" in chain.wait("FAILED").run.reason
-    assert chain.counts()[:3] == [0, 1, 0]
-    assert "`resources`" in chain.process("s2").why_new
+    assert chain.counts()[:3] == [0, 0, 1]
+    assert "`resources`" in chain.process("s1").why_new
 
 
 SAVE = "def save(): time.sleep(0.05); Path('data/a').write_text('saved')\n"
@@ -189,9 +189,13 @@ def test_a_process_that_is_killed_as_it_waits_is_replaced_with_a_warning(user):
 
 
 def test_a_timeout_ends_only_its_step(user):
-    hang = "if os.environ['GRAMPUS_ATTEMPT'] == '1': time.sleep(600)"
-    chain = user.start("return 1", (hang, {"timeout": "1s"}), "pass").wait("FAILED")
+    chain = user.start("return 1", ("time.sleep(600)", {"timeout": "1s"}), "pass").wait("FAILED")
     assert (user.client.result(chain.run, "s0"), chain.process("s1").count) == (1, 1)
+
+
+def test_a_failed_import_has_its_usual_traceback(user):
+    chain = user.start("pass", "import broken", files={"broken.py": "1 / 0"}).wait("FAILED")
+    assert chain.log("s1", "stderr").count("  File ") == 2
 
 
 DYNAMIC = """\

@@ -43,7 +43,13 @@ def _strip(report: traceback.TracebackException) -> None:
 
 def user_frames(stack: Iterable[traceback.FrameSummary]) -> list[traceback.FrameSummary]:
     """Returns the frames that are not those of grampus, nor of the import that follows them."""
-    kept = [frame for frame in stack if not frame.filename.startswith(_OURS)]
+    kept: list[traceback.FrameSummary] = []
+    for frame in stack:
+        if not frame.filename.startswith(_OURS):
+            kept.append(frame)
+        elif frame.name == "exec_module":  # Python only hides these for its own loaders.
+            while kept and kept[-1].filename == "<frozen importlib._bootstrap>":
+                kept.pop()
     while kept and kept[0].filename.startswith(("<frozen ", importlib.__file__)):
         del kept[0]
     return kept

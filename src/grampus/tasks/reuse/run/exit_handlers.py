@@ -47,7 +47,7 @@ class _Handler:
 class ExitHandlers:
     """Make it once, before any code of the user runs."""
 
-    def __init__(self, folder: str, warn: Callable[[str], None]) -> None:
+    def __init__(self, folder: str, warn: Callable[[str], object]) -> None:
         self._folder, self._warn = folder, warn
         self._handlers = weakref.WeakValueDictionary[int, _Handler]()
         #: The finalizers that libraries have made on import.

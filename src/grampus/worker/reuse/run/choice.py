@@ -71,7 +71,9 @@ class RunSharing:
         if (datasets := staged.datasets) and (datasets.mounts or datasets.work != staged.folder):
             path = datasets.shown
         parts = _key_parts(staged, invocation, process, path)
-        key, why_new = _digest([invocation.run, invocation.team, parts]), ""
+        # The next process of the worker removes the folders of this one.
+        copies = os.path.dirname(staged.folder)
+        key, why_new = _digest([invocation.run, invocation.team, copies, parts]), ""
         if key not in run.keys:
             previous = next(reversed(run.keys.values()), parts)
             why_new = next((why for why, part in parts.items() if previous[why] != part), "")
@@ -150,7 +152,6 @@ def _key_parts(
         "it has another `cwd` than the step before it": made.task.cwd,
         "it has another `env` than the step before it": (variables, made.templated_env),
         "its files have changed": (invocation.version, invocation.bundle),
-        "its worker has restarted": os.path.dirname(staged.folder or ""),
     }
     return {why: _digest(part) for why, part in parts.items()}
 
