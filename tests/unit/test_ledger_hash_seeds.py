@@ -22,6 +22,8 @@ UNRELEASED = [
     "unit/test_rollout_timing.py",
     "unit/test_dataset_reloads.py",
     "unit/test_dataset_undo.py",
+    "unit/test_ledger_run_warnings.py",
+    "unit/test_ledger_runs_apply_maps.py",
 ]
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """

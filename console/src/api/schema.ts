@@ -239,6 +239,7 @@ export interface components {
             params: {
                 [key: string]: string;
             };
+            process: components["schemas"]["ProcessAnswer"] | null;
             running: string | null;
             session: number;
             /** Format: date-time */
@@ -2262,6 +2263,12 @@ export interface components {
             title: string;
             type: string;
         };
+        ProcessAnswer: {
+            count: number;
+            earlier: string[];
+            why_ended: string;
+            why_new: string;
+        };
         PromotionAnswer: {
             alias: string;
             /** Format: date-time */
@@ -2687,6 +2694,7 @@ export interface components {
             undone_writes: boolean;
             version: number;
             warnings: components["schemas"]["RunWarningAnswer"][];
+            why_unshared: string;
             workflow: string;
         };
         RunFilesRequest: {
@@ -3346,6 +3354,8 @@ export interface components {
             after: string[];
             /** @default null */
             airflow: components["schemas"]["Airflow"] | null;
+            /** @default null */
+            batch: number | null;
             /** @default false */
             cache: boolean | number;
             /** @default false */
@@ -3430,7 +3440,7 @@ export interface components {
             /** @default {} */
             retry: components["schemas"]["Retry"];
             /** @default false */
-            reuse: boolean;
+            reuse: boolean | "run";
             /** @default [] */
             secrets: string[];
             /** @default 1 */
@@ -3921,6 +3931,8 @@ export interface components {
             timeout: number | null;
             /** @default [] */
             warnings: string[];
+            /** @default  */
+            why_unshared: string;
         };
         WorkflowAnswer: {
             active_runs: number;

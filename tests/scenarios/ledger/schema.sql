@@ -127,7 +127,7 @@ CREATE TABLE attempt (
     attempt INTEGER NOT NULL, state TEXT NOT NULL, slots INTEGER NOT NULL,
     started INTEGER NOT NULL, running INTEGER, ended INTEGER, exit INTEGER, error TEXT NOT NULL,
     stdout INTEGER NOT NULL, stderr INTEGER NOT NULL, token INTEGER NOT NULL,
-    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', startup INTEGER NOT NULL DEFAULT 0, cold_reason TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '',
+    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', startup INTEGER NOT NULL DEFAULT 0, cold_reason TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '', process BLOB,
     PRIMARY KEY (session, n)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX attempt_by_task ON attempt (run, task, attempt);
@@ -985,8 +985,10 @@ CREATE INDEX tick_version_by_version ON tick_version (name, version);
 CREATE TABLE tick_window (
     schedule TEXT NOT NULL, tick INTEGER NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL,
     start INTEGER, was_due INTEGER NOT NULL DEFAULT 0, loaded_from INTEGER, reach INTEGER,
+    has_caught_up INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (schedule, tick)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX tick_window_caught_up ON tick_window (schedule, tick, loaded_from) WHERE has_caught_up;
 CREATE INDEX tick_window_reach ON tick_window (schedule, tick, reach) WHERE reach IS NOT NULL;
 
 CREATE TABLE topic_event (
