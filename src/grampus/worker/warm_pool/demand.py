@@ -10,16 +10,24 @@ from __future__ import annotations
 from typing import TypeVar
 
 from grampus.worker.process.isolation.walls import Walls
+from grampus.worker.warm_pool.pool_messages import NO_BUNDLE
 
 T = TypeVar("T")
 
 #: A fork server without attempts ends after this time. Two requests within it start one.
 IDLE_TIMEOUT_MS = 60_000
+#: The same for `http` tasks. All workflows share that server, so it also stays for hourly ones.
+HTTP_IDLE_MS = 65 * 60_000
 #: For how long attempts of a declined module start cold.
 DECLINE_PERIOD_MS = 600_000
 _MAX_REMEMBERED = 256
 #: Module, folder of the bundle, interpreter, variables at import, and a team's walls.
 ModuleKey = tuple[str, str, str, tuple[tuple[str, str], ...], Walls | None]
+
+
+def idle_timeout(key: ModuleKey) -> int:
+    _, bundle, *_ = key
+    return HTTP_IDLE_MS if bundle == NO_BUNDLE else IDLE_TIMEOUT_MS
 
 
 class Demand:
@@ -41,7 +49,7 @@ class Demand:
     def was_requested(self, key: ModuleKey, now: int) -> bool:
         """Returns True if an attempt has needed this module recently."""
         before = self._requested.get(key)
-        return before is not None and now - before <= IDLE_TIMEOUT_MS
+        return before is not None and now - before <= idle_timeout(key)
 
     def decline(self, key: ModuleKey, now: int, reason: str = "") -> None:
         """Keeps a module from having a fork server for DECLINE_PERIOD_MS."""

@@ -31,7 +31,7 @@ from grampus.worker.process.process_tree import kill_orphans
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import Ended, Launch
-from grampus.worker.warm_pool.demand import DECLINE_PERIOD_MS, IDLE_TIMEOUT_MS, Demand, ModuleKey
+from grampus.worker.warm_pool.demand import DECLINE_PERIOD_MS, Demand, ModuleKey, idle_timeout
 from grampus.worker.warm_pool.forkserver import ForkServer, WarmSlot
 from grampus.worker.warm_pool.pool_messages import (
     AIRFLOW,
@@ -475,4 +475,4 @@ def _has_libraries(key: ModuleKey) -> bool:
 
 
 def _idle_timeout(key: ModuleKey) -> int:
-    return AIRFLOW_IDLE_MS if key[0] == LIBRARIES + AIRFLOW else IDLE_TIMEOUT_MS
+    return AIRFLOW_IDLE_MS if key[0] == LIBRARIES + AIRFLOW else idle_timeout(key)
