@@ -18,9 +18,9 @@ from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
 from grampus.tasks.reuse.run.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
-from grampus.worker.reuse.run.choice import RunSharing
 from grampus.worker.reuse.run.history import ProcessHistory
 from grampus.worker.reuse.run.pool import BOOKED_IDLE_TIMEOUT_MS, RunPool
+from grampus.worker.staging.launching.run_sharing import RunSharing
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 TASK = Task("t", Python("flow:step", {}), reuse="run")

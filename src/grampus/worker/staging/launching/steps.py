@@ -47,7 +47,6 @@ from grampus.worker.core.journal_state import FolderRecord, SparkAccess
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
-from grampus.worker.reuse.run.choice import RunSharing
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
@@ -58,6 +57,7 @@ from grampus.worker.staging.environments.images.image_launch import prepare_in_i
 from grampus.worker.staging.environments.project_python import python_warning
 from grampus.worker.staging.launching.http_forks import http_libraries
 from grampus.worker.staging.launching.import_reports import ImportReports
+from grampus.worker.staging.launching.run_sharing import RunSharing
 from grampus.worker.staging.launching.start_method import choose_start
 from grampus.worker.staging.needed_blobs import (
     needed_inputs,
