@@ -110,6 +110,23 @@ async def test_the_idle_store_gives_way_and_the_busy_one_stays(tmp_path, busy, i
     assert count_copies(top) == 0
 
 
+@pytest.mark.parametrize("store", STORES)
+@pytest.mark.parametrize("has_failed", [False, True])
+@pytest.mark.parametrize("would_help", [False, True])
+@in_loop
+async def test_a_disk_that_others_have_filled_keeps_what_runs_tasks(
+    tmp_path, store, has_failed, would_help
+):
+    transfer = Transfer((top := tmp_path / "disk") / "blob", {})
+    await STORES[store](top / store, transfer)
+    transfer.blobs.space = lambda: (int(would_help), 2 * SIZE if has_failed else SIZE)
+    if has_failed:
+        await transfer.disk.make_room_after(OSError())
+    else:
+        await transfer.disk.keep_reserve(SystemClock().now() + 2 * RECENT_MS)
+    assert count_copies(top) == (0 if would_help or store in ("blob", "dataset") else 1)
+
+
 def plain_disk(folder, sizes, free, reserve=0):
     """`sizes` has the idle entries by the time of their last use."""
     blobs, state = LocalBlobStore(folder), SimpleNamespace(free=free)

@@ -246,7 +246,9 @@ class Copies:
 
     async def list_idle(self) -> list[Idle]:
         return [
-            Idle(copy, copy.record.size, copy.record.used_at, partial(self._drop, copy))
+            Idle(
+                copy, copy.record.size, copy.record.used_at, partial(self._drop, copy), is_data=True
+            )
             for copy in self._copies
             if copy.is_free
         ]

@@ -16,6 +16,16 @@ class Idle(NamedTuple):
     used_at: int
     #: Removes it, unless an attempt has taken it since it was listed.
     drop: Callable[[], Awaitable[None]]
+    #: True for results and datasets, False for what runs tasks, such as code and environments.
+    is_data: bool = False
+
+
+def worth_evicting(entries: list[Idle], lacking: int) -> list[Idle]:
+    """If all of them together free no more than `lacking` bytes, only data goes. The rest couldn't
+    come back, and tasks that still work would stop."""
+    if sum(each.size for each in entries) > lacking:
+        return entries
+    return [each for each in entries if each.is_data]
 
 
 def eviction_order(entries: Iterable[Idle], spared: Collection[object] = ()) -> list[Idle]:

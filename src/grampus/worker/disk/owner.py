@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.system.side_work import contained
-from grampus.worker.disk.idle import Idle, eviction_order
+from grampus.worker.disk.idle import Idle, eviction_order, worth_evicting
 
 T = TypeVar("T")
 #: While nothing asks for room, younger copies stay. Otherwise, on a disk that is always nearly
@@ -57,19 +57,21 @@ class Disk:
 
     async def make_room_after(self, error: BaseException) -> bool:
         """Call it when work has found the disk full. Returns True if there is more room now."""
-        free, spare = self._blobs.space()[0], self._blobs.spare_bytes()
+        (free, reserve), spare = self._blobs.space(), self._blobs.spare_bytes()
         if isinstance(error, DiskFull) and error.size > spare:
             await self.make_room(error.size)
             return self._blobs.space()[0] > free
         async with self._evicting:  # Its size is unknown, so each try gets twice the room.
-            return await self._evict(eviction_order(await self._list()), 2 * spare + 1)
+            entries = worth_evicting(await self._list(), reserve // 2 - free)
+            return await self._evict(eviction_order(entries), 2 * spare + 1)
 
     async def keep_reserve(self, now: int) -> None:
         """Evicts for running tasks, which write without asking."""
         if not self._blobs.spare_bytes():
             async with self._evicting:
                 old = [each for each in await self._list() if now - each.used_at > RECENT_MS]
-                await self._evict(eviction_order(old), self._blobs.space()[1] or 1)
+                free, reserve = self._blobs.space()
+                await self._evict(eviction_order(worth_evicting(old, reserve - free)), reserve or 1)
 
     async def build(self, work: Callable[[], Awaitable[T]]) -> T:
         """Repeats work that has failed after it had filled the disk, for as long as something can

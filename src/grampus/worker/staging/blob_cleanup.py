@@ -72,7 +72,9 @@ class BlobCleanup:
                     # The worker has a brief one's bytes twice, so it goes first.
                     used_ms = 0 if hash in brief else int(used_at * 1000)
                     drop = partial(self._drop, hash, before)
-                    entries.append(Idle(hash, max(blobs.size(hash), 0), used_ms, drop))
+                    entries.append(
+                        Idle(hash, max(blobs.size(hash), 0), used_ms, drop, is_data=True)
+                    )
             return entries
 
         return await asyncio.to_thread(read)
