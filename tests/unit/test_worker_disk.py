@@ -194,6 +194,18 @@ async def test_a_task_gives_up_if_nothing_will_free_its_room(tmp_path, free, tas
     assert bool(await describe_vain_wait(DiskFull(needed), disk)) == fails
 
 
+@pytest.mark.parametrize("is_used", [False, True])
+@in_loop
+async def test_a_task_waits_for_the_room_of_a_result_that_is_still_new(tmp_path, is_used):
+    transfer = Transfer(tmp_path, {})
+    hash = transfer.blobs.put(DATA)
+    used = {hash} if is_used else set()
+    transfer.enable_eviction(BlobCleanup(transfer.blobs, SystemClock(), lambda: used))
+    transfer.blobs.space = lambda: (1, 0)
+    assert bool(await describe_vain_wait(DiskFull(SIZE), transfer.disk)) == is_used
+    assert await describe_vain_wait(DiskFull(SIZE + 2), transfer.disk)
+
+
 @pytest.mark.parametrize("is_also_an_input", [False, True])
 @in_loop
 async def test_a_model_is_stored_once(tmp_path, is_also_an_input):

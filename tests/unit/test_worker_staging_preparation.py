@@ -19,6 +19,7 @@ from grampus.domain.run import INLINE_LIMIT, AttemptState, Value
 from grampus.domain.workflow import NOTE_INPUT, Shell, Task
 from grampus.errors import GrampusError, NotFound, ServerUnreachable
 from grampus.protocol import Invocation
+from grampus.storage.blob_store import DiskFull
 from grampus.tasks.launch import LaunchSettings
 from grampus.worker.core.inputs import PrepareFailed
 from grampus.worker.core.journal_state import EndpointRecord, Launched, SparkAccess
@@ -232,6 +233,26 @@ def test_an_attempt_waits_for_servers_that_may_have_its_input(
     assert isinstance(failed, PrepareFailed)
     assert failed.state is AttemptState.LOST
     assert failed.error == f"it could not be prepared within 0.01 s: {text}"
+
+
+@pytest.mark.parametrize("has_found_room", [False, True])
+def test_a_timeout_is_blamed_on_the_disk_only_if_the_attempt_has_waited_for_room(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_found_room: bool
+) -> None:
+    monkeypatch.setattr(preparation_module, "PREPARE_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(preparation_module, "describe_vain_wait", AsyncMock(return_value="small"))
+    preparation, errors = made(tmp_path), [DiskFull(1)]
+
+    async def look_up(*_: object) -> None:
+        if errors:
+            raise errors.pop()
+        await asyncio.sleep(PATIENCE)
+
+    monkeypatch.setattr(preparation, "_look_up", look_up)
+    monkeypatch.setattr(preparation, "_make_room", AsyncMock(return_value=has_found_room))
+    failed = asyncio.run(preparation.prepare(needing()))
+    assert isinstance(failed, PrepareFailed)
+    assert failed.state is (AttemptState.LOST if has_found_room else AttemptState.FAILED)
 
 
 def test_a_time_zone_that_the_worker_does_not_know_fails_only_the_attempt(tmp_path: Path) -> None:

@@ -32,6 +32,8 @@ class Disk:
         self.stores: list[Callable[[], Awaitable[list[Idle]]]] = []
         #: Returns how many attempts are on the worker, apart from endpoints.
         self.count_tasks: Callable[[], int] = int
+        #: Returns the size of the blobs that are unused, but still too new to count as idle.
+        self.measure_new: Callable[[], Awaitable[int]] | None = None
         self._evicting = asyncio.Lock()
 
     def spare_bytes(self) -> int:

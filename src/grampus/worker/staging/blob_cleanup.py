@@ -79,6 +79,17 @@ class BlobCleanup:
 
         return await asyncio.to_thread(read)
 
+    async def measure_new(self) -> int:
+        """Returns the size of the blobs that `list_idle` leaves out only because they are new."""
+        blobs, others = self._blobs, self._needed() | self._brief
+        since = self._clock.now() / 1000 - MIN_UNUSED_S
+
+        def read() -> int:
+            new = {hash for hash, used_at in blobs.hashes() if used_at >= since}
+            return sum(max(blobs.size(hash), 0) for hash in new.difference(others))
+
+        return await asyncio.to_thread(read)
+
     async def _drop(self, hash: str, before: float) -> None:
         """The name goes at once, so no attempt can take the blob meanwhile. Freeing its bytes takes
         long, and happens when the file is closed."""

@@ -90,6 +90,7 @@ class BlobTransfer:
     def enable_eviction(self, cleanup: BlobCleanup) -> None:
         self.cleanup = cleanup
         self.disk.stores.append(cleanup.list_idle)
+        self.disk.measure_new = cleanup.measure_new
 
     @contextmanager
     def watching(self, hash: str, on_progress: Callable[[int], None]) -> Iterator[None]:

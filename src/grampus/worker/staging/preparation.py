@@ -255,7 +255,7 @@ class Preparation:
                         await asyncio.sleep(wait)
         except TimeoutError:
             delay = self._shared.waiting().get(staged.n, "")
-            if isinstance(last_error, DiskFull):
+            if trouble and isinstance(last_error, DiskFull):
                 if text := await describe_vain_wait(last_error, self._transfer.disk):
                     return PrepareFailed(staged.n, AttemptState.FAILED, text)
             if trouble:

@@ -21,6 +21,7 @@ def describe_too_large(invocation: Invocation, refusal: DiskFull, disk: Disk) ->
 async def describe_vain_wait(refusal: DiskFull, disk: Disk) -> str:
     """For an attempt whose time is up. Returns "" if other tasks will free some room, or if the
     disk is full for every task, which is the worker's trouble."""
-    room = await disk.make_room(refusal.size) + disk.spare_bytes()
+    new_bytes = 0 if disk.measure_new is None else await disk.measure_new()
+    room = new_bytes + await disk.make_room(refusal.size) + disk.spare_bytes()
     is_vain = disk.count_tasks() <= 1 and disk.spare_bytes() and room < refusal.size
     return describe_small_disk(refusal.size, room) if is_vain else ""
