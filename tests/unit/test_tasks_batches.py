@@ -20,6 +20,7 @@ from grampus.domain.run import Value
 from grampus.domain.workflow import Python, Retry, Task
 from grampus.errors import GrampusError, InvalidInput
 from grampus.scheduler.work.batch_work import JoinedBatches, UnreadableBatch
+from grampus.sdk.dynamic.caller import _in_batches
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.local import run_local
 from grampus.tasks.batch_calls import BatchCalls
@@ -120,6 +121,33 @@ def test_elements_cannot_overwrite_the_file_that_another_has_returned(tmp_path, 
     monkeypatch.chdir(tmp_path)
     with pytest.raises(TaskFailure, match=r"elements 10 and 12 both return a\.csv"):
         run_batch(spec_of(), 10, ["a.csv", "b.csv", "a.csv"], write)
+
+
+def test_an_element_cannot_change_the_items_or_the_results_of_the_others():
+    model, row = {"seen": []}, {}
+
+    def fit(pair):
+        own_model, number = pair
+        own_model["seen"].append(number)
+        row["seen"] = list(own_model["seen"])
+        return row
+
+    results, _ = run_batch(spec_of(), 0, [(model, 1), (model, 2)], fit)
+    assert results == [{"seen": [1]}, {"seen": [2]}]
+
+
+def test_a_value_that_cannot_be_copied_is_passed_on():
+    assert run_batch(spec_of(retry=Retry(1)), 0, [os], lambda item: item) == [[os], []]
+
+
+def test_a_generator_may_change_the_item_that_it_has_yielded():
+    def settings():
+        current = {}
+        for rate in range(3):
+            current["rate"] = rate
+            yield current
+
+    assert list(_in_batches(settings(), 2)) == [(0, [{"rate": 0}, {"rate": 1}]), (2, [{"rate": 2}])]
 
 
 def calls_of(function):

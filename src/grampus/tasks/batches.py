@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import os
 import random
 import stat
@@ -22,10 +21,10 @@ from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.objects import SCALARS, walk
 from grampus.tasks.failure import BatchFailure, TaskFailure, as_utf8, class_names, one_line
 from grampus.tasks.masking.masks import Masks
+from grampus.tasks.own_copy import own_copy
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
 from grampus.tasks.user_traceback import user_traceback
-from grampus.tasks.value import without_view
 from grampus.tasks.values import carried_files
 
 _MAX_ERROR_CHARACTERS = 200
@@ -46,9 +45,7 @@ def run_batch(
         is_last, due, pending = retries == task.retry.max, pending, []
         with _counting_retries(retries):
             for at in due:
-                # A retry must get the item as it was, even if the function has changed it.
-                item = items[at] if is_last else copy.deepcopy(items[at])
-                results[at], error = _try(call, item, first + at)
+                results[at], error = _try(call, items[at], first + at)
                 if error is None:
                     continue
                 if not is_last and _is_retried(task.retry, error):
@@ -68,7 +65,8 @@ def run_batch(
 
 def _try(call: Callable[[Any], Any], item: Any, number: int) -> tuple[Any, BaseException | None]:
     try:
-        return without_view(call(item)), None
+        # The function may change its item, or an object that it has returned before.
+        return own_copy(call(own_copy(item))), None
     except (Exception, SystemExit) as error:
         if isinstance(error, SystemExit) and error.code in (None, 0):
             return None, None

@@ -39,6 +39,7 @@ from grampus.sdk.dynamic.targets import key_of
 from grampus.sdk.tracing.lists import known_length, strictly
 from grampus.sdk.tracing.target import Target
 from grampus.tasks.dynamic.arguments import Arguments, Batch, encode_arguments
+from grampus.tasks.own_copy import own_copy
 from grampus.tasks.value import without_view
 
 
@@ -48,7 +49,9 @@ def _items_after(items: Iterable[Any], position: int) -> Sequence[Any]:
 
 
 def _in_batches(items: Iterable[Any], size: int) -> Iterator[Batch]:
-    rest, first = map(without_view, items), 0
+    # A generator may yield the same object again, with other content.
+    take = without_view if isinstance(items, list | tuple | range) else own_copy
+    rest, first = map(take, items), 0
     while some := list(islice(rest, size)):
         yield Batch(first, some)
         first += size

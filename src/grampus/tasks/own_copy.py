@@ -1,0 +1,17 @@
+"""Keeps the values of a batch's elements apart, as storing each of them would."""
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+from grampus.tasks.value import without_view
+
+
+def own_copy(value: Any) -> Any:
+    """Returns an item or a result as it is now, safe from later changes to the original."""
+    value = without_view(value)
+    try:
+        return copy.deepcopy(value)
+    except Exception:  # If it can't be stored either, that gives the better error.
+        return value
