@@ -131,10 +131,10 @@ def test_a_dataset_is_not_moved_to_a_process(copies, best):
     assert locations.holders(ready(1, datasets=("shop",))).sessions[0] == best
 
 
-def chain(length, seconds=2, **fields):
+def chain(length, seconds=2, worker="w", **fields):
     start = datetime(2026, 1, 1, tzinfo=UTC)
     attempt = Attempt(
-        task="a", attempt=1, state="SUCCEEDED", worker="w", started=start,
+        task="a", attempt=1, state="SUCCEEDED", worker=worker, started=start,
         ended=start + timedelta(seconds=seconds), **fields,
     )  # fmt: skip
     return [
@@ -153,6 +153,12 @@ def test_run_show_has_the_earlier_steps_and_the_reasons(capsys):
         " ended its process: a thread was left",
         "a had a new process: it has `cache`",
     ]
+
+
+def test_run_show_explains_a_new_process_on_another_worker(capsys):
+    record = process_use()
+    print_processes(chain(2, process=record) + chain(2, worker="w2", process=record), "")
+    assert capsys.readouterr().out == "\na had a new process: it ran on another worker, w2\n"
 
 
 @pytest.mark.parametrize(

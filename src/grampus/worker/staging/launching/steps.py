@@ -145,7 +145,7 @@ class LaunchSteps:
         if made.shares_run:
             choice = self.sharing.choose(staged, process)
             if not isinstance(choice, str):
-                staged.step, staged.cold_reason = choice, "it was the first to import its module"
+                staged.step, staged.cold_reason = choice, "it was the first step in its process"
                 return process
             staged.why_own_process = choice
         if isinstance(task.action, Python):
