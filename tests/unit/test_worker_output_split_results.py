@@ -274,6 +274,22 @@ def test_a_column_is_searched_once_for_the_same_secrets(worker, monkeypatch):
     assert sum(map(len, searched)) < 1.2 * COLUMN
 
 
+def test_only_so_many_searched_columns_are_remembered(worker, monkeypatch):
+    monkeypatch.setattr("grampus.worker.output.masked_results._MAX_SEARCHED_COLUMNS", 1)
+    first, searched = worker.finish(result_file([A, B]), secret=SECRET), []
+    worker.finish(result_file([C]), secret=SECRET)
+    monkeypatch.setattr(Masks, "find_secret", lambda _, pieces: searched.extend(pieces))
+    worker.finish(result_file([A, B]), first, SECRET)
+    assert A in b"".join(searched)
+
+
+def test_a_secret_may_be_longer_than_a_searched_column(worker):
+    data, secret = result_file([A]), B.hex()
+    read = worker.finish(data, worker.finish(data, secret=secret), secret)
+    assert (read.error, worker.load(read)) == ("", [A])
+    assert "secrets.s" in worker.finish(result_file([A, secret.encode()]), read, secret).error
+
+
 @pytest.mark.parametrize("earlier", ["", "another-secret-value"])
 def test_an_unchanged_column_is_searched_for_new_secrets(worker, earlier):
     worker.finish(result_file([C]), secret=SECRET)
