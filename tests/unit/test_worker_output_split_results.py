@@ -164,6 +164,11 @@ def test_only_what_has_changed_is_stored(worker, before, after):
     assert files == {path: path.stat().st_ino for path in files}
 
 
+def test_a_row_of_equal_batches_is_cut_into_columns_too(worker):
+    read = worker.finish(result_file([A[:300]] * 1_000))
+    assert max(map(worker.blobs.size, unpack_hashes(read.columns))) < 5 * COLUMN
+
+
 def test_a_damaged_input_is_not_taken_for_its_hash(worker):
     first, damaged = worker.finish(result_file([A])), A[:999] + b"!!" + A[1001:]
     column = unpack_hashes(first.columns)[1]
