@@ -2,6 +2,8 @@
 
 import os
 import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -225,3 +227,11 @@ def test_the_calls_of_a_dynamic_workflow_share_a_process(user):
     user.client.apply(user.ground.write("calls/calls.py", DYNAMIC))
     run = user.client.wait(user.client.start("calls"), PATIENCE)
     assert user.client.result(run, "calls") == 1
+
+
+@pytest.mark.parametrize("own", [0, 123])
+def test_steps_get_the_threshold_of_the_collector_that_a_script_has(user, own):
+    top = f"import gc\nif {own} and 'GRAMPUS_RUN' in os.environ: gc.set_threshold({own})"
+    program = [sys.executable, "-c", "import gc; print(gc.get_threshold()[0])"]
+    expected = own or int(subprocess.check_output(program))
+    assert user.run("return gc.get_threshold()[0]", top=top).results() == [expected]

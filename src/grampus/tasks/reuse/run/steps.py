@@ -38,6 +38,9 @@ from grampus.tasks.spec import decode_spec
 
 #: The part of its memory limit that a step may leave to the next one.
 _LEFT_SHARE = 8
+#: The collector's first threshold during the first import. With Python's own, it takes a tenth of
+#: that time, and finds hardly any garbage.
+_IMPORT_THRESHOLD = 250_007
 _LIBC = ctypes.CDLL(None)
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Begin | Exit).decode
@@ -68,6 +71,8 @@ class Steps:
         self._settings = self._memory = self._descriptors = 0
         #: The number of modules whose objects the garbage collector skips.
         self._frozen = 0
+        self._threshold = gc.get_threshold()[0]
+        gc.set_threshold(_IMPORT_THRESHOLD)
 
     def run(self, message: Begin | Exit) -> int:
         code = 0
@@ -102,6 +107,8 @@ class Steps:
         if self._count == 1:
             self._settings, self._memory = self._imports.settings, _used_memory()
             self._freeze_imports()
+            if gc.get_threshold()[0] == _IMPORT_THRESHOLD:  # The import may have set its own.
+                gc.set_threshold(self._threshold)
             self._descriptors = len(os.listdir("/proc/self/fd"))
         if self._imports.settings == self._settings:  # Otherwise this would undo a new import.
             self._state.on_import()
