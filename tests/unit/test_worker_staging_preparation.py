@@ -16,7 +16,7 @@ import pytest
 from grampus.clock import SystemClock
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.run import INLINE_LIMIT, AttemptState, Value
-from grampus.domain.workflow import NOTE_INPUT, Shell, Task
+from grampus.domain.workflow import NOTE_INPUT, Python, Shell, Task
 from grampus.errors import GrampusError, NotFound, ServerUnreachable
 from grampus.protocol import Invocation
 from grampus.storage.blob_store import DiskFull
@@ -27,7 +27,9 @@ from grampus.worker.endpoints.ports import Ports
 from grampus.worker.staging import blob_transfer
 from grampus.worker.staging import preparation as preparation_module
 from grampus.worker.staging.bundles import Bundles
+from grampus.worker.staging.checks.sharing import Since
 from grampus.worker.staging.environments.dependencies import SharedFolders
+from grampus.worker.staging.needed_blobs import NeededBlob
 from grampus.worker.staging.preparation import Preparation, StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
@@ -281,3 +283,20 @@ def test_an_attempt_waits_for_its_spark_service_which_is_prepared_at_the_same_ti
     assert preparation.prepare_now(each) is True
     assert each.process is not None
     assert each.process.env["SPARK_REMOTE"] == "sc://localhost:20007/;token=t0ken"
+
+
+@pytest.mark.parametrize("is_column", [False, True])
+@pytest.mark.parametrize("reuse", [False, True, "run"])
+def test_only_steps_that_share_a_process_trust_a_column_for_longer(tmp_path, reuse, is_column):
+    blobs = NoBlobs()
+    blobs.fetch = AsyncMock()
+    each = needing(spec=msgspec.json.encode(Task("a", Python("m:f"), reuse=reuse)))
+    each.since = Since(data=59, large_bundle=0)
+
+    async def fetch():
+        async with asyncio.timeout(PATIENCE) as limit:
+            blob = NeededBlob("hash", "", "", is_column=is_column)
+            await made(tmp_path, blobs)._fetch_input(each, limit, blob)
+
+    asyncio.run(fetch())
+    blobs.fetch.assert_awaited_once_with("hash", 0 if is_column and reuse == "run" else 59)

@@ -329,7 +329,9 @@ class Preparation:
         staged.blobs.add(blob.hash)
         postpone(blob.size)
         with self._transfer.watching(blob.hash, postpone):
-            since = staged.since.large_bundle if blob.is_column else staged.since.data
+            invocation, since = staged.invocation, staged.since.data
+            if blob.is_column and invocation and plan(invocation.spec).shares_run:
+                since = staged.since.large_bundle
             await self._needed.fetch_for(staged.n, blob, since)
 
     async def _give_input(

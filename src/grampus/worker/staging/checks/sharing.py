@@ -11,7 +11,7 @@ from typing import NamedTuple
 #: How old a check may be within a run, in seconds.
 BRIEF_S = 1.0
 #: The same where repeating it would take longer than the tasks do: for the elements of one map,
-#: for large bundles, and for the columns that one task after another passes on.
+#: for large bundles, and for the columns that steps with `reuse: run` pass on.
 LONG_S = 60.0
 _MAX_REMEMBERED = 4096
 
@@ -21,7 +21,7 @@ class Since(NamedTuple):
 
     #: For inputs, models, datasets and small bundles.
     data: float
-    #: Also for columns.
+    #: Also for those columns.
     large_bundle: float
 
     @staticmethod
