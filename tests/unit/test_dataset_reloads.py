@@ -115,6 +115,30 @@ def test_undoing_a_reload_outdates_the_dates_that_used_it():
         assert (mailed(site, 1), site.outdated()) == ((text, ""), [])
 
 
+@pytest.mark.parametrize("kept", ["good", "better"])
+def test_an_undone_reload_is_not_read_after_the_next_date_has_run(kept):
+    site = load_and_mail()
+    play(site, "w", 1, "good")
+    by_hand(site, "better")
+    by_hand(site, "bad")
+    play(site, "w", 2, "tuesday")
+    site.go_back(1 if kept == "good" else 2)
+    for date in range(2, 7):
+        play(site, "w", date, f"day{date}")
+    site.expire_all()
+    assert mailed(site, 1) == (kept, "")
+
+
+def test_a_reader_warns_if_its_date_was_undone_with_the_reload():
+    site = load_and_mail()
+    site.put("seed")
+    play(site, "w", 1, "good")
+    by_hand(site, "bad")
+    play(site, "w", 2, "tuesday")
+    site.go_back(1)
+    assert "went back to shop@1" in mailed(site, 1)[1]
+
+
 def test_undoing_a_reload_does_not_undo_its_date():
     site = load_and_mail()
     site.put("seed")
