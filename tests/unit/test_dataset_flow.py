@@ -304,6 +304,18 @@ def test_a_writer_that_is_retried_after_a_later_one_warns(site):
     assert "more comes after it" in site.warnings(run)[0]
 
 
+@pytest.mark.parametrize(("writers", "warnings"), [(["load"], 1), (["load", "more"], 0)])
+def test_rerunning_all_writers_withdraws_the_warning_about_their_order(site, writers, warnings):
+    site.publish("w", writer(), writer("more"))
+    run = play(site, "w", 1, "a", "b")
+    retry(site, run, "load")
+    site.end(run, change("c"))
+    retry(site, run, ",".join(writers))
+    for name in writers:
+        site.end(run, change(name))
+    assert len(site.warnings(run)) == warnings
+
+
 def test_a_lone_writer_keeps_its_turn_between_attempts(site):
     site.publish("w", writer(retry=Retry(max=1, delay=60_000)))
     first, second = site.start("w", 1), site.start("w", 2)

@@ -172,6 +172,11 @@ def _why_element_overtaken(db: Database, inputs: Inputs, name: str) -> str:
     return ""
 
 
+def is_about_order(warning: str, name: str) -> bool:
+    """Returns True for a writer's warning that a later writer of this dataset came first."""
+    return warning.endswith(_describe_order("", name, "writes"))
+
+
 def _describe_order(later: str, name: str, option: str) -> str:
     return (
         f"{later} comes after it, but has already written {name}. If their order matters, rerun"

@@ -18,13 +18,13 @@ from grampus.ledger.apply_versions import COMPRESSION_VERSION, DATASET_FLOW_VERS
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.snapshots import choose_from_snapshot
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
-from grampus.ledger.runs.apply.rows.warning_rows import add_warning
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
-from grampus.ledger.runs.dataset_flow.selection import choose
+from grampus.ledger.runs.dataset_flow.selection import choose, is_about_order
 from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_formats import has_new_format
 from grampus.ledger.runs.dataset_rows import (
@@ -75,6 +75,8 @@ def give_versions(
     round = db.value("SELECT round FROM run WHERE id = ?", (run,))
     for name in sorted(task.writes):
         db.execute("INSERT INTO dataset_writer VALUES (?, ?, ?, ?)", (name, trial, *attempt))
+        if round > 1 and tx.version >= RELOAD_VERSION:
+            _withdraw_order_warning(tx, run, index, name)
         key = _select(tx, run, graph, index, latest_key(db, name, line))
         _record_use(tx, run, index, key, (round, at, 1, *attempt))
     if trial and (task.writes or any(latest_key(db, name, trial).trial for name in task.reads)):
@@ -86,6 +88,14 @@ def give_versions(
         db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, reader, name))
         if (key := _select(tx, run, graph, reader, latest_key(db, name, line))).version:
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
+
+
+def _withdraw_order_warning(tx: RunTransaction, run: str, index: int, name: str) -> None:
+    """`_select` warns again if it still holds. Elements share their warnings, so those stay."""
+    sql = "SELECT text FROM run_warning WHERE run = ? AND task = ?"
+    for (text,) in tx.db.query(sql, (run, index)):
+        if is_about_order(text, name):
+            withdraw_warning(tx, run, index, text)
 
 
 def _select(
