@@ -83,6 +83,15 @@ def test_a_cancelled_run_counts_unless_overlap_has_replaced_it(world, by):
     assert bool(warning(world)) == (by == "ann")
 
 
+def test_an_allowed_missing_tick_does_not_excuse_a_failed_run(world):
+    world.add("load", TWICE, params=(Param("region", default="eu"),))
+    world.fail(failed := world.by_hand(params={"region": "us"}))
+    world.run("load", "11-20 18:00")
+    state, reason = world.ready(report(world, "all", day="11-21", allow_missing=True))
+    assert state != "SUCCEEDED"
+    assert failed in reason
+
+
 def test_all_waits_for_a_planned_tick_without_a_run(world):
     world.add("load", TWICE)
     world.run("load", "11-02 18:00")

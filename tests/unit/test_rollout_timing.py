@@ -126,6 +126,15 @@ def test_after_an_hour_only_a_refusal_by_both_versions_excuses_it(requests, serv
     assert rollout.served() == {served}
 
 
+def test_requests_that_both_versions_refuse_complete_a_repeated_step():
+    rollout = after_a_burst(0, 1)
+    rollout.replicas_start = True
+    rollout.play(3, rate=0)
+    assert rollout.service().live == 1
+    rollout.play(30, rate=20)
+    assert rollout.service().live == 2
+
+
 def test_it_goes_on_serving_if_its_predecessor_never_starts():
     rollout = after_a_burst(0, 0.5)
     rollout.play(1)

@@ -184,6 +184,26 @@ def test_an_empty_folder_counts_only_on_the_same_mount(server, other_disk, monke
     assert server.after(DAY) == [2] * is_mounted
 
 
+@pytest.mark.parametrize("proof", ["marker", "last backup"])
+def test_a_folder_can_move_to_another_mount(server, other_disk, monkeypatch, proof):
+    monkeypatch.setattr(marker, "_mount_point", lambda _: other_disk)
+    last = server.back_up().path
+    if proof == "marker":
+        last.rename(server.top / "away")
+    else:
+        (last.parent / marker.MARKER).unlink()
+    monkeypatch.setattr(marker, "_mount_point", lambda _: server.top)
+    assert 2 in server.after(DAY)
+
+
+def test_a_folder_is_only_marked_once_it_has_a_backup(server):
+    server.back_up()
+    (folder := server.top / "mount point").mkdir()
+    server.restart(backup_dir=folder)
+    server.after(0)
+    assert list(server.top.rglob(marker.MARKER)) == []
+
+
 def test_the_advice_starts_afresh_on_a_new_disk(server, other_disk):
     server.back_up()
     shutil.rmtree(other_disk)

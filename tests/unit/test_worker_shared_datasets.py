@@ -1,6 +1,7 @@
 """Which readers share a copy, and for how long. Real mounts are in the acceptance tests."""
 
 import asyncio
+import os
 import time
 from pathlib import Path
 from unittest.mock import Mock
@@ -10,7 +11,7 @@ import pytest
 from grampus.datasets import restore
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.workflow import DatasetRead, Shell, Task
-from grampus.worker.datasets import shares
+from grampus.worker.datasets import cloning, shares
 from grampus.worker.staging.checks.sharing import Since
 from grampus.worker.staging.datasets import filling
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -134,3 +135,20 @@ async def test_where_clones_are_free_only_one_reader_unpacks(one, tmp_path, monk
     readers = await asyncio.gather(*(one.start(content, "reads") for _ in range(3)))
     assert [files_in(data(reader)) for reader in readers] == [{"big": BIG}] * 3
     assert (fetch.call_count, patch.call_count) == (1, 1)
+
+
+@pytest.mark.parametrize("kind", ["pipe", "sparse file"])
+def test_a_clone_leaves_pipes_and_sparse_files_to_restore(tmp_path, monkeypatch, kind):
+    monkeypatch.setattr(cloning, "_share_blocks", lambda *_: False)
+    source, target = tmp_path / "source", tmp_path / "target"
+    if kind == "pipe":
+        os.mkfifo(source)
+    else:
+        source.touch()
+        os.truncate(source, 2**20)
+    folder = os.open(tmp_path, os.O_RDONLY)
+    try:
+        cloning._copy_file(folder, source.name, target, 2**20, Mock())
+    finally:
+        os.close(folder)
+    assert not target.exists() or target.stat().st_size == 0
