@@ -129,6 +129,25 @@ def test_an_undone_reload_is_not_read_after_the_next_date_has_run(kept):
     assert mailed(site, 1) == (kept, "")
 
 
+@pytest.mark.parametrize("other", ["an earlier date", "a failed run", "other params"])
+def test_undoing_a_reload_does_not_make_another_write_the_dates_own(other):
+    site = load_and_mail(writer(), CHECK, params=(Param("region", default="eu"),))
+    play(site, "w", 2, "good", None)
+    if other == "an earlier date":
+        play(site, "w", 1, "other", None)
+    elif other == "a failed run":
+        by_hand(site, "other", FAILED)
+    else:
+        site.do(SubmitRun(site.now, "us", "w", 1, b'{"region":"us"}', "x", 0, site.now))
+        site.end("us", change("other"))
+        site.end("us")
+    by_hand(site, "bad", None)
+    assert mailed(site, 2) == ("bad", "")
+    site.go_back(2)
+    text, warning = mailed(site, 2)
+    assert (text, "doesn't see shop@2" in warning) == ("good", True)
+
+
 def test_a_reader_warns_if_its_date_was_undone_with_the_reload():
     site = load_and_mail()
     site.put("seed")

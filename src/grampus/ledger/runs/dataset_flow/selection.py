@@ -10,9 +10,9 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
 from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
-from grampus.ledger.runs.dataset_flow.ordering import has_reloads
 from grampus.ledger.runs.dataset_flow.passed_over import why_passed_over
 from grampus.ledger.runs.dataset_flow.skipped_writers import after_earlier_dates
+from grampus.ledger.runs.dataset_flow.undone_reloads import is_undone, without_undone_reload
 from grampus.ledger.runs.dataset_flow.unknown_dates import why_date_unknown
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
@@ -30,12 +30,6 @@ _WRITERS_BETWEEN = """
 SELECT DISTINCT top, run FROM dataset_write
 WHERE name = ? AND workflow = ? AND version > ? AND version <= ?
 AND (NOT is_undone OR version = ?4)
-"""
-_IS_UNDONE = "SELECT is_undone FROM dataset_write WHERE name = ? AND version = ?"
-#: If ?2 is a date's reload: the last version up to ?3 that still stands, from the date's own on.
-_BEFORE_RELOAD = """
-SELECT max(version) FROM dataset_write WHERE name = ?1 AND NOT is_undone AND version <= ?3
-AND version >= (SELECT max(before_reload) FROM tick_version WHERE name = ?1 AND version = ?2)
 """
 #: Each workflow that has written since, with the earliest tick that another repair has written.
 _PASSED_OVER = """
@@ -73,12 +67,9 @@ def advance(db: Database, inputs: Collection[Input], latest: VersionKey) -> Vers
         left = after_earlier_dates(db, each) if each.is_skipped else each.key.version
         if again := db.value(_NEXT_WRITE, (latest.name, each.workflow, left)):
             version = min(version, again - 1)
-    written = [each.key.version for each in inputs if not each.is_skipped]
-    version = max([version, *written])
-    is_undone = version < latest.version and db.value(_IS_UNDONE, (latest.name, version))
-    if is_undone and written and has_reloads(db):
-        version = db.value(_BEFORE_RELOAD, (latest.name, max(written), version)) or version
-    return latest._replace(version=version)
+    written = [each for each in inputs if not each.is_skipped]
+    version = max([version, *(each.key.version for each in written)])
+    return latest._replace(version=without_undone_reload(db, written, version))
 
 
 def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) -> Choice:
@@ -186,11 +177,7 @@ def _describe_order(later: str, name: str, option: str) -> str:
 
 def _why_undone(db: Database, inputs: Inputs, key: VersionKey) -> str:
     for each in _before(inputs, key):
-        if (
-            each.writer
-            and not each.key.trial
-            and db.value(_IS_UNDONE, (key.name, each.key.version))
-        ):
+        if each.writer and not each.key.trial and is_undone(db, key.name, each.key.version):
             return (
                 f"what {inputs.path(each.writer)} wrote to {key.name} has been undone. To write"
                 f" it again, rerun with --from {_first_writers(db, inputs, key.name)}"
