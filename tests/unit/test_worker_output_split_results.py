@@ -66,7 +66,7 @@ class Worker:
         self.reader = output_reader.OutputReader(results, masked, self, AttemptTracking(folder))
         self.uploaded = []
 
-    async def upload(self, hash):
+    async def upload(self, hash, is_column):
         if self.blobs.size(hash) < 0:
             raise NotFound(hash)
         self.uploaded.append(hash)
@@ -180,7 +180,7 @@ def test_a_damaged_input_is_not_taken_for_its_hash(worker):
 
 
 def test_a_column_that_vanishes_during_a_long_upload_is_stored_again(worker, monkeypatch):
-    async def upload(hash):
+    async def upload(hash, is_column):
         await Worker.upload(worker, hash)
         if len(worker.uploaded) == 2:
             worker.blobs.path(hash).unlink()
@@ -218,7 +218,7 @@ def test_a_column_is_hashed_again_only_if_it_has_to_be_sent(worker, monkeypatch,
     monkeypatch.setattr(blob_checks, "SHARED_BYTES_PER_S", -1)
     hash, checked = worker.blobs.put(A), []
     worker.blobs._check = checked.append
-    is_stored = asyncio.run(direct_transfer.DirectTransfer(worker.blobs, ask).upload(hash))
+    is_stored = asyncio.run(direct_transfer.DirectTransfer(worker.blobs, ask).upload(hash, True))
     assert (is_stored, len(checked)) == (stored >= 0, checks)
 
 

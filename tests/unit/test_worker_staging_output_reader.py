@@ -179,7 +179,7 @@ def test_the_core_learns_how_long_an_upload_has_been_failing(monkeypatch) -> Non
     failures = []
     errors = [StillCopying("this is no failure"), *[NoQuorum("no room")] * 3]
 
-    async def upload(hash):
+    async def upload(hash, is_column):
         if errors:
             raise errors.pop(0)
 

@@ -194,11 +194,13 @@ class BlobTransfer:
             if watched == hash:
                 on_progress(size)
 
-    async def upload(self, hash: str) -> None:
+    async def upload(self, hash: str, is_column: bool = False) -> None:
         """Uploads a blob. When this returns, the server has stored it durably. Raises GrampusError;
         the call may then be repeated."""
         async with self._upload_slots:
-            if not (await self.direct.upload(hash) or await self._upload_to_follower(hash)):
+            if not (
+                await self.direct.upload(hash, is_column) or await self._upload_to_follower(hash)
+            ):
                 await self._upload(hash, *self._to_leader())
 
     async def _upload_to_follower(self, hash: str) -> bool:

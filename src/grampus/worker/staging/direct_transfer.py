@@ -152,7 +152,7 @@ class DirectTransfer:
         await read_ahead(range(file.start, size, READ_PART_BYTES), read, use, UNHASHED_PARTS)
         await on_blob_thread(file.complete)
 
-    async def upload(self, hash: str) -> bool:
+    async def upload(self, hash: str, is_column: bool = False) -> bool:
         """Returns True if the blob is stored durably, and False if it has to go to the servers."""
         if self._blobs.size(hash) <= SMALL_BYTES:
             return False
@@ -160,7 +160,7 @@ class DirectTransfer:
             await other.wait()
         self._uploading[hash] = asyncio.Event()
         try:
-            return await self.is_uploaded(hash) or await self._upload(hash)
+            return await self.is_uploaded(hash) or await self._upload(hash, is_column)
         except RequestFailed as error:
             self._on_failure(f"can't write to the bucket: {error}")
         except _NoLink:
@@ -182,14 +182,16 @@ class DirectTransfer:
         progress.sent, progress.etags = (), {}
         return True
 
-    async def _upload(self, hash: str) -> bool:
-        if (size := await asyncio.to_thread(self._blobs.intact_size, hash)) < 0:
+    async def _upload(self, hash: str, is_column: bool) -> bool:
+        # Most columns are stored already, so one is only hashed again if it has to be sent.
+        check = self._blobs.intact_size if is_column else self._blobs.verify
+        if (size := await asyncio.to_thread(check, hash)) < 0:
             return False
         if (progress := self._uploads.get(hash)) is None:
             found = await self._ask(HasBlob(hash, direct=replace(self.request(), size=size)))
             if found.size >= 0:
-                return True  # Such as an unchanged column, which then isn't hashed again.
-        if await asyncio.to_thread(self._blobs.verify, hash) < 0:
+                return True
+        if is_column and await asyncio.to_thread(self._blobs.verify, hash) < 0:
             return False
         if progress is None:
             if found.link is None or found.link.upload is None:

@@ -197,16 +197,18 @@ class OutputReader:
     async def _upload_all(self, staged: StagedAttempt, hashes: Collection[str]) -> bool:
         """Only blobs that the servers lack are sent."""
         staged.blobs.update(hashes)
-        return all(await transfer_each(partial(self._upload, staged), hashes))
+        return all(
+            await transfer_each(partial(self._upload, staged, is_column=staged.is_split), hashes)
+        )
 
-    async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
+    async def _upload(self, staged: StagedAttempt, hash: str, is_column: bool = False) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""
         delays = retry_delays()
         failing_since: float | None = None
         staged.blobs.add(hash)
         while True:
             try:
-                await self._transfer.upload(hash)
+                await self._transfer.upload(hash, is_column)
                 return True
             except GrampusError as error:
                 self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")
