@@ -14,6 +14,7 @@ from grampus.ledger.alerts.chains import find_requesting_chain
 from grampus.ledger.alerts.commands import AfterAlert
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.sdk.client import Client
+from tests.waiting import PATIENCE
 
 HANDLER = "k3v9x2m4q7ab"
 
@@ -38,7 +39,7 @@ def test_a_run_has_the_chain_of_who_starts_it(tmp_path, monkeypatch, sender, cha
 def test_a_large_event_carries_the_chain_too(tmp_path, monkeypatch):
     file = tmp_path / "w.yaml"
     file.write_text("workflow: w\ntasks: {a: {shell: 'true'}}\n")
-    with found(tmp_path, monkeypatch) as node, Client() as client:
+    with found(tmp_path, monkeypatch) as node, Client(timeout=PATIENCE) as client:
         client.apply(file)
         now = SystemClock().now()
         node.command(SubmitRun(now, HANDLER, "w", 1, b"{}", "alert:grampus-c-1", 0, now))
