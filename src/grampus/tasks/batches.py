@@ -25,7 +25,9 @@ from grampus.tasks.own_copy import own_copy
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
 from grampus.tasks.user_traceback import user_traceback
+from grampus.tasks.value import encode
 from grampus.tasks.values import carried_files
+from grampus.tasks.values.culprit import find_culprit
 
 _MAX_ERROR_CHARACTERS = 200
 
@@ -44,10 +46,8 @@ def run_batch(
     for retries in range(task.retry.max + 1):
         is_last, due, pending = retries == task.retry.max, pending, []
         with _counting_retries(retries):
-            for at in due:
-                results[at], error = _try(call, items[at], first + at)
-                if error is None:
-                    continue
+            for at, error in _run_round(call, items, sorted(due), results):
+                sys.stderr.write(as_utf8(f"element {first + at} failed:\n{user_traceback(error)}"))
                 if not is_last and _is_retried(task.retry, error):
                     pending.append(at)
                     continue
@@ -63,15 +63,25 @@ def run_batch(
     return [results, [[number, _describe(errors[number], spec)] for number in sorted(errors)]]
 
 
-def _try(call: Callable[[Any], Any], item: Any, number: int) -> tuple[Any, BaseException | None]:
-    try:
-        # The function may change its item, or an object that it has returned before.
-        return own_copy(call(own_copy(item))), None
-    except (Exception, SystemExit) as error:
-        if isinstance(error, SystemExit) and error.code in (None, 0):
-            return None, None
-        sys.stderr.write(as_utf8(f"element {number} failed:\n{user_traceback(error)}"))
-        return None, error
+def _run_round(
+    call: Callable[[Any], Any], items: Sequence[Any], due: Sequence[int], results: list[Any]
+) -> Iterator[tuple[int, BaseException]]:
+    """Fills in the `results` at the positions that are `due`, and yields those that fail."""
+    for at in due:
+        try:
+            # The function may change its item, or an object that it has returned before.
+            results[at] = own_copy(call(own_copy(items[at])))
+        except (Exception, SystemExit) as error:
+            if not isinstance(error, SystemExit) or error.code not in (None, 0):
+                yield at, error
+    if not find_culprit([results[at] for at in due], "results"):
+        return
+    for at in due:
+        try:
+            encode(results[at])  # It raises the error that the element has without `batch`.
+        except TaskFailure as error:
+            results[at] = None
+            yield at, error
 
 
 def _is_retried(retry: Retry, error: BaseException) -> bool:

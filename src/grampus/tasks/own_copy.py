@@ -5,11 +5,14 @@ from __future__ import annotations
 import copy
 from typing import Any
 
+from grampus.tasks.changes.objects import SCALARS
 from grampus.tasks.value import without_view
 
 
 def own_copy(value: Any) -> Any:
     """Returns an item or a result as it is now, safe from later changes to the original."""
+    if type(value) in SCALARS:
+        return value
     value = without_view(value)
     try:
         return copy.deepcopy(value)
