@@ -40,6 +40,15 @@ class Batch(NamedTuple):
     first: int
     items: list[Any]
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return upgrade_this_worker_or_remove_batch, (self.first, self.items)
+
+
+def upgrade_this_worker_or_remove_batch(first: int, items: list[Any]) -> Batch:
+    """Restores a batch. A function sets `batch` only while it runs, so its definition can't keep
+    older workers away. Those fail to find this function, and their error shows its name."""
+    return Batch(first, items)
+
 
 class OwnFolders(NamedTuple):
     """A driver's working folder, and the folder for the files of the results that it has read."""
