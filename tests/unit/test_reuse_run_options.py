@@ -8,7 +8,7 @@ import pytest
 
 from grampus.cli.project.template import project_files
 from grampus.cli.run.processes import print_processes
-from grampus.domain.process_use import MAX_EARLIER, process_use
+from grampus.domain.process_use import MAX_EARLIER, process_use, summarize
 from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
 from grampus.scheduler.core.input_locations import InputLocations
@@ -138,7 +138,9 @@ def chain(length, seconds=2, worker="w", **fields):
         ended=start + timedelta(seconds=seconds), **fields,
     )  # fmt: skip
     return [
-        SimpleNamespace(name=str(n), operator="", after=[str(n - 1)][:n], attempts=[attempt])
+        SimpleNamespace(
+            name=str(n), operator="", after=[str(n - 1)][:n], attempts=[attempt], sharing=()
+        )
         for n in range(length)
     ]
 
@@ -152,6 +154,20 @@ def test_run_show_has_the_earlier_steps_and_the_reasons(capsys):
         "a ran in the process of s27, s28, s29 and 27 before them;"
         " ended its process: a thread was left",
         "a had a new process: it has `cache`",
+    ]
+
+
+def test_run_show_sums_up_the_processes_of_elements(capsys):
+    records = [process_use(why_new=f"reason {n}") for n in range(5)]
+    records += [process_use(["a"], why_ended="a thread was left")] * 2
+    sharing = summarize(records, is_partial=True)
+    print_processes([SimpleNamespace(name="load", attempts=[], sharing=sharing)], "")
+    assert capsys.readouterr().out.splitlines()[1:] == [
+        "load: 2 of the first 7 attempts ran in the process of an earlier step",
+        "load: 2 ended the process: a thread was left",
+        "load: 1 had a new process: reason 0",
+        "load: 1 had a new process: reason 1",
+        "load: other reasons, not shown: 3",
     ]
 
 

@@ -24,6 +24,7 @@ def print_processes(tasks: Sequence[TaskRun], why_unshared: str) -> None:
         for at, attempt in enumerate(attempts)
         if attempt.process is not None and (text := _describe(attempt.process, moves.get(at, "")))
     ]
+    lines += [f"{task.name}: {line}" for task in tasks for line in task.sharing]
     if why_unshared:
         lines.append(f"`reuse: run` is off for this workflow: {why_unshared}")
     elif advice := _advise(tasks):

@@ -334,6 +334,8 @@ class TaskView(Struct, frozen=True, kw_only=True):
     operator: str = ""
     #: For a `map`: see `read_map_workers`.
     workers: tuple[str, ...] = ()
+    #: For a `map` with `reuse: run`: see `read_sharing`.
+    sharing: tuple[str, ...] = ()
 
 
 class TaskColumnsView(Struct, frozen=True, kw_only=True):

@@ -163,6 +163,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     `task_group`: its group, with dots between nested groups, or "".
     `operator`: the operator of an Airflow task, or "".
     `workers`: with `map`, where its last elements ran, or its failed ones if it has failed.
+    `sharing`: with `reuse: run`, a few lines on how its elements or calls shared their processes.
     """
 
     name: str
@@ -187,6 +188,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     task_group: str = ""
     operator: str = ""
     workers: tuple[str, ...] = ()
+    sharing: tuple[str, ...] = ()
 
 
 class LogPiece(Struct, frozen=True, kw_only=True):

@@ -147,6 +147,11 @@ class TaskAnswer(Answer):
         description="For a task with `map`: the workers of its last 1,000 attempts, or of its"
         " failed elements if it has failed. The most frequent comes first.",
     )
+    sharing: list[str] = Field(
+        default_factory=list,
+        description="For elements or dynamic calls with `reuse: run`: up to five lines on how many"
+        " of the first 1,000 attempts shared a process, and why others didn't.",
+    )
 
 
 class TaskList(Answer):

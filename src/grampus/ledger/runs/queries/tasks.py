@@ -18,6 +18,7 @@ from grampus.ledger.runs.queries.attempt_outcomes import (
     explain_cached_map,
     read_outcomes,
 )
+from grampus.ledger.runs.queries.element_processes import read_sharing
 from grampus.ledger.runs.queries.sub_runs import read_child
 from grampus.ledger.runs.queries.workers.task_workers import read_map_workers
 from grampus.ledger.runs.views import (
@@ -148,6 +149,7 @@ def _task_view(
         elements=None if counts is None else ElementCounts(*counts),
         workers=read_map_workers(db, run, index, has_failed=state == TaskState.FAILED)
         if counts else (),
+        sharing=read_sharing(db, run, index) if counts and task.reuse == "run" else (),
         sub_run=read_child(db, run, index) if task_index(index) in graph.starts else "",
         optional=task.optional, cleanup=task.cleanup or "", rules=rules_of(task),
         task_group=task.task_group, operator=operator_of(task),
