@@ -59,6 +59,19 @@ def dynamic(folder: str):
     except ValueError as error:
         return [*pipeline(), str(error), error.__notes__]
 
+SEEN = []
+
+@task
+def leak(number: int):
+    SEEN.append(number)
+    with open("t.txt", "a") as file:
+        file.write(str(number))
+    return Path("t.txt").read_text()
+
+@workflow(reuse="run")
+def leaking():
+    leak.options(batch=2).map([0, 1, 2, 3])
+
 @task(cache=True)
 def invert(number: int):
     return 1 / number
@@ -106,6 +119,8 @@ def test_a_dynamic_workflow_gets_the_list_or_the_exception_of_an_element(client,
     assert (shown, error) == ([SHOWN, SHOWN], "no header")
     assert "in element 4 of the map" in notes
     assert take_calls(tmp_path) == [1, 1, 1, 1, 2, 1, 0, 0, 0]
+    (make,) = (each for each in client.tasks(run.id) if each.name == "make")
+    assert "of 4 attempts ran in the process of an earlier step" in make.sharing[0]
 
 
 def test_failures_count_across_batches_and_a_retry_repeats_only_theirs(client, tmp_path):
@@ -128,3 +143,11 @@ def test_a_batch_with_a_failed_element_is_not_cached(client):
     assert client.result(run.id, "invert") == [1, 0.5, None, 0.25]
     logged = "".join(piece.text for piece in client.logs(run.id, "invert.1"))
     assert "element 2 failed" in logged
+
+
+def test_elements_that_affect_each_other_are_reported(client):
+    run = finish(client, "leaking")
+    of_file, of_global = sorted(each.text for each in run.warnings if "`batch`" in each.text)
+    assert "read t.txt" in of_file
+    assert "batch_flows.SEEN" in of_global
+    assert "changed the global batch_flows.SEEN" in str(client.tasks(run.id)[0].sharing)

@@ -4,10 +4,12 @@ import json
 import os
 import pickle
 import random
+import sys
+import threading
 from collections import Counter
 from datetime import date
 from pathlib import Path
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 
 import pytest
 
@@ -26,7 +28,7 @@ from grampus.sdk.local import run_local
 from grampus.tasks.batch_calls import BatchCalls
 from grampus.tasks.batches import run_batch
 from grampus.tasks.changes.checks import Checks
-from grampus.tasks.dynamic.arguments import Batch
+from grampus.tasks.dynamic.arguments import Batch, OwnFolders, encode_arguments
 from grampus.tasks.failure import BatchFailure, TaskFailure
 from grampus.tasks.value import encode
 
@@ -41,7 +43,7 @@ def attempt(monkeypatch):
 
 def spec_of(**options):
     declared = Task("each", Python("m:f"), **options)
-    return SimpleNamespace(task=declared, bundle=None, reads={}, source="")
+    return SimpleNamespace(task=declared, bundle=None, reads={}, source="", scratch="")
 
 
 def in_batches(function, items, **options):
@@ -174,6 +176,72 @@ def test_a_change_of_a_shared_argument_fails_instead_of_reaching_other_elements(
         calls_of(configure).run_in_graph(action, {"item": [0, [1, 2]]})
     with pytest.raises(TaskFailure, match="changed `settings`"):
         calls_of(configure).run_called([Batch(0, [1, 2]), {"a": 1}], {})
+
+
+PROJECT = """
+import functools, glob, os, sqlite3, tempfile
+from pathlib import Path
+SEEN, IS_FIRST, MODEL, T = [], True, None, Path("t.txt")
+square = functools.lru_cache(lambda n: n * n)
+def append(n, path=T):
+    with open(path, "a") as file:
+        file.write(str(n))
+def each(n):
+    global IS_FIRST, MODEL
+    """
+
+
+@pytest.mark.parametrize(
+    ("body", "text"),
+    [
+        ("append(n); T.read_text()", "read t.txt"),
+        ("T.exists() or T.write_text(str(n)); T.read_text()", "read t.txt"),
+        ("n and T.read_text(); append(n, 'new'); os.replace('new', T)", "read t.txt"),
+        ("db = sqlite3.connect('db'); db.execute(f'create table t{n}(a)'); db.close()", "read db"),
+        ("append(n, f'{n}.csv'); glob.glob('*.csv')", "listed a folder"),
+        ("SEEN.append(n)", "batched.SEEN"),
+        ("IS_FIRST = False", "batched.IS_FIRST"),
+        ("MODEL = (MODEL or 0) + n", "batched.MODEL"),
+        ("T.write_text('a'); append(n); T.read_text(); os.listdir()", ""),
+        ("T.unlink(missing_ok=True); append(n); T.read_text()", ""),
+        ("append(n, 'new'); os.replace('new', T); T.read_text(); os.listdir()", ""),
+        ("append(n)", ""),
+        ("append(n, '../outside'); Path('../outside').read_text()", ""),
+        ("tempfile.TemporaryFile(dir='.').close()", ""),
+        ("sqlite3.connect(':memory:').close()", ""),
+        ("square(n)", ""),
+        ("MODEL = MODEL or {'weights': [1]}", ""),
+    ],
+)
+def test_only_elements_that_affect_each_other_get_a_warning(tmp_path, monkeypatch, body, text):
+    (bundle := tmp_path / "bundle").mkdir()
+    module, spec, warnings = ModuleType("batched"), spec_of(), []
+    module.__file__, spec.bundle = str(bundle / "batched.py"), str(bundle)
+    exec(PROJECT + body, vars(module))
+    monkeypatch.setitem(sys.modules, "batched", module)
+    monkeypatch.chdir(bundle)
+    calls = BatchCalls(spec, module.each, None, Checks(b"", warnings.append))
+    calls.run_called([Batch(0, [0, 1, 2])], {})
+    assert [text in each for each in warnings] == [True] * bool(text), warnings
+
+
+@pytest.mark.parametrize("wrap", [lambda lock: {"db": lock}, lambda lock: lambda: lock])
+def test_a_result_that_cannot_be_pickled_fails_only_its_element(wrap):
+    def connect(number):
+        return wrap(threading.Lock()) if number == 1 else [number]
+
+    with pytest.raises(BatchFailure, match=r"element 11: .*passed on: result(\['db'\]| uses)"):
+        run_batch(spec_of(), 10, [0, 1, 2], connect)
+    assert in_batches(connect, [0, 1, 2], batch=3, max_failed=1)[0] == [[0], None, [2]]
+
+
+def test_an_older_worker_cannot_load_a_batch_and_names_the_cure(monkeypatch):
+    data = encode_arguments([Batch(2, ["a"])], {}, OwnFolders()).data
+    (batch,), _ = pickle.loads(data)
+    assert (type(batch), batch) == (Batch, (2, ["a"]))
+    monkeypatch.setitem(sys.modules, Batch.__module__, ModuleType("older"))
+    with pytest.raises(AttributeError, match="upgrade_this_worker"):
+        pickle.loads(data)
 
 
 def test_a_batch_that_exits_without_its_results_is_not_joined():

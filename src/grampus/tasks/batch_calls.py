@@ -18,6 +18,7 @@ from grampus.domain.templates.template import references_in
 from grampus.domain.values.later_use import LaterUse
 from grampus.domain.workflow import Python
 from grampus.tasks.arguments import declared_converter
+from grampus.tasks.batch_leaks import watching_leaks
 from grampus.tasks.batches import run_batch
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.checks import Checks
@@ -54,7 +55,7 @@ class BatchCalls:
 
         first, items = scope[ITEM]
         with self._unchanged(shared):
-            return run_batch(self._spec, first, items, call)
+            return self._run(first, items, call)
 
     def run_called(self, args: list[Any], kwargs: dict[str, Any]) -> list[Any]:
         """Returns the results of a dynamic call whose first argument is a `Batch`."""
@@ -72,8 +73,12 @@ class BatchCalls:
             return self._checks.call(with_shared, (), {name: item}, self._finish)
 
         with self._unchanged(shared):
-            results, _ = run_batch(self._spec, batch.first, batch.items, call)
+            results, _ = self._run(batch.first, batch.items, call)
         return results
+
+    def _run(self, first: int, items: list[Any], call: Callable[[Any], Any]) -> list[list[Any]]:
+        with watching_leaks(self._spec, call, self._checks.warn) as watched:
+            return run_batch(self._spec, first, items, watched)
 
     @contextmanager
     def _unchanged(self, shared: Mapping[str, Any]) -> Iterator[None]:

@@ -40,6 +40,9 @@ class Checks:
         self._is_cached, self._uncopied = is_cached, uncopied
         self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
 
+    def warn(self, text: str) -> None:
+        self._warn_once(text, text)
+
     @contextmanager
     def command(self, scope: Mapping[str, Any]) -> Iterator[None]:
         """Checks a shell command that the block runs as a child process."""

@@ -1,0 +1,96 @@
+"""Notices when an element of a batch reads or lists a file that an earlier one has left.
+
+It uses an audit hook, so it doesn't see what other processes or compiled libraries open.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import cache
+from typing import Any
+
+_EVENTS = frozenset({"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"})
+#: These list a folder only to find modules.
+_IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil")
+#: How many files are remembered.
+_MAX_FILES = 10_000
+_watching: list[LeftFiles] = []
+
+
+class LeftFiles:
+    def __init__(self, folders: Iterable[str]) -> None:
+        """Without `batch`, each element would have `folders` to itself."""
+        self._prefixes = tuple({os.path.join(os.path.realpath(each), "") for each in folders})
+        #: By folder and name, the turn that wrote the oldest content of a file.
+        self._writers: dict[str, dict[str, int]] = {}
+        self._count = 0
+        #: Counts the calls of the function.
+        self.turn = 0
+        #: What an element has seen of an earlier one, or "".
+        self.finding = ""
+
+    @contextmanager
+    def watching(self) -> Iterator[None]:
+        _install_hook()
+        _watching.append(self)
+        try:
+            yield
+        finally:
+            _watching.remove(self)
+
+    def on_event(self, event: str, arguments: tuple[Any, ...], module: str) -> None:
+        path = os.path.abspath(os.fsdecode(arguments[0] or "."))
+        if event == "open":
+            self._on_open(path, arguments[2])
+        elif event == "sqlite3.connect":
+            self._on_open(path, os.O_RDONLY if os.path.exists(path) else os.O_RDWR)
+        elif event == "os.rename":
+            self._record(os.path.abspath(os.fsdecode(arguments[1])), self._writer_of(path))
+        elif not module.startswith(_IMPORTERS):
+            self._on_listing(path)
+
+    def _on_open(self, path: str, flags: int) -> None:
+        writer, access = self._writer_of(path), flags & (os.O_WRONLY | os.O_RDWR)
+        if writer == self.turn or flags & os.O_TRUNC or not os.path.isfile(path):
+            if access != os.O_RDONLY:
+                self._record(path, self.turn)
+        elif access != os.O_WRONLY:
+            self.finding = f"an element read {os.path.basename(path)}, which an earlier one wrote"
+
+    def _on_listing(self, folder: str) -> None:
+        writers = self._writers.get(folder, {})
+        for name in [name for name, writer in writers.copy().items() if writer != self.turn]:
+            if os.path.isfile(os.path.join(folder, name)):
+                self.finding = "an element listed a folder with the files of an earlier one"
+                return
+            writers.pop(name, None)
+
+    def _writer_of(self, path: str) -> int:
+        folder, _, name = path.rpartition(os.sep)
+        return self._writers.get(folder, {}).get(name, self.turn)
+
+    def _record(self, path: str, writer: int) -> None:
+        if not path.startswith(self._prefixes) or "__pycache__" in path:
+            return
+        folder, _, name = path.rpartition(os.sep)
+        is_new = name not in self._writers.get(folder, ())
+        if not is_new or self._count < _MAX_FILES:
+            self._count += is_new
+            self._writers.setdefault(folder, {})[name] = writer
+
+
+@cache
+def _install_hook() -> None:
+    sys.addaudithook(_on_event)  # Python can't remove a hook.
+
+
+def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
+    if event in _EVENTS:
+        for files in _watching:
+            with suppress(TypeError, ValueError, OSError):  # Such as a descriptor for a path.
+                if not files.finding:
+                    module = str(sys._getframe(1).f_globals.get("__name__"))
+                    files.on_event(event, arguments, module)

@@ -1,0 +1,92 @@
+"""Warns when the elements of a batch affect each other through files or globals."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import lru_cache
+from types import ModuleType
+from typing import Any
+
+from grampus.tasks.batch_files import LeftFiles
+from grampus.tasks.reuse.run.project_globals import ProjectGlobals
+from grampus.tasks.spec import Spec
+
+_DIFFERS = "so the results can depend on `batch`"
+
+
+@contextmanager
+def watching_leaks(
+    spec: Spec, call: Callable[[Any], Any], warn: Callable[[str], object]
+) -> Iterator[Callable[[Any], Any]]:
+    """Yields the function to use instead of `call`. The warnings name no element, so that a run has
+    each of them once."""
+    start = os.getcwd() if spec.task.cwd is None else None
+    files = LeftFiles(filter(None, (spec.bundle, spec.scratch, start)))
+    variables = _Globals(spec.bundle)
+
+    def watched(item: Any) -> Any:
+        files.turn += 1
+        if files.turn <= 2:  # The first element may set a global that was None, such as a model.
+            variables.add_new()
+        return call(item)
+
+    try:
+        with files.watching():
+            yield watched
+    finally:
+        if files.finding:
+            warn(f"{files.finding}, {_DIFFERS}: give each element its own temporary folder")
+        if files.turn > 1 and (change := variables.describe_change()):
+            warn(
+                f"{change}, which the elements of a batch share, {_DIFFERS}: use a local variable"
+                " or `functools.cache`"
+            )
+
+
+class _Globals:
+    """Compares each global of the project with how it was when it was added."""
+
+    def __init__(self, bundle: str | None) -> None:
+        self._bundle = bundle
+        self._added: dict[str, set[str]] = {}
+        #: Each has stand-ins for the modules, with only the globals that were added together.
+        self._groups: list[tuple[ProjectGlobals, dict[str, ModuleType]]] = []
+        self._modules: dict[str, ModuleType] = {}
+
+    def add_new(self) -> None:
+        """Adds the globals that have a value by now. The second call adds all others."""
+        if self._bundle is None:
+            return
+        self._modules |= _project_modules(self._bundle, len(sys.modules))
+        stand_ins = {name: ModuleType(name) for name in self._modules}
+        for name, module in self._modules.items():
+            added = self._added.setdefault(name, set())
+            for key, value in vars(module).copy().items():
+                if key not in added and (value is not None or self._groups):
+                    added.add(key)
+                    vars(stand_ins[name])[key] = value
+        group = ProjectGlobals()
+        group.add(stand_ins)
+        self._groups.append((group, stand_ins))
+
+    def describe_change(self) -> str:
+        for group, stand_ins in self._groups:
+            for name, stand_in in stand_ins.items():
+                current = vars(self._modules[name])
+                vars(stand_in).update({key: current.get(key) for key in vars(stand_in)})
+            if (reason := group.compare().reason).startswith("it changed"):
+                return reason
+        return ""
+
+
+@lru_cache(maxsize=1)
+def _project_modules(bundle: str, _module_count: int) -> dict[str, ModuleType]:
+    prefix = os.path.join(bundle, "")
+    return {
+        name: module
+        for name, module in sys.modules.copy().items()
+        if type(module) is ModuleType and str(vars(module).get("__file__")).startswith(prefix)
+    }
