@@ -16,13 +16,15 @@ HERE, OUTSIDE = Path(__file__).resolve().parent, Path(os.environ["OUTSIDE"])
 #: A library outside the project, which does its work when the process exits.
 LIBRARY = """\
 import atexit
-later = []
+_later = []
 class Buffer:
     def __del__(self, open=open):
         open("rows", "wb").close()
+def connect(): atexit.register(disconnect)
+def disconnect(): pass
 @atexit.register
 def flush():
-    for work in later:
+    for work in _later:
         work()
 """
 

@@ -15,6 +15,7 @@ WRITES = {"writes": {"DATA": "data"}}
 READ = "return Path('data/a').read_text()"
 #: The run ends without this step, so the process is still waiting then.
 SKIPPED = "pass", {"when": "{{ tasks.s0.output == 'never' }}"}
+ADD_HANDLER = "basicConfig(); root.addHandler(StreamHandler()); return len(root.handlers)"
 WAIT = "(OUTSIDE / 'up').touch()\nwhile not (OUTSIDE / 'go').exists(): time.sleep(0.02)"
 
 
@@ -67,6 +68,7 @@ UNSAVED = {
     "file": ("", "sys.file = open('data/a', 'w'); sys.file.write('saved')", "data/a open"),
     "handler": ("", "atexit.register(save)", "flow.save"),
     "handler of the project": ("atexit.register(save)", "pass", "flow.save"),
+    "lazy import": ("", "import saver; saver._later.append(save)", "saver.flush"),
     "finalizer": ("", "weakref.finalize(sys, save)", "flow.save"),
     "destructor": (
         "class Buffer:\n def __del__(self, os=os):\n"
@@ -89,10 +91,11 @@ def test_finished_work_keeps_the_process(user):
     chain = user.run(
         "atexit.register(print); atexit.unregister(print)",
         "import tempfile\nwith tempfile.TemporaryDirectory(): subprocess.run('true')",
-        "import saver; logging.warning('logged')",
+        "import multiprocessing.util; logging.warning('logged')",
         "cycle = Cycle(); cycle.me = cycle",
         "return [(OUTSIDE / 'log').read_text(), (OUTSIDE / 'freed').exists()]",
         top="import logging; logging.basicConfig(filename=OUTSIDE / 'log', format='%(message)s')\n"
+        "import saver; saver.connect()\n"
         "class Cycle:\n def __del__(self): (OUTSIDE / 'freed').touch()",
     )
     assert chain.results()[-1] == ["logged\n", True]
@@ -103,6 +106,9 @@ def test_finished_work_keeps_the_process(user):
     ("top", "body", "results"),
     [
         ("SEEN = []", "vars(sys.modules['flow'])['SEEN'].append(1); return len(SEEN)", [1, 1]),
+        ("from logging import *\nroot = getLogger()", ADD_HANDLER, [2, 2]),
+        ("import json", "old, json.load = json.load, len; return old is len", [False, False]),
+        ("@functools.cache\ndef get(): return []", "get().append(1); return get()", [[1], [1]]),
         ("os.mkdir('out')", "return os.listdir('out')", [[], []]),
         ("TASK = os.getenv('GRAMPUS_TASK')", "return TASK", ["s0", "s1"]),
     ],
@@ -152,7 +158,7 @@ def test_no_step_gets_a_cached_file_of_an_older_version(user, top):
 
 
 def test_a_library_saves_with_the_last_step_and_a_late_write_is_reported(user):
-    later = "saver.later += [lambda: print('bye'), Path('data/a').touch, lambda: 1 / 0]"
+    later = "saver._later += [lambda: print('bye'), Path('data/a').touch, lambda: 1 / 0]"
     chain = user.run((later, WRITES), ("pass", WRITES), top="import saver")
     assert chain.log("s1") == "bye\n"
     wrote, failed = chain.warnings()
@@ -166,7 +172,7 @@ def test_a_library_that_saves_in_a_destructor_is_reported(user):
 
 
 def test_a_waiting_process_ends_with_its_run_and_reports_its_handlers(user):
-    later = "saver.later += [functools.partial(print, 'bye', os.getenv('T')), save]"
+    later = "saver._later += [functools.partial(print, 'bye', os.getenv('T')), save]"
     top = "import saver\ndef save():\n try: (HERE / 'a').touch()\n except OSError: os._exit(3)"
     chain = user.run((later, {"env": {"T": "{{ secrets.token }}"}}), SKIPPED, top=top)
     wrote, skipped, failed = until(chain.warnings)
@@ -179,8 +185,8 @@ def test_a_waiting_process_ends_with_its_run_and_reports_its_handlers(user):
 
 
 def test_a_process_that_is_killed_as_it_waits_is_replaced_with_a_warning(user):
-    keep = "import saver; Path('/proc/self/comm').write_text('waiting')"
-    chain = user.start(keep, (WAIT, {"reuse": False}), "pass")
+    keep = "Path('/proc/self/comm').write_text('waiting')"
+    chain = user.start(keep, (WAIT, {"reuse": False}), "pass", top="import saver")
     until((chain.outside / "up").exists)
     (pid,) = [x for x in user.processes() if Path(f"/proc/{x}/comm").read_text() == "waiting\n"]
     os.kill(pid, signal.SIGKILL)
@@ -191,8 +197,22 @@ def test_a_process_that_is_killed_as_it_waits_is_replaced_with_a_warning(user):
 
 
 def test_a_timeout_ends_only_its_step(user):
-    chain = user.start("return 1", ("time.sleep(600)", {"timeout": "1s"}), "pass").wait("FAILED")
+    first = "saver._later.append((OUTSIDE / 'saved').touch); return 1"
+    slow = "atexit.register((OUTSIDE / 'own').touch); time.sleep(600)", {"timeout": "2s"}
+    chain = user.start(first, slow, "pass", top="import saver").wait("FAILED")
+    assert (os.listdir(chain.outside), chain.warnings()) == (["saved"], [])
     assert (user.client.result(chain.run, "s0"), chain.process("s1").count) == (1, 1)
+
+
+def test_a_closed_event_loop_does_not_reach_the_next_step(user):
+    chain = user.run(
+        "asyncio.run(asyncio.sleep(0))",
+        "asyncio.get_event_loop_policy().get_event_loop() if sys.version_info < (3, 14) else None",
+        "sys.kept = asyncio.run(asyncio.open_connection(sock=PAIR[0]))",
+        "pass",
+        top="import asyncio, socket; PAIR = socket.socketpair()",
+    )
+    assert chain.counts() == [0, 1, 2, 0]
 
 
 def test_a_failed_import_has_its_usual_traceback(user):

@@ -1,5 +1,6 @@
 """The decisions behind `reuse: run`, without processes."""
 
+import functools
 import itertools
 import os
 import random
@@ -14,6 +15,8 @@ from grampus.domain.process_use import ProcessUse
 from grampus.domain.workflow import Python, Task, Workflow
 from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, prepare
+from grampus.tasks.reuse.run import fingerprints
+from grampus.tasks.reuse.run.library_settings import LibrarySettings
 from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
 from grampus.tasks.reuse.run.project_globals import ProjectGlobals
@@ -140,6 +143,17 @@ import enum, functools, itertools, random, re, numpy as np
 RNG, OLD, OWN = np.random.default_rng(1), np.random.RandomState(1), random.Random(1)
 ARRAY, IDS = np.ones((2, 2)), itertools.count()
 RATES, COUNT, CLIENT, LARGE = {"eur": [1]}, 0, None, list(range(5000))
+import argparse, ipaddress, logging, queue
+from os import environ
+WIDE, ROWS = np.zeros(200_000), [{"a": n} for n in range(1100)]
+MODEL = argparse.Namespace(weights=np.ones(3), scale=lambda x: x)
+NETWORK, LOG, POOL = ipaddress.ip_network("10.0.0.0/8"), logging.getLogger("a"), queue.Queue()
+@functools.lru_cache
+def settings(): return {"a": [1]}
+@functools.cache
+def deep(n): return n and deep(n - 1)
+LOADED = []
+PROXY = type("Proxy", (), {"__module__": "lazy", "__class__": property(LOADED.append)})()
 class Box:
     shared = []
     @functools.cache
@@ -160,25 +174,54 @@ CHANGES = [
     "RATES['eur'][0] = 2", "RATES['usd'] = RATES.pop('eur')", "COUNT += 1", "del COUNT", "NEW = 1",
     "LARGE.pop()", "BOX.a = 1", "Box.shared.append(1)", "remember()", "count()", "CLIENT = []",
     "CLIENT = re.compile('a')", "RNG.random()", "OLD.rand()", "OWN.random()", "ARRAY[0] = 2",
-    "next(IDS)",
+    "next(IDS)", "LARGE[-1] = 0", "WIDE[-1] = 1", "ROWS[-1]['a'] = 0", "MODEL.weights[0] = 2",
+    "settings()['a'].pop()",
 ]  # fmt: skip
-CACHES = ["BOX.load()"]
+CACHES = ["BOX.load()", "settings()", "deep(400)"]
 HARMLESS = [
     "class Made: a = 1",
     "vars(BOX), BOX.__reduce_ex__(4)",
+    "NETWORK.broadcast_address, LOG.debug(1), POOL.qsize()",
     "Kind.A | Kind.B",
     "RATES['eur'][0] = 1",
 ]
 
 
 @pytest.mark.parametrize("code", CHANGES + CACHES + HARMLESS)
-def test_changed_globals_are_found(code):
+def test_changed_globals_are_found(code, monkeypatch):
     module, watched = types.ModuleType("flow"), ProjectGlobals()
-    exec(MODULE, vars(module))
+    monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
+    watched.watch_caches("/project")
+    exec(compile(MODULE, "/project/flow.py", "exec"), vars(module))
     watched.add({"flow": module})
     exec(code, vars(module))
     reason, has_cached = watched.compare()
     assert (bool(reason), has_cached) == (code in CHANGES, code not in HARMLESS)
+
+
+def test_a_global_that_is_too_large_to_compare_ends_the_process(monkeypatch):
+    monkeypatch.setattr(fingerprints, "MAX_BYTES", 100)
+    module, watched = types.ModuleType("flow"), ProjectGlobals()
+    module.DATA = bytearray(200)
+    watched.add({"flow": module})
+    assert watched.compare().reason == "the global flow.DATA is too large to check for changes"
+
+
+@pytest.mark.parametrize(
+    ("code", "name"),
+    [
+        ("options['a'] = 1", "library.options"),
+        ("key = 'a'", "library.key"),
+        ("Client.get = id", "Client.get"),
+        ("_cache['a'] = loaded_late = 1", ""),
+    ],
+)
+def test_options_and_patches_of_a_library_are_found(code, name):
+    library, settings = types.ModuleType("library"), LibrarySettings()
+    exec("options, key, _cache = {}, None, {}\nclass Client: get = len", vars(library))
+    settings.add([library])
+    exec(code, vars(library))
+    assert settings.find_change() == name
 
 
 def test_open_files_count_if_they_are_written_or_in_the_folder(tmp_path):

@@ -1,7 +1,7 @@
 """Keeps track of exit handlers, and reports those that fail or come too late.
 
-Only a handler that a library has registered on import may wait for the end of the process. Any
-other may hold the unsaved work of a step.
+Only a handler that a library has registered for itself, outside a step's function, may wait for the
+end of the process. Any other may hold the unsaved work of a step.
 """
 
 from __future__ import annotations
@@ -9,16 +9,18 @@ from __future__ import annotations
 import atexit
 import errno
 import os
+import signal
 import sys
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import wraps
+from types import FrameType, FunctionType
 from typing import Any
 
 from grampus.tasks.failure import one_line
 from grampus.tasks.reuse.run.messages import describe_late_write
-from grampus.tasks.reuse.run.origin import importing_library, is_within
+from grampus.tasks.reuse.run.origin import importing_library, is_called_by, is_within
 from grampus.tasks.secret_values import held
 from grampus.tasks.user_traceback import user_traceback
 
@@ -53,6 +55,10 @@ class ExitHandlers:
         #: The finalizers that libraries have made on import.
         self._of_libraries: dict[object, str] = {}
         self._has_earlier_steps = self._is_late = self._is_watching = False
+        #: True from the call of a step's function until the next step begins.
+        self.is_in_function = False
+        self._is_terminating = False
+        os.register_at_fork(after_in_child=self._forget_signal)
         register: Callable[..., Any] = atexit.register
         initialize = _finalize.__init__
 
@@ -61,7 +67,9 @@ class ExitHandlers:
             if not callable(function):
                 return register(function)
             is_weakref = getattr(function, "__self__", None) is _finalize
-            library = "weakref" if is_weakref else importing_library(folder)
+            library = "weakref" if is_weakref else self._find_library()
+            if not (library or args or kwargs or self.is_in_function):
+                library = _library_of(function, sys._getframe(1), folder)
             handler = _Handler(self, function, library)
             self._handlers[id(handler)] = handler
             register(handler, *args, **kwargs)
@@ -70,10 +78,38 @@ class ExitHandlers:
         @wraps(initialize)
         def initialize_finalizer(finalizer: object, /, *args: Any, **kwargs: Any) -> None:
             initialize(finalizer, *args, **kwargs)
-            if library := importing_library(folder):
+            if library := self._find_library():
                 self._of_libraries[finalizer] = library
 
         atexit.register, _finalize.__init__ = register_handler, initialize_finalizer
+
+    def _find_library(self) -> str:
+        """Returns the library whose import is registering a handler that may wait, or ""."""
+        library = importing_library(self._folder)
+        if not library or library == "grampus" or library in sys.stdlib_module_names:
+            return library
+        return "" if self.is_in_function and is_called_by(self._folder) else library
+
+    def run_on_sigterm(self) -> None:
+        """Lets libraries save the work of earlier steps if this one times out or is cancelled."""
+        if self.libraries() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+            signal.signal(signal.SIGTERM, self._terminate)
+
+    def _terminate(self, number: int, _frame: FrameType | None) -> None:
+        if signal.getsignal(number) != self._terminate:
+            return  # The step's own handler has passed the signal on, and decides how it ends.
+        signal.signal(number, signal.SIG_DFL)
+        try:
+            self._is_terminating = True
+            self.before_exit(has_earlier_steps=True, is_clean=False, is_late=False)
+            atexit._run_exitfuncs()
+            sys.stdout.flush()
+        finally:
+            signal.raise_signal(number)
+
+    def _forget_signal(self) -> None:
+        if signal.getsignal(signal.SIGTERM) == self._terminate:
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
     def find_urgent(self) -> str:
         """Returns the name of a handler that has to run before the step's commit, or ""."""
@@ -93,12 +129,15 @@ class ExitHandlers:
     def before_exit(self, *, has_earlier_steps: bool, is_clean: bool, is_late: bool) -> None:
         """`is_clean` says that the last step has left no work, so that even a destructor's write
         may be an earlier step's. `is_late` says that the last step has been reported, too."""
+        self._forget_signal()
         self._has_earlier_steps = has_earlier_steps
         self._is_late, self._is_watching = is_late, is_clean
         if has_earlier_steps or is_late:
             sys.addaudithook(self._on_event)
 
     def call(self, handler: _Handler, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        if self._is_terminating and handler.library not in self.libraries():
+            return  # SIGTERM skips the step's own handlers in any process.
         is_shared = self._has_earlier_steps and handler.library not in ("", "weakref")
         was_watching, self._is_watching = self._is_watching, self._is_watching or is_shared
         try:
@@ -136,6 +175,19 @@ class ExitHandlers:
             return path
         is_own = is_within(os.path.abspath(path), self._folder)
         return os.path.relpath(path, self._folder) if is_own else ""
+
+
+def _library_of(function: object, caller: FrameType, project: str) -> str:
+    """Returns the library if `caller` is registering a top-level function of its own module. Some
+    put that off until their first use, and it belongs to no object of the project."""
+    if (
+        isinstance(function, FunctionType)
+        and caller.f_globals is function.__globals__
+        and function.__qualname__.isidentifier()
+        and not is_within(caller.f_code.co_filename, project)
+    ):
+        return function.__module__.partition(".")[0]
+    return ""
 
 
 def shortened(text: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from _thread import get_native_id
 from types import FrameType
 
 
@@ -21,3 +22,11 @@ def importing_library(project: str) -> str:
                 return str(spec.name).partition(".")[0]
         frame = frame.f_back
     return ""
+
+
+def is_called_by(project: str) -> bool:
+    """Returns True if code in the folder `project`, or a thread, has led to this call."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None and not frame.f_code.co_filename.startswith(f"{project}/"):
+        frame = frame.f_back
+    return frame is not None or get_native_id() != os.getpid()

@@ -1,28 +1,32 @@
 """Finds out whether a step has changed the globals of the project's modules.
 
-It looks into containers, and into the project's own functions, classes and objects. It runs none of
-their code, and of other objects it only looks into arrays and random generators.
+It looks into containers, and into the project's own functions, classes and objects. Other objects,
+and the rest of a large value, are compared by their fingerprints.
 """
 
 from __future__ import annotations
 
+import functools
 import gc
-import random
 import sys
-import zlib
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice
-from types import CellType, FunctionType, ModuleType, SimpleNamespace
+from types import CellType, FunctionType, ModuleType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
 
-#: How many objects are compared for each global. Of the others, only their number is.
-_MAX_OBJECTS = 1_000
-_MAX_BYTES = 1 << 20
-_SCALARS = (str, bytes, int, float, bool)
-_CONTAINERS = (dict, list, tuple, set, frozenset, deque, bytearray)
+from grampus.tasks.reuse.run.fingerprints import MAX_OBJECTS, TooLargeError, fingerprint
+from grampus.tasks.reuse.run.origin import is_within
+
+#: Beyond this many objects of a global, containers get a fingerprint, which is faster.
+_MAX_LISTED = 1_000
+#: The first items of a long container are still searched for caches and destructors.
+_MAX_SAMPLE = 10
+_MAX_CACHED = 10_000
+_SCALARS = (str, bytes, int, float, bool, NoneType)
+_CONTAINERS = (dict, list, tuple, set, frozenset, deque)
 
 
 class _State(NamedTuple):
@@ -35,6 +39,7 @@ class _State(NamedTuple):
 
 
 _UNSET = _State([], [], False)
+_TOO_LARGE = _State([], [], False)
 
 
 class Changes(NamedTuple):
@@ -47,6 +52,72 @@ class ProjectGlobals:
     def __init__(self) -> None:
         self._modules: dict[str, ModuleType] = {}
         self._states: dict[str, _State] = {}
+        #: For each `lru_cache`, by a value's identity and type: its state when it was cached.
+        self._cached = WeakKeyDictionary[Any, dict[tuple[int, type], _State]]()
+
+    def watch_caches(self, folder: str) -> None:
+        """Wraps `lru_cache`, because the step that fills a cache may also change the value."""
+        original: Any = functools.lru_cache
+
+        @functools.wraps(original)
+        def lru_cache(maxsize: Any = 128, typed: bool = False) -> Any:
+            if callable(maxsize):
+                return lru_cache(128, typed)(maxsize)
+            return functools.partial(self._make_cache, folder, original(maxsize, typed))
+
+        functools.lru_cache = lru_cache
+
+    def _make_cache(self, folder: str, decorate: Callable[[Any], Any], function: Any) -> Any:
+        if type(function) is not FunctionType or not is_within(
+            function.__code__.co_filename, folder
+        ):
+            return decorate(function)
+        states: dict[tuple[int, type], _State] = {}
+        depth, deepest = 0, 1
+
+        def fill(*args: Any, **kwargs: Any) -> Any:
+            nonlocal depth, deepest
+            depth += 1
+            if depth > deepest:  # These frames must not count against a recursive function.
+                deepest = depth
+                sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
+            try:
+                value = function(*args, **kwargs)
+            finally:
+                depth -= 1
+            if len(states) <= _MAX_CACHED and not _is_constant(value):
+                modules = {*self._modules, function.__module__}
+                states[id(value), type(value)] = _state_of(value, modules)
+            return value
+
+        cache = functools.update_wrapper(decorate(fill), function)
+        self._cached[cache] = states
+        return cache
+
+    def _find_changed_cache(self) -> str:
+        for cache, states in list(self._cached.items()):
+            name = f"{cache.__module__}.{cache.__qualname__}"
+            if len(states) > _MAX_CACHED:
+                return f"the cache of {name} is too large to check for changes"
+            parts = gc.get_referents(cache) if states else []
+            if cache.cache_info().maxsize is None:
+                parts = [x for part in parts if type(part) is dict for x in part.values()]
+            for value in parts:
+                if (old := states.get((id(value), type(value)))) is None:
+                    continue
+                new = old if old is _TOO_LARGE else _state_of(value, self._modules)
+                if reason := _describe_change(f"a cached result of {name}", old, new):
+                    return reason
+        return ""
+
+    def imported(self) -> Iterator[object]:
+        """Yields the modules and classes of libraries that the globals refer to."""
+        for module in list(self._modules.values()):
+            for value in list(vars(module).values()):
+                is_module = type(value) is ModuleType
+                if is_module or issubclass(type(value), type):
+                    if (value.__name__ if is_module else value.__module__) not in self._modules:
+                        yield value
 
     def add(self, modules: Mapping[str, ModuleType]) -> None:
         """Takes modules that have just been imported."""
@@ -61,23 +132,49 @@ class ProjectGlobals:
             old, new = before.get(name, _UNSET), self._states.get(name, _UNSET)
             if old is _UNSET and new.is_class:
                 continue  # Libraries put generated classes there, so that `pickle` finds them.
-            if new.has_destructor:
-                return Changes(f"the global {name} holds an object with `__del__`", True)
-            if old.data != new.data:
-                return Changes(f"it changed the global {name}", True)
+            if reason := _describe_change(f"the global {name}", old, new):
+                return Changes(reason, True)
             has_cached |= old.caches != new.caches
-        return Changes("", has_cached)
+        return Changes(self._find_changed_cache(), has_cached)
 
     def _read(self, modules: Mapping[str, ModuleType]) -> dict[str, _State]:
-        return {
-            f"{module_name}.{name}": _state_of(value, self._modules)
+        values = {
+            f"{module_name}.{name}": value
             for module_name, module in modules.items()
             for name, value in list(vars(module).items())
             if not name.startswith("__") and value is not None and type(value) is not ModuleType
         }
+        distinct = {id(value): value for value in values.values()}
+        states = {key: _state_of(value, self._modules) for key, value in distinct.items()}
+        return {name: states[id(value)] for name, value in values.items()}
+
+
+def _describe_change(name: str, old: _State, new: _State) -> str:
+    if new is _TOO_LARGE:
+        return f"{name} is too large to check for changes"
+    if new.has_destructor:
+        return f"{name} holds an object with `__del__`"
+    return f"it changed {name}" if old.data != new.data else ""
+
+
+def _is_constant(value: Any) -> bool:
+    """By convention, an object that is hashed by its value never changes."""
+    if issubclass(type(value), tuple):
+        return all(type(each) in _SCALARS for each in value)
+    kind: Any = type(value)
+    return value is None or (
+        kind.__hash__ not in (None, object.__hash__) and not kind.__dictoffset__
+    )
 
 
 def _state_of(top: object, modules: Collection[str]) -> _State:
+    try:
+        return _walk(top, modules)
+    except (TooLargeError, RuntimeError):  # The latter if a thread is changing it.
+        return _TOO_LARGE
+
+
+def _walk(top: object, modules: Collection[str]) -> _State:
     data: list[object] = []
     caches: list[object] = []
     has_destructor, seen = False, set[int]()
@@ -98,32 +195,27 @@ def _state_of(top: object, modules: Collection[str]) -> _State:
                 caches.append(value.cache_info().misses)
         elif issubclass(kind, _CONTAINERS):
             base: Any = next(each for each in _CONTAINERS if issubclass(kind, each))
-            data.append(base.__len__(value))
+            size = base.__len__(value)
+            checksum = fingerprint(value) if len(todo) + size > _MAX_LISTED else None
+            data += size, checksum
             items = chain.from_iterable(dict.items(value)) if base is dict else base.__iter__(value)
-            parts = list(islice(items, _MAX_OBJECTS - len(todo)))
+            listed = MAX_OBJECTS if checksum is None else _MAX_SAMPLE * (size > _MAX_LISTED)
+            parts = list(islice(items, listed))
         elif issubclass(kind, type | FunctionType):
             parts = list(_parts_of_definition(value)) if value.__module__ in modules else []
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):
             if kind.__dictoffset__:
                 object.__getattribute__(value, "__dict__")  # Python makes it on first use.
             parts = gc.get_referents(value)
+        elif str(kind.__module__).startswith("grampus."):
+            data.append(id(value))
+            parts = [vars(value).get("__wrapped__")] if kind.__dictoffset__ else []
         else:
-            data += id(value), _content_of(value)
-        todo += parts[: _MAX_OBJECTS - len(todo)]
+            data += id(value), repr(value) if kind is count else fingerprint(value)
+        todo += parts
+        if len(todo) > MAX_OBJECTS:
+            raise TooLargeError
     return _State(data, caches, has_destructor, issubclass(type(top), type))
-
-
-def _content_of(value: Any) -> object:
-    kind, numpy = type(value), sys.modules.get("numpy.random")
-    if kind is count:
-        return repr(value)
-    if kind is random.Random:
-        return value.getstate()
-    if numpy is not None and kind in (numpy.Generator, numpy.RandomState):
-        return repr(value._bit_generator.state)
-    with suppress(BufferError, TypeError, ValueError), memoryview(value) as view:
-        return zlib.crc32(view.cast("B")[:_MAX_BYTES])
-    return None
 
 
 def _parts_of_definition(value: type | FunctionType) -> Iterator[object]:

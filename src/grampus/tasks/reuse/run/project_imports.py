@@ -30,6 +30,7 @@ class ProjectImports:
     def __init__(self, folder: str) -> None:
         self._folder = folder
         self.seeds, self.globals = Seeds(), ProjectGlobals()
+        self.globals.watch_caches(folder)
         #: The folders of the running step's datasets, and its `Spec.scratch`.
         self.datasets: list[str] = []
         self.scratch = ""

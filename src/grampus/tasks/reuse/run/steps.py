@@ -23,6 +23,12 @@ from grampus.tasks.reuse.log_descriptors import LogDescriptors
 from grampus.tasks.reuse.loop import MAX_DESCRIPTOR_GROWTH, MAX_MEMORY_GROWTH, find_leftovers
 from grampus.tasks.reuse.process_state import ProcessState
 from grampus.tasks.reuse.run.exit_handlers import ExitHandlers, shortened
+from grampus.tasks.reuse.run.library_settings import (
+    LibrarySettings,
+    Loggers,
+    has_stranded_connection,
+    reset_event_loop,
+)
 from grampus.tasks.reuse.run.messages import (
     MAX_BYTES,
     Begin,
@@ -63,6 +69,7 @@ class Steps:
         self._logs, self._state = LogDescriptors(), ProcessState()
         self._handlers = ExitHandlers(folder, lambda text: self._send(Problem(text)))
         self._imports = ProjectImports(folder)
+        self._libraries, self._loggers = LibrarySettings(), Loggers(folder)
         self._count = 0
         self._holds_data = False
         #: True while it has no unsaved work that is known to be the last step's.
@@ -92,10 +99,11 @@ class Steps:
 
     def _run_step(self, step: Begin) -> int:
         self._count += 1
-        self._is_clean = False
+        self._is_clean = self._handlers.is_in_function = False
         if self._count > 1:
             self._state.begin(step.variables)
             self._imports.seeds.reset()
+            reset_event_loop()
         with open(os.environ["GRAMPUS_SPEC"], "rb") as file:
             spec = decode_spec(file.read())
         self._imports.datasets = [f"{self._folder}/{each}" for each in step.datasets]
@@ -112,6 +120,11 @@ class Steps:
             self._descriptors = len(os.listdir("/proc/self/fd"))
         if self._imports.settings == self._settings:  # Otherwise this would undo a new import.
             self._state.on_import()
+        self._libraries.add(self._imports.globals.imported())
+        self._loggers.on_import()
+        self._handlers.is_in_function = True
+        if self._count > 1:
+            self._handlers.run_on_sigterm()
 
     def _freeze_imports(self) -> None:
         """Keeps the collector from searching the objects of libraries after every step."""
@@ -145,6 +158,8 @@ class Steps:
 
     def _find_unsaved_work(self) -> str:
         gc.collect()  # Destructors may save something.
+        if has_stranded_connection():
+            return "it left a connection open whose event loop is closed"
         self._freeze_imports()
         if reason := find_leftovers():
             return reason
@@ -163,6 +178,8 @@ class Steps:
         )
         if imports.settings != self._settings:
             return "it imported a module that sets a seed, a variable or the working directory"
+        if name := self._loggers.find_change() or self._libraries.find_change():
+            return f"it changed {name}"
         return imports.reason or changes.reason
 
     def _clean_up(self, step: Begin) -> str:

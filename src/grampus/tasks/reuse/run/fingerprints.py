@@ -1,0 +1,117 @@
+"""Computes a checksum of what `pickle` would save of an object, which leaves out its caches."""
+
+from __future__ import annotations
+
+import _thread
+import os
+import pickle
+import random
+import sys
+import warnings
+import zlib
+from contextlib import nullcontext
+from functools import lru_cache
+from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
+from typing import Any
+
+MAX_BYTES = 1 << 30
+MAX_OBJECTS = 200_000
+_BY_IDENTITY = (type, FunctionType, BuiltinFunctionType, MethodType, ModuleType, type(os.environ))
+
+
+class TooLargeError(Exception):
+    """Comparing a value after every step would take too long."""
+
+
+def fingerprint(value: object) -> int | None:
+    """Returns None if it can't be pickled, as when it holds a lock or a connection."""
+    checksum = _Checksum()
+    try:
+        # `catch_warnings` isn't safe with threads.
+        with nullcontext() if _thread._count() else warnings.catch_warnings(action="ignore"):
+            _Pickler(checksum).dump(value)
+    except TooLargeError:
+        raise
+    except Exception:
+        return None
+    return checksum.value
+
+
+class _Checksum:
+    def __init__(self) -> None:
+        self.value = self._size = 0
+
+    def write(self, data: Any) -> None:
+        view = pickle.PickleBuffer(data).raw()
+        self._size += len(view)
+        if self._size > MAX_BYTES:
+            raise TooLargeError
+        self.value = zlib.crc32(view, self.value)
+
+
+class _Pickler(pickle.Pickler):
+    def __init__(self, checksum: _Checksum) -> None:
+        super().__init__(checksum, protocol=5, buffer_callback=checksum.write)
+        self.fast = True  # A memo would keep every temporary copy alive.
+        numpy = getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
+        #: By identity: an object's number, and the object. Global generators are reset anyway.
+        self._seen = {id(each): (0, each) for each in (vars(random)["_inst"], numpy)}
+
+    def reducer_override(self, value: Any) -> Any:
+        kind: Any = type(value)
+        if value is int:
+            return NotImplemented
+        if issubclass(kind, _BY_IDENTITY):
+            return int, (str(getattr(value, "__qualname__", "")),)
+        if _is_proxy(kind):
+            return int, ()
+        if id(value) in self._seen:
+            return int, (self._seen[id(value)][0],)
+        if len(self._seen) > MAX_OBJECTS:
+            raise TooLargeError
+        self._seen[id(value)] = len(self._seen), value
+        if (view := _view_of(value)) is not None:
+            return int, (view.format, view.shape, pickle.PickleBuffer(view))
+        if not (cached := _cached_attributes(kind)):
+            return NotImplemented
+        parts = value.__reduce_ex__(5)
+        return parts if isinstance(parts, str) else tuple(_without(x, cached) for x in parts)
+
+
+def _view_of(value: Any) -> memoryview | None:
+    """Returns the memory of an array that `pickle` would copy, although it may be a huge file."""
+    try:
+        view = memoryview(value)
+    except (BufferError, TypeError, ValueError):
+        return None
+    if view.nbytes > MAX_BYTES:
+        raise TooLargeError
+    return view if view.contiguous and view.nbytes > 1 << 20 and "O" not in view.format else None
+
+
+@lru_cache(maxsize=1_000)
+def _is_proxy(kind: type) -> bool:
+    """Pickling an object that passes for another would make it load that one too early."""
+    return any("__class__" in vars(base) for base in kind.__mro__[:-1])
+
+
+@lru_cache(maxsize=1_000)
+def _cached_attributes(kind: type) -> frozenset[str]:
+    """Returns those that work like `cached_property`, so that reading them stores them."""
+    return frozenset(
+        name
+        for base in kind.__mro__
+        for name, part in vars(base).items()
+        if hasattr(type(part), "__get__")
+        and not hasattr(type(part), "__set__")
+        and type(part).__module__ != "builtins"
+    )
+
+
+def _without(state: object, names: frozenset[str]) -> object:
+    if type(state) is not dict:
+        return state
+    kept = {name: part for name, part in state.items() if name not in names}
+    if "__dict__" in kept:
+        kept["__dict__"] = _without(kept["__dict__"], names)
+    return kept or None
