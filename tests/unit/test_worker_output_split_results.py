@@ -181,7 +181,7 @@ def test_a_damaged_input_is_not_taken_for_its_hash(worker):
 
 def test_a_column_that_vanishes_during_a_long_upload_is_stored_again(worker, monkeypatch):
     async def upload(hash, is_column):
-        await Worker.upload(worker, hash)
+        await Worker.upload(worker, hash, is_column)
         if len(worker.uploaded) == 2:
             worker.blobs.path(hash).unlink()
 
