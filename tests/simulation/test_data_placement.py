@@ -66,3 +66,15 @@ def test_booked_tasks_go_to_their_dataset_while_they_fit_there():
         world.publish(task(writes={name: "out"}, resources=Resources(memory=4 * GIB)), name=name)
         world.submit(name, name)
     assert world.workers_of("second") + world.workers_of("third") == ["w3", "w1"]
+
+
+@pytest.mark.parametrize(("exit", "took"), [(1, None), (None, 5)])
+def test_a_task_that_has_run_is_not_repeated_whatever_its_error_says(exit, took):
+    world = SmallDisks()
+    world.publish(task(retries=0))
+    world.submit()
+    ((_, sent),) = world.history
+    report = ReportAttempt(
+        0, sent.session, sent.n, AttemptState.FAILED, 0, exit, world.error, (), None, 0, 0, took
+    )
+    assert excuse_small_disk(world.scheduler, report) == report

@@ -239,3 +239,11 @@ async def test_the_packs_of_a_dataset_travel_together_if_there_is_room(tmp_path,
     reader.transfer.blobs.spare_bytes = lambda: content.size * (1 if is_tight else 3)
     assert files_in(data(await reader.start(content, "reads"))) == files
     assert ("<<" in "".join(events)) != is_tight
+
+
+@in_loop
+async def test_work_that_has_removed_its_pieces_gets_more_than_the_last_one_needed(tmp_path):
+    disk, _ = plain_disk(tmp_path, sizes := {0: 5, 1: 5, 2: 5}, 6)
+    assert await disk.make_room(6) == 0
+    assert await disk.make_room_after(DiskFull(1))
+    assert list(sizes) == [2]
