@@ -15,11 +15,11 @@ from grampus.domain.process_use import ProcessUse
 from grampus.domain.workflow import Python, Task, Workflow
 from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, prepare
-from grampus.tasks.reuse.run import fingerprints
 from grampus.tasks.reuse.run.library_settings import LibrarySettings
 from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
-from grampus.tasks.reuse.run.project_globals import ProjectGlobals
+from grampus.tasks.shared_state import fingerprints
+from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
 from grampus.worker.reuse.run.history import ProcessHistory
 from grampus.worker.reuse.run.pool import BOOKED_IDLE_TIMEOUT_MS, RunPool

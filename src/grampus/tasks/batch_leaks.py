@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import Any
 
 from grampus.tasks.batch_files import LeftFiles
-from grampus.tasks.reuse.run.project_globals import ProjectGlobals
+from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.tasks.spec import Spec
 
 _DIFFERS = "so the results can depend on `batch`"

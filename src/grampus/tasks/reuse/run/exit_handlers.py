@@ -20,8 +20,8 @@ from typing import Any
 
 from grampus.tasks.failure import one_line
 from grampus.tasks.reuse.run.messages import describe_late_write
-from grampus.tasks.reuse.run.origin import importing_library, is_called_by, is_within
 from grampus.tasks.secret_values import held
+from grampus.tasks.shared_state.origin import importing_library, is_called_by, is_within
 from grampus.tasks.user_traceback import user_traceback
 
 _MAX_TEXT = 200

@@ -17,7 +17,7 @@ from itertools import islice
 from types import FrameType, ModuleType
 from typing import Any
 
-from grampus.tasks.reuse.run.origin import is_within
+from grampus.tasks.shared_state.origin import is_within
 
 _MAX_OPTIONS = 2_000
 #: Their frames lie between the caller of `basicConfig` or `dictConfig` and the logger.

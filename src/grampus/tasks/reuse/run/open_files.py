@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable
 from contextlib import suppress
 
-from grampus.tasks.reuse.run.origin import is_within
+from grampus.tasks.shared_state.origin import is_within
 
 
 def find_open_file(descriptors: Iterable[int], folder: str) -> str:

@@ -13,9 +13,9 @@ from typing import Any
 
 from grampus.system.own_changes import is_deployed_time
 from grampus.tasks.reuse.run.folder_events import ReadWatch, list_entries, noting_lookups
-from grampus.tasks.reuse.run.origin import importing_library, is_within
-from grampus.tasks.reuse.run.project_globals import ProjectGlobals
 from grampus.tasks.reuse.run.seeds import Seeds
+from grampus.tasks.shared_state.origin import importing_library, is_within
+from grampus.tasks.shared_state.project_globals import ProjectGlobals
 
 #: A module that has kept one of these would use it in the wrong step.
 _OF_STEP = frozenset(

@@ -17,8 +17,8 @@ from types import CellType, FunctionType, ModuleType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from grampus.tasks.reuse.run.fingerprints import MAX_OBJECTS, TooLargeError, fingerprint
-from grampus.tasks.reuse.run.origin import is_within
+from grampus.tasks.shared_state.fingerprints import MAX_OBJECTS, TooLargeError, fingerprint
+from grampus.tasks.shared_state.origin import is_within
 
 #: Beyond this many objects of a global, containers get a fingerprint, which is faster.
 _MAX_LISTED = 1_000
