@@ -198,7 +198,7 @@ def test_a_process_that_is_killed_as_it_waits_is_replaced_with_a_warning(user):
 
 def test_a_timeout_ends_only_its_step(user):
     first = "saver._later.append((OUTSIDE / 'saved').touch); return 1"
-    slow = "atexit.register((OUTSIDE / 'own').touch); time.sleep(600)", {"timeout": "2s"}
+    slow = "atexit.register((OUTSIDE / 'own').touch); time.sleep(600)", {"timeout": "3s"}
     chain = user.start(first, slow, "pass", top="import saver").wait("FAILED")
     assert (os.listdir(chain.outside), chain.warnings()) == (["saved"], [])
     assert (user.client.result(chain.run, "s0"), chain.process("s1").count) == (1, 1)

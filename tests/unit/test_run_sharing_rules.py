@@ -199,6 +199,15 @@ def test_changed_globals_are_found(code, monkeypatch):
     assert (bool(reason), has_cached) == (code in CHANGES, code not in HARMLESS)
 
 
+def test_a_fingerprint_ignores_only_the_cached_properties_of_an_object():
+    value = type("Dates", (), {"unit": property(id)})()
+    before = fingerprints.fingerprint(value)
+    value._cache = {"unit": "us"}
+    assert fingerprints.fingerprint(value) == before
+    value._cache["row"] = 1
+    assert fingerprints.fingerprint(value) != before
+
+
 def test_a_global_that_is_too_large_to_compare_ends_the_process(monkeypatch):
     monkeypatch.setattr(fingerprints, "MAX_BYTES", 100)
     module, watched = types.ModuleType("flow"), ProjectGlobals()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _thread
+import copyreg
 import os
 import pickle
 import random
@@ -72,10 +73,12 @@ class _Pickler(pickle.Pickler):
         self._seen[id(value)] = len(self._seen), value
         if (view := _view_of(value)) is not None:
             return int, (view.format, view.shape, pickle.PickleBuffer(view))
-        if not (cached := _cached_attributes(kind)):
+        if kind in copyreg.dispatch_table:
             return NotImplemented
         parts = value.__reduce_ex__(5)
-        return parts if isinstance(parts, str) else tuple(_without(x, cached) for x in parts)
+        if isinstance(parts, str) or len(parts) < 3:
+            return parts
+        return *parts[:2], _without_caches(parts[2], kind), *parts[3:]
 
 
 def _view_of(value: Any) -> memoryview | None:
@@ -108,10 +111,16 @@ def _cached_attributes(kind: type) -> frozenset[str]:
     )
 
 
-def _without(state: object, names: frozenset[str]) -> object:
+def _without_caches(state: object, kind: Any) -> object:
+    if type(state) is tuple:
+        return tuple(_without_caches(part, kind) for part in state)
     if type(state) is not dict:
         return state
-    kept = {name: part for name, part in state.items() if name not in names}
+    cached = _cached_attributes(kind)
+    kept = {name: part for name, part in state.items() if name not in cached}
+    # Some classes keep the values of their cached properties together.
+    if type(kept.get("_cache")) is dict and all(hasattr(kind, str(x)) for x in kept["_cache"]):
+        del kept["_cache"]
     if "__dict__" in kept:
-        kept["__dict__"] = _without(kept["__dict__"], names)
+        kept["__dict__"] = _without_caches(kept["__dict__"], kind)
     return kept or None
