@@ -3479,6 +3479,7 @@ export interface components {
             output: boolean;
             reason: string;
             rules: string[];
+            sharing?: string[];
             started: string | null;
             state: components["schemas"]["TaskState"];
             sub_run: string | null;
