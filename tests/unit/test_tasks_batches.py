@@ -210,6 +210,7 @@ def each(n):
         ("tempfile.TemporaryFile(dir='.').close()", ""),
         ("sqlite3.connect(':memory:').close()", ""),
         ("square(n)", ""),
+        ("os.chdir('..'); assert os.path.isdir('bundle')", ""),
         ("MODEL = MODEL or {'weights': [1]}", ""),
     ],
 )

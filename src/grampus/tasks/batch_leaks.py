@@ -23,7 +23,8 @@ def watching_leaks(
 ) -> Iterator[Callable[[Any], Any]]:
     """Yields the function to use instead of `call`. The warnings name no element, so that a run has
     each of them once."""
-    start = os.getcwd() if spec.task.cwd is None else None
+    folder = os.getcwd()
+    start = folder if spec.task.cwd is None else None
     files = LeftFiles(filter(None, (spec.bundle, spec.scratch, start)))
     variables = _Globals(spec.bundle)
 
@@ -31,7 +32,10 @@ def watching_leaks(
         files.turn += 1
         if files.turn <= 2:  # The first element may set a global that was None, such as a model.
             variables.add_new()
-        return call(item)
+        try:
+            return call(item)
+        finally:
+            os.chdir(folder)
 
     try:
         with files.watching():
