@@ -152,6 +152,8 @@ NETWORK, LOG, POOL = ipaddress.ip_network("10.0.0.0/8"), logging.getLogger("a"),
 def settings(): return {"a": [1]}
 @functools.cache
 def deep(n): return n and deep(n - 1)
+import contextvars
+TENANT = contextvars.ContextVar("tenant")
 LOADED = []
 PROXY = type("Proxy", (), {"__module__": "lazy", "__class__": property(LOADED.append)})()
 class Box:
@@ -175,7 +177,7 @@ CHANGES = [
     "LARGE.pop()", "BOX.a = 1", "Box.shared.append(1)", "remember()", "count()", "CLIENT = []",
     "CLIENT = re.compile('a')", "RNG.random()", "OLD.rand()", "OWN.random()", "ARRAY[0] = 2",
     "next(IDS)", "LARGE[-1] = 0", "WIDE[-1] = 1", "ROWS[-1]['a'] = 0", "MODEL.weights[0] = 2",
-    "settings()['a'].pop()",
+    "settings()['a'].pop()", "TENANT.set(1)",
 ]  # fmt: skip
 CACHES = ["BOX.load()", "settings()", "deep(400)"]
 HARMLESS = [
@@ -220,6 +222,7 @@ def test_a_global_that_is_too_large_to_compare_ends_the_process(monkeypatch):
     ("code", "name"),
     [
         ("options['a'] = 1", "library.options"),
+        ("import warnings; warnings.filterwarnings('error', 'a')", "the warnings that are errors"),
         ("key = 'a'", "library.key"),
         ("Client.get = id", "Client.get"),
         ("_cache['a'] = loaded_late = 1", ""),

@@ -11,6 +11,7 @@ import gc
 import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice
 from types import CellType, FunctionType, ModuleType, NoneType, SimpleNamespace
@@ -201,6 +202,8 @@ def _walk(top: object, modules: Collection[str]) -> _State:
             items = chain.from_iterable(dict.items(value)) if base is dict else base.__iter__(value)
             listed = MAX_OBJECTS if checksum is None else _MAX_SAMPLE * (size > _MAX_LISTED)
             parts = list(islice(items, listed))
+        elif kind is ContextVar:
+            parts = [value.get(None)]
         elif issubclass(kind, type | FunctionType):
             parts = list(_parts_of_definition(value)) if value.__module__ in modules else []
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):

@@ -10,6 +10,7 @@ import _locale
 import gc
 import logging
 import sys
+import warnings
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import wraps
@@ -94,6 +95,7 @@ def _python_settings() -> dict[str, object]:
     if socket := sys.modules.get("socket"):
         found["the default timeout of sockets"] = socket.getdefaulttimeout()
     found["logging.disable"] = logging.root.manager.disable
+    found["the warnings that are errors"] = [x for x in warnings.filters if x[0] == "error"]
     return found
 
 
