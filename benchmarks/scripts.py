@@ -32,7 +32,7 @@ from benchmarks.node import COMPILED, running, tree_seconds
 from benchmarks.script_pipelines import DLT, LANGCHAIN, PANDAS, PLAIN, Pipeline, large_frame
 
 ROWS = (
-    *("pandas", "pandas+secret", "dlt", "langchain"),
+    *("pandas", "pandas+secret", "dlt", "dlt-early", "langchain"),
     *("dlt+dataset", "dlt+limit", "langchain+dataset", "langchain+limit"),
     *("frame", "frame+secret"),
 )
@@ -190,7 +190,8 @@ def main(arguments: Sequence[str] = ()) -> None:
     )
     parser.add_argument(
         "--rows", nargs="+", default=ROWS,
-        help="plain, pandas, dlt, langchain or frame; add +secret, +limit, +dataset or +reader",
+        help="plain, pandas, dlt, dlt-early, langchain or frame;"
+        " add +secret, +limit, +dataset or +reader",
     )  # fmt: skip
     parser.add_argument(
         "--columns", nargs="+", default=COLUMNS, choices=COLUMNS,
@@ -204,6 +205,8 @@ def main(arguments: Sequence[str] = ()) -> None:
     os.environ.update(NO_TELEMETRY | COMPILED)
     pipelines = {"plain": PLAIN, "pandas": PANDAS, "dlt": DLT, "langchain": LANGCHAIN}
     pipelines["frame"] = large_frame(options.mb)
+    # dlt imports it during a step, and its exit handler then ends the process.
+    pipelines["dlt-early"] = DLT._replace(top=f"import requests.utils\n{DLT.top}")
     print(f"{'':30}{'elapsed, and its ratio':32}{'CPU time, and its ratio':32}  stored")
     for row in options.rows:
         name, _, variant = row.partition("+")

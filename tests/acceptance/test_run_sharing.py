@@ -255,3 +255,18 @@ def test_steps_get_the_threshold_of_the_collector_that_a_script_has(user, own):
     program = [sys.executable, "-c", "import gc; print(gc.get_threshold()[0])"]
     expected = own or int(subprocess.check_output(program))
     assert user.run("return gc.get_threshold()[0]", top=top).results() == [expected]
+
+
+def test_the_advice_about_a_library_that_is_imported_late_works(user, tmp_path):
+    (tmp_path / "lazy.py").write_text("import atexit; atexit.register(int)")
+    top = f"sys.path.append({str(tmp_path)!r})"
+    chain = user.run("import lazy", "pass", top=top)
+    assert chain.counts() == [0, 0]
+    assert "put `import lazy` at the top" in chain.process("s0").why_ended
+    assert user.run("import lazy", "pass", top=f"{top}; import lazy").counts() == [0, 1]
+
+
+def test_a_step_and_its_children_see_nothing_of_the_sharing(user):
+    chain = user.run("os.system('ls -l /proc/self/fd'); return type(os.environ).__name__")
+    assert chain.results() == ["_Environ"]
+    assert "socket" not in chain.log("s0")

@@ -13,13 +13,17 @@ def is_within(path: str, folder: str) -> bool:
 
 
 def importing_library(project: str) -> str:
-    """Returns the package whose import has led to this call. Returns "" if there is none, or if
+    return importing_module(project).partition(".")[0]
+
+
+def importing_module(project: str) -> str:
+    """Returns the module whose import has led to this call. Returns "" if there is none, or if
     code in the folder `project` is closer to the call."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and not frame.f_code.co_filename.startswith(f"{project}/"):
         if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
             if (spec := frame.f_locals.get("spec")) is not None:
-                return str(spec.name).partition(".")[0]
+                return str(spec.name)
         frame = frame.f_back
     return ""
 

@@ -21,7 +21,12 @@ from typing import Any
 from grampus.tasks.failure import one_line
 from grampus.tasks.reuse.run.messages import describe_late_write
 from grampus.tasks.secret_values import held
-from grampus.tasks.shared_state.origin import importing_library, is_called_by, is_within
+from grampus.tasks.shared_state.origin import (
+    importing_library,
+    importing_module,
+    is_called_by,
+    is_within,
+)
 from grampus.tasks.user_traceback import user_traceback
 
 _MAX_TEXT = 200
@@ -57,6 +62,8 @@ class ExitHandlers:
         self._has_earlier_steps = self._is_late = self._is_watching = False
         #: True from the call of a step's function until the next step begins.
         self.is_in_function = False
+        #: The modules of libraries that a function has imported, and that have registered one.
+        self.late_imports: dict[str, None] = {}
         self._is_terminating = False
         os.register_at_fork(after_in_child=self._forget_signal)
         register: Callable[..., Any] = atexit.register
@@ -88,7 +95,10 @@ class ExitHandlers:
         library = importing_library(self._folder)
         if not library or library == "grampus" or library in sys.stdlib_module_names:
             return library
-        return "" if self.is_in_function and is_called_by(self._folder) else library
+        if not (self.is_in_function and is_called_by(self._folder)):
+            return library
+        self.late_imports[importing_module(self._folder)] = None
+        return ""
 
     def run_on_sigterm(self) -> None:
         """Lets libraries save the work of earlier steps if this one times out or is cancelled."""

@@ -164,7 +164,10 @@ class Steps:
         if reason := find_leftovers():
             return reason
         if name := self._handlers.find_urgent():
-            return f"the exit handler {name} had to run before its commit"
+            reason = f"the exit handler {name} had to run before its commit"
+            if late := ", ".join(self._handlers.late_imports):
+                reason += f". If it saves nothing, put `import {late}` at the top of your module"
+            return reason
         if path := find_open_file(map(int, os.listdir("/proc/self/fd")), self._folder):
             return f"it left {path} open"
         return ""
