@@ -33,7 +33,7 @@ from benchmarks.script_pipelines import DLT, LANGCHAIN, PANDAS, PLAIN, Pipeline,
 
 ROWS = (
     *("pandas", "pandas+secret", "dlt", "dlt-early", "langchain"),
-    *("dlt+dataset", "dlt+limit", "langchain+dataset", "langchain+limit"),
+    *("dlt-early+dataset", "dlt-early+limit", "langchain+dataset", "langchain+limit"),
     *("frame", "frame+secret"),
 )
 COLUMNS = ("shared", "separate", "prefect")
