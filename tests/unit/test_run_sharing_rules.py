@@ -18,7 +18,7 @@ from grampus.tasks.launch import LaunchSettings, prepare
 from grampus.tasks.reuse.run.library_settings import LibrarySettings
 from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
-from grampus.tasks.shared_state import fingerprints
+from grampus.tasks.shared_state import fingerprints, project_globals
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
 from grampus.worker.reuse.run.history import ProcessHistory
@@ -244,3 +244,38 @@ def test_open_files_count_if_they_are_written_or_in_the_folder(tmp_path):
         assert find_open_file([read.fileno()], str(tmp_path)) == "a"
         path.unlink()
         assert find_open_file([written.fileno()], "/work") == ""
+
+
+def test_a_fingerprint_does_not_evaluate_a_lazy_collection():
+    class Query:
+        rows = None
+
+        def __iter__(self):
+            self.rows = ["row"]
+            return iter(self.rows)
+
+        def __getstate__(self):
+            return {"rows": list(self)}
+
+    query = Query()
+    before = fingerprints.fingerprint([query])
+    assert query.rows is None
+    list(query)
+    assert fingerprints.fingerprint([query]) != before
+
+
+def test_nothing_is_pickled_if_that_could_overflow_the_stack(monkeypatch):
+    monkeypatch.setattr("sys.getrecursionlimit", lambda: 10**6)
+    with pytest.raises(fingerprints.TooLargeError):
+        fingerprints.fingerprint([])
+
+
+def test_a_cache_that_is_slow_to_check_ends_the_process_instead(monkeypatch):
+    monkeypatch.setattr(project_globals, "_MAX_CACHE_CHECK_S", -1, raising=False)
+    monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
+    module, watched = types.ModuleType("flow"), ProjectGlobals()
+    watched.watch_caches("/project")
+    exec(compile(MODULE, "/project/flow.py", "exec"), vars(module))
+    watched.add({"flow": module})
+    module.settings()
+    assert "too large to check" in watched.compare().reason

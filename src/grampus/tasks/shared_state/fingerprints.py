@@ -17,6 +17,8 @@ from typing import Any
 
 MAX_BYTES = 1 << 30
 MAX_OBJECTS = 200_000
+#: With a higher limit, a long chain of objects would overflow the stack of Python 3.11's pickler.
+_MAX_RECURSION = 10_000
 _BY_IDENTITY = (type, FunctionType, BuiltinFunctionType, MethodType, ModuleType, type(os.environ))
 
 
@@ -26,6 +28,8 @@ class TooLargeError(Exception):
 
 def fingerprint(value: object) -> int | None:
     """Returns None if it can't be pickled, as when it holds a lock or a connection."""
+    if sys.getrecursionlimit() > _MAX_RECURSION:
+        raise TooLargeError
     checksum = _Checksum()
     try:
         # `catch_warnings` isn't safe with threads.
@@ -75,6 +79,8 @@ class _Pickler(pickle.Pickler):
             return int, (view.format, view.shape, pickle.PickleBuffer(view))
         if kind in copyreg.dispatch_table:
             return NotImplemented
+        if _may_be_lazy(kind):
+            return int, (), _without_caches(object.__getstate__(value), kind)
         parts = value.__reduce_ex__(5)
         if isinstance(parts, str) or len(parts) < 3:
             return parts
@@ -93,13 +99,20 @@ def _view_of(value: Any) -> memoryview | None:
 
 
 @lru_cache(maxsize=1_000)
+def _may_be_lazy(kind: type) -> bool:
+    """A collection's own `__getstate__` may fetch and keep its items, as a database query does."""
+    has_items = hasattr(kind, "__array__") or issubclass(kind, dict | list | set)
+    return hasattr(kind, "__iter__") and type(kind.__getstate__) is FunctionType and not has_items
+
+
+@lru_cache(maxsize=1_000)
 def _is_proxy(kind: type) -> bool:
     """Pickling an object that passes for another would make it load that one too early."""
     return any("__class__" in vars(base) for base in kind.__mro__[:-1])
 
 
 @lru_cache(maxsize=1_000)
-def _cached_attributes(kind: type) -> frozenset[str]:
+def cached_attributes(kind: type) -> frozenset[str]:
     """Returns those that work like `cached_property`, so that reading them stores them."""
     return frozenset(
         name
@@ -116,7 +129,7 @@ def _without_caches(state: object, kind: Any) -> object:
         return tuple(_without_caches(part, kind) for part in state)
     if type(state) is not dict:
         return state
-    cached = _cached_attributes(kind)
+    cached = cached_attributes(kind)
     kept = {name: part for name, part in state.items() if name not in cached}
     # Some classes keep the values of their cached properties together.
     if type(kept.get("_cache")) is dict and all(hasattr(kind, str(x)) for x in kept["_cache"]):

@@ -9,11 +9,12 @@ from __future__ import annotations
 import functools
 import gc
 import sys
+import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
-from itertools import chain, count, islice
+from itertools import chain, count, islice, takewhile
 from types import CellType, FunctionType, ModuleType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
@@ -26,6 +27,8 @@ _MAX_LISTED = 1_000
 #: The first items of a long container are still searched for caches and destructors.
 _MAX_SAMPLE = 10
 _MAX_CACHED = 10_000
+#: How long the results of one cache may take to read, in seconds of CPU time.
+_MAX_CACHE_CHECK_S = 0.5
 _SCALARS = (str, bytes, int, float, bool, NoneType)
 _CONTAINERS = (dict, list, tuple, set, frozenset, deque)
 
@@ -74,10 +77,10 @@ class ProjectGlobals:
         ):
             return decorate(function)
         states: dict[tuple[int, type], _State] = {}
-        depth, deepest = 0, 1
+        depth, deepest, spent = 0, 1, 0.0
 
         def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest
+            nonlocal depth, deepest, spent
             depth += 1
             if depth > deepest:  # These frames must not count against a recursive function.
                 deepest = depth
@@ -88,7 +91,11 @@ class ProjectGlobals:
                 depth -= 1
             if len(states) <= _MAX_CACHED and not _is_constant(value):
                 modules = {*self._modules, function.__module__}
-                states[id(value), type(value)] = _state_of(value, modules)
+                began, has_time = time.thread_time(), spent <= _MAX_CACHE_CHECK_S
+                states[id(value), type(value)] = (
+                    _state_of(value, modules) if has_time else _TOO_LARGE
+                )
+                spent += time.thread_time() - began
             return value
 
         cache = functools.update_wrapper(decorate(fill), function)
@@ -100,10 +107,7 @@ class ProjectGlobals:
             name = f"{cache.__module__}.{cache.__qualname__}"
             if len(states) > _MAX_CACHED:
                 return f"the cache of {name} is too large to check for changes"
-            parts = gc.get_referents(cache) if states else []
-            if cache.cache_info().maxsize is None:
-                parts = [x for part in parts if type(part) is dict for x in part.values()]
-            for value in parts:
+            for value in cached_values(cache) if states else ():
                 if (old := states.get((id(value), type(value)))) is None:
                     continue
                 new = old if old is _TOO_LARGE else _state_of(value, self._modules)
@@ -138,6 +142,15 @@ class ProjectGlobals:
             has_cached |= old.caches != new.caches
         return Changes(self._find_changed_cache(), has_cached)
 
+    def find_changed(self) -> str:
+        """Returns a global that is known to have changed since it was added, or ""."""
+        before, now = self._states, self._read(self._modules)
+        for name in before | now:
+            old, new = before.get(name, _UNSET), now.get(name, _UNSET)
+            if old.data != new.data and not (old is _UNSET and new.is_class):
+                return name
+        return ""
+
     def _read(self, modules: Mapping[str, ModuleType]) -> dict[str, _State]:
         values = {
             f"{module_name}.{name}": value
@@ -148,6 +161,18 @@ class ProjectGlobals:
         distinct = {id(value): value for value in values.values()}
         states = {key: _state_of(value, self._modules) for key, value in distinct.items()}
         return {name: states[id(value)] for name, value in values.items()}
+
+
+def cached_values(cache: Any) -> list[object]:
+    """Returns the results in an `lru_cache`. A bounded one also gives its keys."""
+    info, parts = cache.cache_info(), gc.get_referents(cache)
+    tables = [part for part in parts if type(part) is dict and part is not vars(cache)]
+    if not info.currsize or not tables:
+        return []
+    table = tables[-1]  # A bounded cache lists its entries first.
+    if info.maxsize is None:
+        return list(table.values())
+    return list(takewhile(lambda part: part is not table, parts))
 
 
 def _describe_change(name: str, old: _State, new: _State) -> str:
