@@ -142,6 +142,16 @@ def test_a_value_that_cannot_be_copied_is_passed_on():
     assert run_batch(spec_of(retry=Retry(1)), 0, [os], lambda item: item) == [[os], []]
 
 
+def test_items_do_not_share_the_objects_in_a_frame():
+    frame = pytest.importorskip("pandas").DataFrame({"tags": [[]]})
+
+    def tag(item):
+        item[0].tags[0].append(item[1])
+        return list(item[0].tags[0])
+
+    assert run_batch(spec_of(), 0, [(frame, 1), (frame, 2)], tag)[0] == [[1], [2]]
+
+
 def test_a_generator_may_change_the_item_that_it_has_yielded():
     def settings():
         current = {}
@@ -183,6 +193,12 @@ import functools, glob, os, sqlite3, tempfile
 from pathlib import Path
 SEEN, IS_FIRST, MODEL, T = [], True, None, Path("t.txt")
 square = functools.lru_cache(lambda n: n * n)
+bounded, unbounded = functools.lru_cache(lambda n: [n]), functools.cache(lambda n: [n])
+class Settings:
+    rate = functools.cached_property(lambda self: 2)
+class Closing:
+    def __del__(self): pass
+SETTINGS, CLOSING, LATER = Settings(), Closing(), []
 def append(n, path=T):
     with open(path, "a") as file:
         file.write(str(n))
@@ -209,6 +225,12 @@ def each(n):
         ("append(n, '../outside'); Path('../outside').read_text()", ""),
         ("tempfile.TemporaryFile(dir='.').close()", ""),
         ("sqlite3.connect(':memory:').close()", ""),
+        ("bounded(0).append(n)", "batched.bounded"),
+        ("unbounded(0).append(n)", "batched.unbounded"),
+        ("LATER.append(n)", "batched.LATER"),
+        ("SETTINGS.rate += 1", "batched.SETTINGS"),
+        ("bounded(n), unbounded(n), SETTINGS.rate", ""),
+        ("n and (bounded(n), unbounded(n))", ""),
         ("square(n)", ""),
         ("os.chdir('..'); assert os.path.isdir('bundle')", ""),
         ("MODEL = MODEL or {'weights': [1]}", ""),

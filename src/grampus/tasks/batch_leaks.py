@@ -6,12 +6,13 @@ import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import _lru_cache_wrapper, lru_cache
 from types import ModuleType
 from typing import Any
 
 from grampus.tasks.batch_files import LeftFiles
-from grampus.tasks.shared_state.project_globals import ProjectGlobals
+from grampus.tasks.shared_state.fingerprints import cached_attributes
+from grampus.tasks.shared_state.project_globals import ProjectGlobals, cached_values
 from grampus.tasks.spec import Spec
 
 _DIFFERS = "so the results can depend on `batch`"
@@ -45,8 +46,8 @@ def watching_leaks(
             warn(f"{files.finding}, {_DIFFERS}: give each element its own temporary folder")
         if files.turn > 1 and (change := variables.describe_change()):
             warn(
-                f"{change}, which the elements of a batch share, {_DIFFERS}: use a local variable"
-                " or `functools.cache`"
+                f"{change}, which the elements of a batch share, {_DIFFERS}: use a local variable,"
+                " or `functools.cache` for a value that never changes"
             )
 
 
@@ -69,20 +70,28 @@ class _Globals:
         for name, module in self._modules.items():
             added = self._added.setdefault(name, set())
             for key, value in vars(module).copy().items():
-                if key not in added and (value is not None or self._groups):
+                if self._groups and type(value) is _lru_cache_wrapper:
+                    if getattr(value, "__module__", None) == name:
+                        vars(stand_ins[name])[f"{key}()"] = cached_values(value)
+                if key not in added and (self._groups or not self._is_lazy(value)):
                     added.add(key)
                     vars(stand_ins[name])[key] = value
         group = ProjectGlobals()
         group.add(stand_ins)
         self._groups.append((group, stand_ins))
 
+    def _is_lazy(self, value: object) -> bool:
+        kind: Any = type(value)
+        return value is None or (kind.__module__ in self._modules and bool(cached_attributes(kind)))
+
     def describe_change(self) -> str:
         for group, stand_ins in self._groups:
             for name, stand_in in stand_ins.items():
                 current = vars(self._modules[name])
-                vars(stand_in).update({key: current.get(key) for key in vars(stand_in)})
-            if (reason := group.compare().reason).startswith("it changed"):
-                return reason
+                keys = filter(str.isidentifier, vars(stand_in))
+                vars(stand_in).update({key: current.get(key) for key in keys})
+            if changed := group.find_changed():
+                return f"it changed the global {changed}"
         return ""
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import pickle
 from typing import Any
 
 from grampus.tasks.changes.objects import SCALARS
@@ -14,6 +15,13 @@ def own_copy(value: Any) -> Any:
     if type(value) in SCALARS:
         return value
     value = without_view(value)
+    try:  # `deepcopy` would leave out the objects in a frame's cells.
+        return pickle.loads(pickle.dumps(value, 5))
+    except Exception:
+        return _deep_copy(value)
+
+
+def _deep_copy(value: Any) -> Any:
     try:
         return copy.deepcopy(value)
     except Exception:  # If it can't be stored either, that gives the better error.
