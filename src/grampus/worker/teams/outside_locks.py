@@ -8,6 +8,7 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
+from grampus.worker.process.pids.pid_claims import CLAIM_FILE
 from grampus.worker.teams.view import TeamView
 
 _TEMPORARY = ("/tmp", "/var/tmp")
@@ -41,7 +42,8 @@ def _find_namesakes(view: TeamView) -> dict[str, int]:
             with suppress(OSError), os.scandir(own) as entries:
                 for entry in islice(entries, _MAX_NAMES):
                     path = f"{folder}/{entry.name}"
-                    if view.on_disk(path) != path:  # `team_paths` may have opened it.
+                    is_shared = view.on_disk(path) == path  # By `team_paths`.
+                    if not is_shared and entry.name != CLAIM_FILE:
                         with suppress(OSError):
                             found[path] = os.lstat(path).st_ino
     return found
