@@ -7,7 +7,7 @@ import asyncio
 
 import pytest
 
-from grampus.errors import Refused, UsageError
+from grampus.errors import GrampusError, Refused, UsageError
 from grampus.processes.supervised_tasks import SupervisedTasks, clear_cancellation
 from tests.looped import looped
 
@@ -73,3 +73,17 @@ async def test_a_task_may_wait_with_a_timeout_after_it_cleared_its_cancellation(
         task.cancel()
     assert steps == ["in order"]
     assert task.cancelled()
+
+
+@pytest.mark.parametrize("kind", [GrampusError, KeyError])
+def test_a_later_failure_in_a_task_group_is_logged_only_if_it_is_a_bug(kind, caplog):
+    async def fail(error):
+        raise error
+
+    async def scenario():
+        nested = ExceptionGroup("", [GrampusError("damaged"), ExceptionGroup("", [kind("too")])])
+        async with asyncio.TaskGroup() as group:
+            SupervisedTasks(group).start(fail(GrampusError("damaged")), fail(nested))
+
+    asyncio.run(scenario())
+    assert ("Traceback" in caplog.text) == (kind is KeyError)

@@ -46,7 +46,7 @@ class SupervisedTasks:
             if self.failure is None:
                 self.failure = error
                 self.failed.set()
-            elif error is not self.failure and not isinstance(error, GrampusError):
+            elif error is not self.failure and _is_bug(error):
                 log.exception("another component failed after the first failure")
 
     async def wait_for_failure(self) -> NoReturn:
@@ -54,6 +54,12 @@ class SupervisedTasks:
         await self.failed.wait()
         assert self.failure is not None
         raise self.failure
+
+
+def _is_bug(error: Exception) -> bool:
+    if isinstance(error, ExceptionGroup):
+        return any(map(_is_bug, error.exceptions))
+    return not isinstance(error, GrampusError)
 
 
 async def in_background(what: str, start: Callable[[], Awaitable[None]]) -> None:
