@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import weakref
+from contextvars import ContextVar
 
 import pytest
 
@@ -52,3 +54,19 @@ async def test_passes_on_a_cancellation_at_the_deadline() -> None:
     patience._check_deadlines()
     with pytest.raises(asyncio.CancelledError):
         await task
+
+
+def test_the_timer_keeps_nothing_of_a_finished_request():
+    current, timeout = ContextVar("request"), SharedTimeout(60)
+
+    async def request():
+        current.set(state := set())
+        await timeout.wait_for(asyncio.sleep(0))
+        return weakref.ref(state)
+
+    async def scenario():
+        state = await asyncio.create_task(request())
+        await asyncio.sleep(0)
+        assert state() is None
+
+    asyncio.run(scenario())

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable
+from contextvars import Context
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -34,8 +35,8 @@ class SharedTimeout:
         assert task is not None
         loop = task.get_loop()
         self._waiting[task] = loop.time() + self._seconds, task.cancelling()
-        if self._timer is None:
-            self._timer = loop.call_later(self._seconds, self._check_deadlines)
+        if self._timer is None:  # With the context of a request, it would keep that alive.
+            self._timer = loop.call_later(self._seconds, self._check_deadlines, context=Context())
         try:
             return await what
         except asyncio.CancelledError:
@@ -53,7 +54,7 @@ class SharedTimeout:
         now = loop.time()
         for task, (deadline, _) in self._waiting.items():
             if deadline > now:
-                self._timer = loop.call_at(deadline, self._check_deadlines)
+                self._timer = loop.call_at(deadline, self._check_deadlines, context=Context())
                 return
             if task not in self._expired:
                 self._expired.add(task)
