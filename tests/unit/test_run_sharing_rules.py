@@ -1,10 +1,12 @@
 """The decisions behind `reuse: run`, without processes."""
 
+import asyncio
 import functools
 import itertools
 import os
 import random
 import types
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -13,6 +15,7 @@ from msgspec.structs import replace
 from grampus.domain.flow.last_step import find_last_step
 from grampus.domain.process_use import ProcessUse
 from grampus.domain.workflow import Python, Task, Workflow
+from grampus.errors import ServerUnreachable
 from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, prepare
 from grampus.tasks.reuse.run.library_settings import LibrarySettings
@@ -21,10 +24,12 @@ from grampus.tasks.reuse.run.open_files import find_open_file
 from grampus.tasks.shared_state import fingerprints, project_globals
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
+from grampus.worker.reuse.run import late_exits
 from grampus.worker.reuse.run.history import ProcessHistory
 from grampus.worker.reuse.run.pool import BOOKED_IDLE_TIMEOUT_MS, RunPool
 from grampus.worker.staging.launching.run_sharing import RunSharing
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from tests.waiting import PATIENCE
 
 TASK = Task("t", Python("flow:step", {}), reuse="run")
 STEP = RunStep(b"key", "run", "t", "flow", "/copies/1")
@@ -279,3 +284,24 @@ def test_a_cache_that_is_slow_to_check_ends_the_process_instead(monkeypatch):
     watched.add({"flow": module})
     module.settings()
     assert "too large to check" in watched.compare().reason
+
+
+def test_a_late_warning_is_masked_and_sent_until_a_server_has_it(monkeypatch):
+    monkeypatch.setattr(late_exits, "_RETRY_INTERVAL_S", 0)
+    request = AsyncMock(side_effect=[ServerUnreachable("no leader"), None])
+    secrets, warnings = {"secrets.token": "open-sesame"}, ["a handler failed: open-sesame"]
+
+    async def scenario():
+        exits = late_exits.LateExits(request, lambda: 7)
+        exits.add(
+            types.SimpleNamespace(run="r", n=3, output=b"", secrets=secrets, warnings=warnings)
+        )
+        sender = asyncio.create_task(exits.run())
+        await exits.finish(PATIENCE)
+        sender.cancel()
+
+    asyncio.run(scenario())
+    first, second = (call.args[0] for call in request.await_args_list)
+    assert (first, first.session, first.n) == (second, 7, 3)
+    assert "a handler failed" in first.warnings[0]
+    assert "sesame" not in first.warnings[0]
