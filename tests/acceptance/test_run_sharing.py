@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.acceptance.sharing import open_user
+from tests.integration.warden_ground import is_alive
 from tests.waiting import PATIENCE, until
 
 WRITES = {"writes": {"DATA": "data"}}
@@ -190,7 +191,7 @@ def test_a_process_that_is_killed_as_it_waits_is_replaced_with_a_warning(user):
     until((chain.outside / "up").exists)
     (pid,) = [x for x in user.processes() if Path(f"/proc/{x}/comm").read_text() == "waiting\n"]
     os.kill(pid, signal.SIGKILL)
-    until(lambda: Path(f"/proc/{pid}/stat").read_text().split()[2] == "Z")
+    until(lambda: not is_alive(pid))
     (chain.outside / "go").touch()
     assert chain.wait().process("s2").why_new == "the earlier process was killed"
     assert "exit handlers of saver" in until(chain.warnings)[0]
