@@ -6,6 +6,7 @@ import textwrap
 from contextlib import contextmanager
 
 from tests.acceptance.node import Ground
+from tests.integration.warden_ground import UNDISTURBED
 from tests.waiting import PATIENCE
 
 HEAD = """\
@@ -102,6 +103,6 @@ def open_user(folder, containment="auto"):
     ground.env["GRAMPUS_CONTAINMENT"] = containment
     (folder / "library").mkdir()
     ground.write("library/saver.py", LIBRARY)
-    with ground.up(slots=2) as node, ground.client(PATIENCE) as client:
+    with ground.up(slots=2, prefix=UNDISTURBED) as node, ground.client(PATIENCE) as client:
         ground.wait_for_version()
         yield User(ground, client, node)

@@ -7,6 +7,7 @@ from collections import Counter
 import pytest
 
 from tests.acceptance.node import Ground
+from tests.integration.warden_ground import UNDISTURBED
 
 FLOWS = """
 import os
@@ -86,7 +87,7 @@ SHOWN = ["0", "None", "datetime.date(2026, 1, 2)", "('x',)", "xxxx", "xxxxx", "x
 @pytest.fixture(scope="module")
 def client(tmp_path_factory):
     ground = Ground(tmp_path_factory.mktemp("batches"))
-    with ground.up(slots=2), ground.client(timeout=60) as client:
+    with ground.up(slots=2, prefix=UNDISTURBED), ground.client(timeout=60) as client:
         client.apply(ground.write("batch_flows.py", FLOWS))
         yield client
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import psutil
 
 from tests.acceptance.node import Ground
+from tests.integration.warden_ground import UNDISTURBED
 from tests.waiting import PATIENCE, until
 
 LONG_CHAIN, SHORT_CHAIN = 50, 6
@@ -147,5 +148,5 @@ def count(folder):
     ground = Ground(folder)
     program = Path(__file__).with_name("counting_node.py")
     ground.base_command = [sys.executable, str(program), str(folder / "report.json")]
-    with ground.up(slots=1) as node, ground.client(PATIENCE) as client:
+    with ground.up(slots=1, prefix=UNDISTURBED) as node, ground.client(PATIENCE) as client:
         return dict(CountedNode(ground, node, client).count_all())

@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.budgets.counts import count
 
 FILE = Path(__file__).with_name("budgets.toml")
-#: Other tests can add to a count, as by a mount that ends the fork servers. So the lowest counts.
+#: A busy machine can add to a count, so the lowest one is used.
 MAX_ROUNDS = 3
 
 

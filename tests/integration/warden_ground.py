@@ -188,6 +188,8 @@ OWN_MOUNTS = [
     "cut -d' ' -f5 /proc/self/mountinfo | grep -E '^/run/netns/|/pytest-of-|/test_\\w*[0-9]/'"
     ' | sort -r | xargs -r umount -l 2>/dev/null; exec "$0" "$@"',
 ]
+#: The `prefix` of a node whose processes another test's mount must not end.
+UNDISTURBED = OWN_MOUNTS if os.geteuid() == 0 else []
 
 
 def with_own_mounts(folder: Path) -> str:

@@ -103,7 +103,7 @@ class RunPool(ReusePool):
         self._why_gone.pop(slot.key, None)
         if ended.kept is not None:
             self._why_gone[slot.key] = (
-                "the earlier process had waited too long, or had to make room"
+                "the earlier process waited too long, had to make room, or missed a new mount"
             )
             if len(self._why_gone) > _MAX_REMEMBERED:
                 del self._why_gone[next(iter(self._why_gone))]
