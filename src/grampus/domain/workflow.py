@@ -445,6 +445,19 @@ class DatasetRead(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults
     folder: str
     #: The task can't change the folder, so it can share one copy with other such readers.
     read_only: bool = False
+    #: The folders that it wants, as selectors with templates; all if there are none.
+    partitions: tuple[str, ...] = ()
+    allow_missing: bool = False
+
+
+class DatasetWrite(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """An entry of `Task.writes` with options. One without any is stored as its folder alone."""
+
+    folder: str
+    #: The names of the partitions that it writes, with templates, or `*`.
+    partitions: tuple[str, ...] = ()
+    #: It starts from an empty folder.
+    replace: bool = False
 
 
 class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -552,7 +565,7 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     #: Datasets by name, each with the folder in the working directory at which the task sees it.
     #: Its success adds a version to those that it writes.
     reads: dict[str, str | DatasetRead] = field(default_factory=dict)
-    writes: dict[str, str] = field(default_factory=dict)
+    writes: dict[str, str | DatasetWrite] = field(default_factory=dict)
     #: With `map`: one attempt runs up to so many elements (`flow.batches`).
     batch: int | None = None
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST
-from grampus.domain.workflow import DatasetRead, Task, Workflow
+from grampus.domain.workflow import DatasetRead, DatasetWrite, Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
 
@@ -21,6 +21,9 @@ class DatasetUse(NamedTuple):
     #: Relative to the task's working directory.
     folder: str
     is_read_only: bool = False
+    partitions: tuple[str, ...] = ()
+    allows_missing: bool = False
+    replaces: bool = False
 
     @property
     def is_write(self) -> bool:
@@ -28,14 +31,29 @@ class DatasetUse(NamedTuple):
 
 
 def uses_of(task: Task) -> Iterator[DatasetUse]:
-    for option in DATASET_OPTIONS:
-        for dataset, entry in getattr(task, option).items():
-            full = in_full(entry)
-            yield DatasetUse(option, dataset.removesuffix(LATEST), full.folder, full.read_only)
+    for dataset, read_entry in task.reads.items():
+        name, read = dataset.removesuffix(LATEST), in_full(read_entry)
+        yield DatasetUse(
+            "reads", name, read.folder, read.read_only, read.partitions, read.allow_missing
+        )
+    for dataset, write_entry in task.writes.items():
+        name, write = dataset.removesuffix(LATEST), write_in_full(write_entry)
+        yield DatasetUse(
+            "writes", name, write.folder, partitions=write.partitions, replaces=write.replace
+        )
 
 
 def in_full(entry: str | DatasetRead) -> DatasetRead:
     return DatasetRead(entry) if isinstance(entry, str) else entry
+
+
+def write_in_full(entry: str | DatasetWrite) -> DatasetWrite:
+    return DatasetWrite(entry) if isinstance(entry, str) else entry
+
+
+def write_folders(task: Task) -> dict[str, str]:
+    """Returns `task.writes` without the options."""
+    return {dataset: write_in_full(entry).folder for dataset, entry in task.writes.items()}
 
 
 def read_folders(task: Task) -> dict[str, str]:
@@ -69,13 +87,18 @@ def with_normal_folders(task: Task) -> Task:
     if not task.reads and not task.writes:
         return task
     reads = {dataset: _normal_read(in_full(entry)) for dataset, entry in task.reads.items()}
-    writes = {dataset: _normal_folder(folder) for dataset, folder in task.writes.items()}
+    writes = {name: _normal_write(write_in_full(entry)) for name, entry in task.writes.items()}
     return replace(task, reads=reads, writes=writes)
 
 
 def _normal_read(entry: DatasetRead) -> str | DatasetRead:
     folder = _normal_folder(entry.folder)
     return folder if entry == DatasetRead(entry.folder) else replace(entry, folder=folder)
+
+
+def _normal_write(entry: DatasetWrite) -> str | DatasetWrite:
+    folder = _normal_folder(entry.folder)
+    return folder if entry == DatasetWrite(entry.folder) else replace(entry, folder=folder)
 
 
 def _normal_folder(folder: str) -> str:

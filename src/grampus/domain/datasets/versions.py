@@ -19,6 +19,8 @@ MAX_TASK_DATASETS = 8
 MAX_BLOBS = 3_500
 #: How many bytes of a blob a client can get with one request.
 MAX_RANGE_BYTES = 8 * 1024**2
+#: A longer list of partitions travels as a blob.
+MAX_INLINE_LIST = 4 * 1024
 _HASH_BYTES = 32
 
 
@@ -48,15 +50,45 @@ class Change(Struct, frozen=True, array_like=True):
     added: Count = 0
 
 
+class PartitionList(Struct, frozen=True, array_like=True):
+    """Encoded rows of `partitions.py`."""
+
+    hash: Annotated[str, Meta(max_length=64)]
+    #: The rows, or None if they are the blob `hash`.
+    data: Annotated[bytes, Meta(max_length=MAX_INLINE_LIST)] | None
+    #: Their length in bytes.
+    size: Count
+
+
+class PartitionedChange(Struct, frozen=True, array_like=True):
+    """What a writer has made of a partitioned dataset. It takes the place of a `Change`."""
+
+    dataset: Annotated[str, Meta(max_length=64)]
+    #: How many levels the partitions' names have; 0 if a new dataset has got none.
+    depth: Count
+    #: A `PartitionChange` for each partition that is new, changed or deleted.
+    changes: PartitionList
+    #: How many bytes were new.
+    added: Count = 0
+
+
 class GivenDataset(Struct, frozen=True, array_like=True):
     """The version that an attempt gets. The task's `reads` or `writes` says where."""
 
     dataset: str
-    #: 0 if a writer creates the dataset. Only then is `content` None.
+    #: 0 if a writer creates the dataset.
     version: int
+    #: None for version 0, and with `partitions`.
     content: Content | None
     #: The trial whose private versions the attempt uses, or "" for the real ones.
     trial: str = ""
+    #: The task's `partitions`, rendered and normal. Empty for the dataset's bare name.
+    selectors: tuple[str, ...] = ()
+    #: Each selected `Partition` that exists, by name. None unless the dataset is partitioned, or
+    #: this writer is going to create it that way.
+    partitions: PartitionList | None = None
+    #: How many levels their names have; 0 until the dataset's first partition is written.
+    depth: int = 0
 
 
 def pack_hashes(hashes: Iterable[str]) -> bytes:
