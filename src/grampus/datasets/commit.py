@@ -41,6 +41,14 @@ class Committed(NamedTuple):
     scan: bytes
 
 
+class AsPartition(NamedTuple):
+    """A partition keeps its root in a blob, and all its files' bytes in packs."""
+
+    #: It covers all partitions of the folder.
+    scan: Scan
+    store_pack: Store
+
+
 def commit(
     dataset: str,
     folder: str | os.PathLike[str],
@@ -57,6 +65,7 @@ def commit(
     on_skipped: Callable[[str], object] = lambda path: None,
     secrets: Secrets | None = None,
     progress: Progress | None = None,
+    as_partition: AsPartition | None = None,
 ) -> Committed:
     """Stores the blobs that `base` lacks, one at a time, and never changes the folder. Without a
     base, the change always has content.
@@ -75,11 +84,21 @@ def commit(
         notes_count: Whether a change of REPLACED_FILE alone makes a version.
         on_skipped: Gets the path of each socket and named pipe, which are left out.
         secrets: Searches the new bytes and names.
+        as_partition: Takes the place of `scan`, and makes `leave_out` apply to whole folders. The
+            content then has its root in `data` too, however large that is.
     """
     top, skipped = os.fsencode(folder), frozenset(map(os.fsencode, leave_out))
     before = base.entries if base else {}
     format = max(format, base.format) if base else format
-    list_all = partial(list_folder, top, before, skipped, format=format, shown=path)
+    list_all = partial(
+        list_folder,
+        top,
+        before,
+        skipped,
+        format=format,
+        shown=path,
+        skips_folders=as_partition is not None,
+    )
     listing = first = list_all(Meter(progress, "listing"), on_special=partial(_skip, on_skipped))
     itself = None
     if format > FIRST_FORMAT:
@@ -87,20 +106,20 @@ def commit(
     if replaced and all(found.entry.path != REPLACED_PATH for found in first):
         carried = Found(before[REPLACED_PATH], data=replaced)
         listing = sorted([*first, carried], key=lambda found: found.entry.path)
-    scanned = Scan(top, scan)
+    scanned = as_partition.scan if as_partition else Scan(top, scan)
     entries = _hash_files(top, listing, before, scanned, secrets, progress)
     if base and base.blobs.isdisjoint(lost) and _is_same(itself, entries, base, notes_count):
         change = Change(dataset, None)
     else:
         content, blobs, added = _store_version(
-            top, itself, listing, entries, base, lost, store, progress
+            top, itself, listing, entries, base, lost, store, progress, as_partition
         )
         change = Change(dataset, replace(content, path=path), pack_hashes(blobs), added)
     # A database and its log must be from the same moment, so check the folder as a whole.
     again = list_all(Meter(None, "listing"))
     if again != first:
         raise changed(min(found.entry.path for found in set(again) ^ set(first)))
-    return Committed(change, scanned.record())
+    return Committed(change, b"" if as_partition else scanned.record())
 
 
 def _skip(on_skipped: Callable[[str], object], path: bytes, status: os.stat_result) -> None:
@@ -180,22 +199,25 @@ def _store_version(
     lost: Collection[str],
     store: Store,
     progress: Progress | None,
+    as_partition: AsPartition | None,
 ) -> tuple[Content, set[str], int]:
     """Returns the content, all blobs that it needs, and how many of its bytes are new."""
     # A root that `base` came with as a blob may be one only while an attempt runs.
     stored = base.blobs.difference(lost, [base.content.hash]) if base else frozenset[str]()
 
-    def store_new(data: bytes) -> str:
+    def store_new(data: bytes, store: Store = store) -> str:
         if (hash := content_hash(data)) not in stored:
             store(hash, data)
         return hash
 
     def store_pack(data: bytes) -> Pack:
+        put = as_partition.store_pack if as_partition else store
         if itself is not None and (smaller := compress(data)):
-            return Pack(store_new(smaller), len(data), len(smaller))
-        return Pack(store_new(data), len(data))
+            return Pack(store_new(smaller, put), len(data), len(smaller))
+        return Pack(store_new(data, put), len(data))
 
-    size, is_small = sum(entry.size for entry in entries), fits_inline(entries)
+    size = sum(entry.size for entry in entries)
+    is_small = as_partition is None and fits_inline(entries)
     packs = {} if base is None or is_small else dict(base.packs)
     packs = {number: pack for number, pack in packs.items() if pack.hash in stored}
     table = ChunkTable(entries)
@@ -221,14 +243,15 @@ def _store_version(
         blobs.add(store_new(piece))
         meter.add(0)
     is_inline = len(root) <= INLINE_LIMIT
-    if not is_inline:
+    if as_partition or not is_inline:
         blobs.add(store_new(root))
-        if extension is not None:
-            blobs.add(store_new(NEW_FORMAT_BLOB))
+    if extension is not None and not is_inline:
+        blobs.add(store_new(NEW_FORMAT_BLOB))
     if len(blobs) > MAX_BLOBS:
         raise TooLarge(f"the folder needs more than {MAX_BLOBS:,} blobs. Use several datasets")
     totals = Totals()
     for entry in entries:
         totals.add(entry)
-    content = Content(content_hash(root), root if is_inline else None, totals.size, totals.files)
+    data = root if as_partition or is_inline else None
+    content = Content(content_hash(root), data, totals.size, totals.files)
     return content, blobs, min(added, totals.size)

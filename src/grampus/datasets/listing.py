@@ -57,10 +57,12 @@ def list_folder(
     format: int = NEWEST_FORMAT,
     shown: str = "",
     on_special: Callable[[bytes, os.stat_result], object] = lambda path, status: None,
+    skips_folders: bool = False,
+    has_limits: bool = True,
 ) -> list[Found]:
     """Returns the contents of `top` in the order of their paths. See `commit` for `leave_out`.
     `shown` is the path at which a task saw the folder. Sockets, pipes and devices only go to
-    `on_special`."""
+    `on_special`. A folder of several partitions has no limits."""
     found: list[Found] = []
     #: The device and inode of each file that has several names.
     linked: dict[bytes, tuple[int, int]] = {}
@@ -72,10 +74,11 @@ def list_folder(
                 for item in items:
                     path = folder + b"/" + item.name if folder else item.name
                     status = os.lstat(item.path)
-                    if (kind := kind_of(status)) == "folder":
-                        pending.append(path)
-                    elif path in leave_out:
+                    kind = kind_of(status)
+                    if path in leave_out and (skips_folders or kind != "folder"):
                         continue
+                    if kind == "folder":
+                        pending.append(path)
                     if kind is None:
                         on_special(path, status)
                         continue
@@ -87,7 +90,7 @@ def list_folder(
                         if status.st_nlink > 1:
                             linked[path] = status.st_dev, status.st_ino
                     found.append(Found(entry, Stamp.of(status) if kind == "file" else None))
-                    if limit := totals.add(entry):
+                    if has_limits and (limit := totals.add(entry)):
                         raise TooLarge(
                             f"with {show_path(path)}, the folder has more than {limit}, which is"
                             " the limit of a dataset. Delete some files, or use several datasets"

@@ -14,7 +14,12 @@ from msgspec import Meta, Struct
 
 from grampus.domain.airflow.homes import GivenHome
 from grampus.domain.cache.entries import CacheOffer, CacheUse
-from grampus.domain.datasets.versions import MAX_TASK_DATASETS, Change, GivenDataset
+from grampus.domain.datasets.versions import (
+    MAX_TASK_DATASETS,
+    Change,
+    GivenDataset,
+    PartitionedChange,
+)
 from grampus.domain.process_use import ProcessUse
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
@@ -276,6 +281,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     process: ProcessUse | None = None
     #: The blobs that `output` needs if it is split, as 32 bytes each.
     columns: Annotated[bytes, Meta(max_length=32 * (MAX_COLUMNS + 1))] = b""
+    #: Like `datasets`, for those that are partitioned.
+    partitioned: Annotated[tuple[PartitionedChange, ...], Meta(max_length=MAX_TASK_DATASETS)] = ()
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):
