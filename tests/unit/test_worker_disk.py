@@ -23,7 +23,7 @@ from grampus.worker.staging.bundles import Archive, Bundles
 from grampus.worker.staging.checks.sharing import EVER
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.model_files import ModelFolders
-from grampus.worker.staging.small_disk import describe_vain_wait
+from grampus.worker.staging.preparation import describe_vain_wait
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 from tests.unit.test_worker_datasets import Machine, Transfer, data, files_in, in_loop

@@ -30,7 +30,7 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging import direct_transfer, output_reader
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.needed_blobs import BlobLost
-from grampus.worker.staging.referenced_inputs import fetch_references
+from grampus.worker.staging.needs.inputs import fetch_references
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from tests.promises.releases import unpack_program
 from tests.waiting import PATIENCE

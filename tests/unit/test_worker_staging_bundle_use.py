@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from grampus.domain.workflow import Python, Shell, Task
-from grampus.worker.staging.checks.bundle_use import since_for_bundle
 from grampus.worker.staging.checks.sharing import Since
+from grampus.worker.staging.needs.code import since_for_bundle
 
 SHELL = Task("t", Shell("true"))
 

@@ -14,7 +14,7 @@ from grampus.errors import InvalidInput, NotFound, ServerUnreachable
 from grampus.tasks.values.waiting_result import WAITING_LINK
 from grampus.worker.staging import needed_blobs
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs, needed_inputs
-from grampus.worker.staging.referenced_inputs import fetch_references, has_references
+from grampus.worker.staging.needs.inputs import fetch_references, has_references
 from grampus.worker.staging.waiting_results import WaitingResults
 
 

@@ -8,7 +8,7 @@ import re
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -24,12 +24,15 @@ from grampus.tasks.launch import LaunchSettings
 from grampus.worker.core.inputs import PrepareFailed
 from grampus.worker.core.journal_state import EndpointRecord, Launched, SparkAccess
 from grampus.worker.endpoints.ports import Ports
+from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.staging import blob_transfer
 from grampus.worker.staging import preparation as preparation_module
 from grampus.worker.staging.bundles import Bundles
 from grampus.worker.staging.checks.sharing import Since
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.needed_blobs import NeededBlob
+from grampus.worker.staging.needs import machine
+from grampus.worker.staging.needs.need import Need, Stores
 from grampus.worker.staging.preparation import Preparation, StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
@@ -73,9 +76,12 @@ def made(folder: Path, blobs: NoBlobs | None = None) -> Preparation:
     worker = folder / "worker"
     copies = WorkFolders(worker / "copies", "one", WriteHistory(folder / "habits"))
     shared = SharedFolders(folder / "shared", {}, SystemClock(), exchange.path)
-    return Preparation(
-        worker, LaunchSettings({}), nobody, copies, nobody, exchange, nobody, shared, str,
+    stores = Stores(
+        folder=worker, settings=LaunchSettings({}), transfer=exchange, work_folders=copies,
+        bundles=Bundles(folder / "bundles"), shared=shared, checkpoints=nobody, is_suspect=bool,
+        datasets=Mock(), homes=nobody, spark=SparkServers(worker), booked=nobody,
     )  # fmt: skip
+    return Preparation(stores, nobody, Ports(), str)
 
 
 def test_each_attempt_gets_an_empty_folder_of_its_own(tmp_path: Path) -> None:
@@ -199,7 +205,6 @@ def test_an_attempt_fails_if_no_server_has_what_it_needs(
     tmp_path: Path, needs: dict[str, Any], state: str, text: str
 ) -> None:
     preparation = made(tmp_path)
-    preparation._bundles = Bundles(tmp_path / "bundles")
     failed = asyncio.run(preparation.prepare(needing(**needs)))
     assert isinstance(failed, PrepareFailed)
     assert failed.state == state
@@ -218,16 +223,16 @@ def test_an_attempt_waits_for_servers_that_may_have_its_input(
     async def scenario() -> bool | PrepareFailed:
         waiting = asyncio.create_task(preparation.prepare(needing(inputs={"load": LARGE})))
         async with asyncio.timeout(PATIENCE):
-            while not preparation._shared.waiting():  # noqa: ASYNC110
+            while not preparation._stores.shared.waiting():  # noqa: ASYNC110
                 await asyncio.sleep(0)
-        assert preparation._shared.waiting() == {1: text}
+        assert preparation._stores.shared.waiting() == {1: text}
         blobs.error = NotFound("the server does not have the blob")
         return await waiting
 
     failed = asyncio.run(scenario())
     assert isinstance(failed, PrepareFailed)
     assert failed.state is AttemptState.FAILED
-    assert preparation._shared.waiting() == {}
+    assert preparation._stores.shared.waiting() == {}
 
     monkeypatch.setattr(preparation_module, "PREPARE_TIMEOUT_S", 0.01)
     blobs.error = ServerUnreachable("these could not be asked: b")
@@ -245,12 +250,12 @@ def test_a_timeout_is_blamed_on_the_disk_only_if_the_attempt_has_waited_for_room
     monkeypatch.setattr(preparation_module, "describe_vain_wait", AsyncMock(return_value="small"))
     preparation, errors = made(tmp_path), [DiskFull(1)]
 
-    async def look_up(*_: object) -> None:
+    async def take(*_: object) -> None:
         if errors:
             raise errors.pop()
         await asyncio.sleep(PATIENCE)
 
-    monkeypatch.setattr(preparation, "_look_up", look_up)
+    monkeypatch.setattr(machine.Spark, "take", take)
     monkeypatch.setattr(preparation, "_make_room", AsyncMock(return_value=has_found_room))
     failed = asyncio.run(preparation.prepare(needing()))
     assert isinstance(failed, PrepareFailed)
@@ -268,9 +273,8 @@ def test_a_time_zone_that_the_worker_does_not_know_fails_only_the_attempt(tmp_pa
 def test_an_attempt_waits_for_its_spark_service_which_is_prepared_at_the_same_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(preparation_module, "SPARK_LOOK_INTERVAL_S", 0)
+    monkeypatch.setattr(machine, "SPARK_LOOK_INTERVAL_S", 0)
     preparation, each = made(tmp_path), held(2, "aaaaaaaaaaaa", spark="lake")
-    monkeypatch.setattr(preparation, "_ports", Ports())
     assert preparation.prepare_now(each) is False
     failed = asyncio.run(preparation.prepare(each))
     assert isinstance(failed, PrepareFailed)
@@ -292,11 +296,6 @@ def test_only_steps_that_share_a_process_trust_a_column_for_longer(tmp_path, reu
     blobs.fetch = AsyncMock()
     each = needing(spec=msgspec.json.encode(Task("a", Python("m:f"), reuse=reuse)))
     each.since = Since(data=59, large_bundle=0)
-
-    async def fetch():
-        async with asyncio.timeout(PATIENCE) as limit:
-            blob = NeededBlob("hash", "", "", is_column=is_column)
-            await made(tmp_path, blobs)._fetch_input(each, limit, blob)
-
-    asyncio.run(fetch())
+    blob = NeededBlob("hash", "", "", is_column=is_column)
+    asyncio.run(Need(made(tmp_path, blobs)._stores, each).fetch(Mock(), blob))
     blobs.fetch.assert_awaited_once_with("hash", 0 if is_column and reuse == "run" else 59)

@@ -43,6 +43,7 @@ from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.installer_cache import repair_cache
 from grampus.worker.staging.kept_folders import discard_suspects
+from grampus.worker.staging.needs.need import Stores
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.ssh.launchers import with_ssh
@@ -198,18 +199,14 @@ class Workspace:
         bundles = Bundles(given / "bundles")
         work_folders = WorkFolders(own / "copies", os.urandom(8).hex(), history)
         transfer.disk.stores += bundles.list_idle, work_folders.list_idle
-        preparation = Preparation(
-            self._folder,
-            settings,
-            bundles,
-            work_folders,
-            history,
-            transfer,
-            self._ports,
-            shared,
-            calls.secret_folder,
-            self._authority if around is None else around.authority,
-            self._booked,
+        stores = Stores(
+            folder=self._folder,
+            settings=settings,
+            transfer=transfer,
+            bundles=bundles,
+            work_folders=work_folders,
+            shared=shared,
+            booked=self._booked,
             checkpoints=disks[-1],
             is_suspect=self.power_cuts.is_suspect,
             datasets=datasets,
@@ -218,6 +215,8 @@ class Workspace:
             team=team,
             view=view,
         )
+        authority = self._authority if around is None else around.authority
+        preparation = Preparation(stores, history, self._ports, calls.secret_folder, authority)
         output = OutputReader(
             self._results,
             self._masked,

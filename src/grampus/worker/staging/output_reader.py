@@ -80,7 +80,7 @@ class OutputReader:
 
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt may have metrics, files or warnings to report."""
-        if staged.miss is not None or staged.doubts_shared or staged.outside_locks:
+        if staged.miss is not None or staged.outside_locks:
             return True
         is_cut = max(ended.stdout, ended.stderr) > DEFAULT_CAP
         return bool(staged.metrics or staged.keeps_files or staged.has_written or is_cut)
@@ -88,7 +88,6 @@ class OutputReader:
     def read_now(self, staged: StagedAttempt, ended: Ended) -> ResultRead | None:
         """Returns the result of an ended attempt, or None if reading it would take long, or if it
         may have to be uploaded."""
-        staged.ran = ended.cause == "exit"
         if self.has_left_more(staged, ended):
             return None
         if staged.has_secrets and not self._masked.is_small(ended, staged.masks):

@@ -35,20 +35,23 @@ class StagedAttempt(Struct):
     shell: bool
     #: How recent the checks of its copies have to be.
     since: Since = EVER
-    #: Name of the unpacked bundle that it uses, as soon as it does.
-    bundle: str | None = None
-    #: That bundle; None if an earlier process has launched the attempt.
-    unpacked: CheckedTree | None = None
-    #: The folder of that bundle, once the attempt has ended.
+
+    # What its needs provide (`needs/`).
+    #: `Code`: the folder of its bundle, or "", and the tree unless an earlier process has taken it.
     source: str = ""
-    #: Its working directory: a copy of the bundle, or an empty folder.
+    unpacked: CheckedTree | None = None
+    #: `Code`: its working directory.
     folder: str | None = None
+    #: `Environment`
+    dependencies: Dependencies | None = None
+    #: `CachedResult`: why it has to run.
+    miss: Miss | None = None
+    #: `Checkpoints`: their folder, or "".
+    checkpoints: str = ""
     datasets: AttemptDatasets | None = None
     home: ShownHome | None = None
-    #: Its environment and model, as soon as it uses them.
-    dependencies: Dependencies | None = None
-    #: Its process was started and has ended by itself.
-    ran: bool = False
+
+    # Its launch and its end.
     process: Process | None = None
     #: Its team and the walls around it, if it is isolated.
     team: str = ""
@@ -85,8 +88,6 @@ class StagedAttempt(Struct):
     has_written: bool | None = None
     #: The paths at which it may have written; None if they aren't known.
     touched: frozenset[str] | None = None
-    #: Whether something that it shares with other attempts may have changed while it ran.
-    doubts_shared: bool = False
     #: The fork servers that it may start from, and why it may not share its module.
     module: WarmModule | None = None
     libraries: WarmLibraries | None = None
@@ -96,13 +97,6 @@ class StagedAttempt(Struct):
     why_own_process: str | None = None
     #: The variables that name its scratch folder.
     scratch_variables: tuple[str, ...] = ()
-    #: The folder of its checkpoints, or "", and the warning if they may be incomplete.
-    checkpoints: str = ""
-    checkpoint_warning: str = ""
-    #: Warnings about its deployed files, and those that it gets from a gang.
-    file_warnings: tuple[str, ...] = ()
-    #: For a task with `cache`: why it has to run.
-    miss: Miss | None = None
     #: Blobs that must not be evicted before its end, and the one made from its output file.
     blobs: set[str] = set()
     output_blob: str | None = None

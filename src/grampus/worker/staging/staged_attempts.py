@@ -13,7 +13,6 @@ import os
 import sys
 import time
 from collections.abc import Callable, Collection, Coroutine, Mapping
-from contextlib import suppress
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -45,10 +44,11 @@ from grampus.worker.process.warden_messages import (
 )
 from grampus.worker.reuse.process_key import shared_process
 from grampus.worker.staging.area import Area, Areas
-from grampus.worker.staging.booked.checkpoint_sync import FINAL_SYNC_TIMEOUT_S, keep_synced
+from grampus.worker.staging.booked.checkpoint_sync import keep_synced
 from grampus.worker.staging.booked.limits import limits_of, record_of
 from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.checks.sharing import Arrivals
+from grampus.worker.staging.environments.dependencies import NONE
 from grampus.worker.staging.launching.steps import spark_access
 from grampus.worker.staging.needed_blobs import needed_inputs
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -179,7 +179,7 @@ class StagedAttempts:
         if answer is False:
             staged.task = self._start_task(self._prepare(staged))
         else:
-            self._on_input(_prepared(staged) if answer is True else answer)
+            self._on_input(self._prepared(staged) if answer is True else answer)
 
     async def _prepare(self, staged: StagedAttempt) -> None:
         try:
@@ -196,7 +196,19 @@ class StagedAttempts:
                 self._on_log(staged.n, staged.stem, answer.stderr)
             self._on_input(answer)
         else:
-            self._on_input(_prepared(staged))
+            self._on_input(self._prepared(staged))
+
+    def _prepared(self, staged: StagedAttempt) -> Prepared:
+        used = staged.dependencies or NONE
+        return Prepared(
+            staged.n,
+            staged.port,
+            used.names,
+            staged.folder_record,
+            endpoint_folder=(staged.folder or "") if staged.port else "",
+            image="" if used.image is None else used.image.description,
+            warnings=self._area(staged).preparation.warnings(staged),
+        )
 
     def delays(self, waiting: Mapping[int, str]) -> list[PreparationDelayed]:
         """Returns the delays of services. `waiting`: what each attempt waits for, by number.
@@ -264,11 +276,9 @@ class StagedAttempts:
         """Reads the result of an ended attempt. The core gets `ResultRead`."""
         staged = self._staged[n]
         try:
-            read = (
-                None
-                if staged.gpus or staged.checkpoints
-                else self._area(staged).output.read_now(staged, ended)
-            )
+            area = self._area(staged)
+            has_more = staged.gpus or area.preparation.has_more(staged)
+            read = None if has_more else area.output.read_now(staged, ended)
         except Exception as error:
             read = _not_read(staged, error)
         if read is not None:
@@ -276,35 +286,15 @@ class StagedAttempts:
         else:
             staged.task = self._start_task(self._read(staged, ended))
 
-    def _note_exposed_runs(self, ended: StagedAttempt) -> None:
-        seal = ended.dependencies.environment_seal if ended.dependencies else None
-        if seal is not None and ended.doubts_shared:
-            for each in self._staged.values():
-                if each.has_written is not None and not each.doubts_shared:
-                    continue  # It ended before the change.
-                if each.dependencies and each.dependencies.environment_seal is seal:
-                    seal.exposed_runs.add(each.stem.partition("/")[0])
-
     async def _read(self, staged: StagedAttempt, ended: Ended) -> None:
         try:
-            if staged.checkpoints:
-                with suppress(TimeoutError):  # A hanging disk must not hold back the result.
-                    async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
-                        await self._area(staged).preparation.sync_checkpoints(staged.checkpoints)
-            self._note_exposed_runs(staged)
-            changed = await self._area(staged).preparation.find_shared_changes(staged)
-            read = await self._area(staged).output.read(staged, ended)
+            area = self._area(staged)
+            changed = await area.preparation.settle(staged)
+            read = await area.output.read(staged, ended)
             read = replace(read, warnings=(*changed, *read.warnings))
             if staged.step is not None:
-                self._area(staged).preparation.sharing.on_written(
-                    staged.step, staged.n, read.datasets
-                )
-            with suppress(TimeoutError):
-                async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
-                    await self._area(staged).preparation.note_writes(
-                        staged, is_saved=bool(read.datasets)
-                    )
-            read = await self._with_cache_use(staged, ended, read)
+                area.preparation.sharing.on_written(staged.step, staged.n, read.datasets)
+            read = await area.preparation.finish(staged, ended, read)
         except Exception as error:
             read = _not_read(staged, error)
         if staged.gpus:
@@ -317,20 +307,6 @@ class StagedAttempts:
         staged.task = None
         if self._staged.get(staged.n) is staged:
             self._on_input(read)
-
-    async def _with_cache_use(
-        self, staged: StagedAttempt, ended: Ended, read: ResultRead
-    ) -> ResultRead:
-        if staged.miss is None or (staged.has_secrets and staged.masks is None):
-            return read
-        use = await self._area(staged).preparation.cache.store(
-            staged.stem,
-            staged.miss,
-            has_succeeded=ended.cause == "exit" and ended.exit == 0 and not read.broken,
-            has_warnings=bool(read.warnings),
-            mask=str if staged.masks is None else staged.masks.mask_text,
-        )
-        return replace(read, cache=use)
 
     def make_environment(self, request: MakeEnvironment) -> None:
         """Makes an environment for attempts that the server will assign when it exists."""
@@ -372,9 +348,10 @@ class StagedAttempts:
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt has more to report than its result. Call it after
         `collect_metrics`."""
-        self._area(staged).preparation.check_folder(staged)
-        self._area(staged).output.check_locks(staged)
-        return bool(staged.checkpoints) or self._area(staged).output.has_left_more(staged, ended)
+        area = self._area(staged)
+        area.preparation.on_ended(staged, ended)
+        area.output.check_locks(staged)
+        return area.preparation.has_more(staged) or area.output.has_left_more(staged, ended)
 
     async def sync_checkpoints(self) -> None:
         """Syncs the checkpoints of running attempts, until it is cancelled."""
@@ -461,21 +438,6 @@ class StagedAttempts:
             elif staged.task is not None:
                 staged.task.cancel()
         self._staged.clear()
-
-
-def _prepared(staged: StagedAttempt) -> Prepared:
-    used = staged.dependencies
-    names, image = ((), None) if used is None else (used.names, used.image)
-    prepared = Prepared(staged.n, staged.port, names, staged.folder_record)
-    if staged.port:
-        prepared = replace(prepared, endpoint_folder=staged.folder or "")
-    if staged.datasets is not None:
-        prepared = replace(prepared, warnings=tuple(staged.datasets.warnings))
-    if image is None and not staged.checkpoint_warning and not staged.file_warnings:
-        return prepared
-    description, warning = ("", "") if image is None else (image.description, image.warning)
-    warnings = tuple(filter(None, (warning, staged.checkpoint_warning, *prepared.warnings)))
-    return replace(prepared, image=description, warnings=(*warnings, *staged.file_warnings))
 
 
 def _not_prepared(staged: StagedAttempt, error: Exception) -> PrepareFailed:
