@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from grampus.domain.datasets.options import with_normal_folders
+from grampus.domain.datasets.options import partition_templates, uses_of, with_normal_folders
 from grampus.domain.definition.requirements import canonical_lines
 from grampus.domain.templates.marks import is_template
 from grampus.domain.templates.references import References, ReferenceSets, TemplateError
@@ -89,6 +89,9 @@ def templated_fields(task: Task) -> Iterator[Templated]:
         yield Templated("when", task.when, "value")
     if task.map is not None:
         yield Templated("map", task.map, "value")
+    for use in uses_of(task) if task.reads or task.writes else ():
+        for selector in use.partitions:
+            yield Templated(f"{use.option}.{use.dataset}", selector, "value")
     for name, text in task.env.items():
         yield Templated(f"env.{name}", text, "text")
     yield Templated("cwd", task.cwd, "text")
@@ -142,6 +145,7 @@ def read_by_servers(workflow: Workflow) -> frozenset[str]:
         text = task.action.text if isinstance(task.action, Approve) else None
         with suppress(TemplateError):
             names.update(references_in([task.when, task.map, params, text]).outputs)
+            names.update(references_in(partition_templates(task)).outputs)
         if task.dynamic and isinstance(task.action, Python) and task.action.call == RESULT_CALL:
             names.add(task.name)
     return frozenset(names)
@@ -160,12 +164,12 @@ def canonical(workflow: Workflow) -> Workflow:
     place = {task.name: index for index, task in enumerate(workflow.tasks)}
     tasks = []
     for task in workflow.tasks:
-        task = with_edges(task, place)
+        task = with_edges(with_normal_folders(task), place)
         if task.cleanup is not None and task.timeout is None and task.poll is None:
             # Without a time limit, a cancellation could wait for the cleanup task forever.
             task = msgspec.structs.replace(task, timeout=CLEANUP_TIMEOUT_MS)
         task = msgspec.structs.replace(task, requires=_sorted(task.requires))
-        tasks.append(_use_default_objects(with_normal_folders(task)))
+        tasks.append(_use_default_objects(task))
     params = tuple(_use_default_objects(param) for param in workflow.params)
     tags, owners = (tuple(sorted(set(each))) for each in (workflow.tags, workflow.owners))
     return _use_default_objects(

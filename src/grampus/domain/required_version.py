@@ -21,7 +21,7 @@ import msgspec
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.datasets.latest import latest_of
-from grampus.domain.datasets.options import DATASET_OPTIONS, has_read_options
+from grampus.domain.datasets.options import DATASET_OPTIONS, has_read_options, has_write_options
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project
@@ -315,6 +315,7 @@ _DATES = re.compile("|".join((*DATE_FILTERS, *NEW_TICK_FIELDS)))
 
 _DOLPHIN = re.compile("|".join(DOLPHIN_FILTERS))
 _COVERED = re.compile(COVERED)
+_TRAILING = re.compile("trailing")
 _ZIP = re.compile(rf"\b{ZIP}\b")
 _FILES = re.compile(r"\bfiles\b")
 _ITEM = re.compile(rf"\b{ITEM}\b")
@@ -453,7 +454,9 @@ NEW_FEATURES: tuple[Feature, ...] = (
     ),
     _task("reuse=run", "`reuse: run`", lambda task: task.reuse == "run", 13),
     Feature(13, "Workflow.why_unshared", "`reuse: run`", lambda w: bool(w.why_unshared)),
-    _task("reads=options", "`read_only` for datasets", has_read_options, 13),
+    _task("reads=options", "partitions or `read_only` for datasets", has_read_options, 13),
+    _task("writes=options", "partitions or `replace` for datasets", has_write_options, 13),
+    Feature(13, "Template.call=trailing", "`trailing`", lambda w: _mentions(w, _TRAILING)),
     Feature(12, "Workflow.atomic", "`atomic`", lambda workflow: workflow.atomic),
     Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),
     _task("strict", "strict conditions", _has_strict_conditions, 8),

@@ -36,8 +36,7 @@ T = TypeVar("T")
 #: Seconds, a timedelta, or text such as "500ms", "90s", "10m" or "1h30m".
 Duration = str | int | float | timedelta
 #: Datasets by name, each with its folder in the task's working directory.
-Folders = Mapping[str, str | os.PathLike[str]]
-Reads = Mapping[str, str | os.PathLike[str] | Mapping[str, object]]
+Datasets = Mapping[str, str | os.PathLike[str] | Mapping[str, object]]
 
 
 @dataclass(frozen=True)
@@ -225,8 +224,8 @@ class TaskFunction(HasTarget, Generic[P, R]):
         batch: int | None = None,
         pool: Mapping[str, int] | Sequence[str] | str | None = None,
         task_group: str | None = None,
-        reads: Reads | None = None,
-        writes: Folders | None = None,
+        reads: Datasets | None = None,
+        writes: Datasets | None = None,
         description: str | None = None,
     ) -> TaskFunction[P, R]:
         """Returns the same task with different options, for a single call.
@@ -298,8 +297,8 @@ def task(
     optional: bool | None = None,
     pool: Mapping[str, int] | Sequence[str] | str | None = None,
     task_group: str | None = None,
-    reads: Reads | None = None,
-    writes: Folders | None = None,
+    reads: Datasets | None = None,
+    writes: Datasets | None = None,
     description: str | None = None,
 ) -> Callable[[Callable[P, R]], TaskFunction[P, R]]: ...
 
@@ -340,8 +339,8 @@ def task(
     optional: bool | None = None,
     pool: Mapping[str, int] | Sequence[str] | str | None = None,
     task_group: str | None = None,
-    reads: Reads | None = None,
-    writes: Folders | None = None,
+    reads: Datasets | None = None,
+    writes: Datasets | None = None,
     description: str | None = None,
 ) -> Any:
     """Declares a function as a task.

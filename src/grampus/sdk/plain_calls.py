@@ -15,10 +15,10 @@ from typing import Any
 
 import msgspec
 
-from grampus.domain.datasets.options import DATASET_OPTIONS, in_full, uses_of
+from grampus.domain.datasets.options import DATASET_OPTIONS, dataset_in, uses_of
 from grampus.domain.workflow import Python, Task
 from grampus.errors import UsageError
-from grampus.sdk.tracing.resource_fields import dataset_reads
+from grampus.sdk.tracing.resource_fields import dataset_reads, dataset_writes
 
 #: The task that `local()` runs in this process.
 LOCAL_TASK: ContextVar[Task | None] = ContextVar("grampus_local_task", default=None)
@@ -30,9 +30,10 @@ def check_plain_call(function: Callable[..., Any], options: Mapping[str, Any]) -
     if running is None or _is_function_of(running, function):
         return
     own = [(use.option, use.dataset, use.folder) for use in uses_of(running)]
-    for option in DATASET_OPTIONS:
-        for name, given in dataset_reads(options.get(option, {})).items():
-            dataset, folder = name.partition("@")[0], posixpath.normpath(in_full(given).folder)
+    for option, convert in (("reads", dataset_reads), ("writes", dataset_writes)):
+        for name, given in convert(options.get(option, {})).items():
+            dataset = dataset_in(name)
+            folder = posixpath.normpath(given if isinstance(given, str) else given.folder)
             if (option, dataset, folder) in own or ("writes", dataset, folder) in own:
                 continue
             raise UsageError(

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST
+from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
+Entry = TypeVar("Entry", DatasetRead, DatasetWrite)
 
 
 class DatasetUse(NamedTuple):
@@ -28,6 +30,11 @@ class DatasetUse(NamedTuple):
     @property
     def is_write(self) -> bool:
         return self.option == "writes"
+
+    @property
+    def writes_partitions(self) -> bool:
+        """True for a writer that leaves the other partitions to others."""
+        return self.is_write and not takes_all(self.partitions)
 
 
 def uses_of(task: Task) -> Iterator[DatasetUse]:
@@ -65,6 +72,26 @@ def has_read_options(task: Task) -> bool:
     return any(isinstance(entry, DatasetRead) for entry in task.reads.values())
 
 
+def has_write_options(task: Task) -> bool:
+    return any(isinstance(entry, DatasetWrite) for entry in task.writes.values())
+
+
+def partition_templates(task: Task) -> list[str]:
+    """Returns the selectors of all its datasets, which the leader has to render."""
+    if not task.reads and not task.writes:
+        return []
+    return [template for use in uses_of(task) for template in use.partitions]
+
+
+def partly_written(task: Task) -> list[str]:
+    """Returns the datasets of which a task writes only the partitions that it names."""
+    return sorted(use.dataset for use in uses_of(task) if use.writes_partitions)
+
+
+def wholly_written(task: Task) -> list[str]:
+    return sorted(x.dataset for x in uses_of(task) if x.is_write and not x.writes_partitions)
+
+
 def describe_read_only(dataset: str, changed: str) -> str:
     """Returns the error of a task that has changed files where no mount could prevent it."""
     return (
@@ -83,22 +110,40 @@ def bundle_path(task: Task, folder: str) -> str:
 
 
 def with_normal_folders(task: Task) -> Task:
-    """Turns `./data` and `data/` into `data`."""
+    """Turns `./data` and `data/` into `data`, and moves partitions from keys into entries."""
     if not task.reads and not task.writes:
         return task
-    reads = {dataset: _normal_read(in_full(entry)) for dataset, entry in task.reads.items()}
-    writes = {name: _normal_write(write_in_full(entry)) for name, entry in task.writes.items()}
+    reads = _normal_entries({key: in_full(entry) for key, entry in task.reads.items()})
+    writes = _normal_entries({key: write_in_full(entry) for key, entry in task.writes.items()})
     return replace(task, reads=reads, writes=writes)
 
 
-def _normal_read(entry: DatasetRead) -> str | DatasetRead:
-    folder = _normal_folder(entry.folder)
-    return folder if entry == DatasetRead(entry.folder) else replace(entry, folder=folder)
+def _normal_entries(entries: Mapping[str, Entry]) -> dict[str, str | Entry]:
+    normal = {key: replace(x, folder=_normal_folder(x.folder)) for key, x in entries.items()}
+    return {
+        name: entry.folder if entry == type(entry)(entry.folder) else entry
+        for name, entry in _with_plain_keys(normal).items()
+    }
 
 
-def _normal_write(entry: DatasetWrite) -> str | DatasetWrite:
-    folder = _normal_folder(entry.folder)
-    return folder if entry == DatasetWrite(entry.folder) else replace(entry, folder=folder)
+def dataset_in(key: str) -> str:
+    return key.partition("/")[0].removesuffix(LATEST)
+
+
+def _with_plain_keys(entries: Mapping[str, Entry]) -> dict[str, Entry]:
+    """Keys of one dataset merge if only their partitions differ. A key that contradicts another,
+    or its own entry, stays as it is, for the validation to report."""
+    merged: dict[str, Entry] = {}
+    for key, entry in entries.items():
+        name, slash, selector = key.partition("/")
+        if selector.endswith(LATEST):
+            name, selector = dataset_in(key) + LATEST, selector.removesuffix(LATEST)
+        first = merged.get(name, entry)
+        if not slash or name in entries or replace(first, partitions=()) != entry:
+            merged[key] = entry
+        else:
+            merged[name] = replace(first, partitions=(*first.partitions, selector))
+    return merged
 
 
 def _normal_folder(folder: str) -> str:
@@ -112,8 +157,8 @@ def override(inherited: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, 
     for option, other in (DATASET_OPTIONS, DATASET_OPTIONS[::-1]):
         named, kept = own.get(option), inherited.get(other)
         if other not in own and isinstance(named, Mapping) and isinstance(kept, Mapping):
-            taken = {str(name).removesuffix(LATEST) for name in named}
+            taken = {dataset_in(str(name)) for name in named}
             merged[other] = {
-                name: kept[name] for name in kept if str(name).removesuffix(LATEST) not in taken
+                name: kept[name] for name in kept if dataset_in(str(name)) not in taken
             }
     return merged

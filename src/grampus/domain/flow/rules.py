@@ -29,6 +29,7 @@ from graphlib import CycleError
 from heapq import heappop, heappush
 from typing import Literal, NamedTuple
 
+from grampus.domain.datasets.options import partition_templates
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow, Task, Wait
 
@@ -73,7 +74,7 @@ def has_rules(task: Task) -> bool:
 
 def needs_decision(task: Task) -> bool:
     """Returns True if the leader has to decide something before the task continues."""
-    if task.when is not None or task.map is not None:
+    if task.when is not None or task.map is not None or partition_templates(task):
         return True
     return isinstance(task.action, StartWorkflow | Approve) or waits_for_leader(task)
 

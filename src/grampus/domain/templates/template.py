@@ -23,6 +23,7 @@ from grampus.domain.templates.marks import is_template as is_template
 from grampus.domain.templates.moment import Moment, without_moment
 from grampus.domain.templates.references import (
     OUTPUT_LIMIT,
+    Raw,
     References,
     ReferenceSets,
     TemplateError,
@@ -312,6 +313,17 @@ def evaluate(value: Any, scope: Mapping[str, Any]) -> Any:
         case list(items) | tuple(items):
             return [evaluate(item, scope) for item in items]
     return value
+
+
+def evaluate_parts(text: str, scope: Mapping[str, Any]) -> list[Any]:
+    """Returns the pieces of a template without statements: its own text as `Raw`, and the values
+    that it inserts. Raises TemplateError."""
+    parts = parse_simple(text)
+    if parts is None or any(isinstance(part, Insertion) and part.raw for part in parts):
+        from grampus.domain.templates.expressions import jinja
+
+        return jinja.evaluate_parts(text, scope)
+    return [Raw(part) if isinstance(part, str) else _resolve(part.path, scope) for part in parts]
 
 
 def escape(text: str) -> str:

@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Container, Iterator
 from itertools import combinations
 from pathlib import PurePosixPath
 
-from grampus.domain.datasets.latest import written_by
-from grampus.domain.datasets.options import DATASET_OPTIONS, DatasetUse, bundle_path, uses_of
+from grampus.domain.datasets.options import (
+    DATASET_OPTIONS,
+    DatasetUse,
+    bundle_path,
+    dataset_in,
+    uses_of,
+    wholly_written,
+)
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS
 from grampus.domain.task_options import is_set
-from grampus.domain.templates.template import is_template
+from grampus.domain.templates.references import TemplateError
+from grampus.domain.templates.template import is_simple, is_template, references_in
 from grampus.domain.validation.requests import Fault
 from grampus.domain.workflow import (
     Approve,
@@ -30,6 +38,7 @@ from grampus.ids import is_name
 #: The kinds of tasks that have a working directory.
 KINDS_WITH_DATASETS = (Shell, Python, Notebook, Sql)
 _MAX_PATH = 200
+_INSERTION = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _DATABASES = (".db", ".db3", ".ddb", ".duckdb", ".sqlite", ".sqlite3")
 _OTHER_FILES = (".json", ".pickle", ".pkl", ".toml", ".txt", ".yaml", ".yml")
 #: The options that contradict `writes`, each with the cause and the fix.
@@ -54,6 +63,9 @@ def check_datasets(task: Task) -> Iterator[Fault]:
         return
     faults = [fault for use in uses for fault in _check_use(use)]
     yield from faults or _check_pairs(uses)
+    for use in uses:
+        if use.partitions and (text := _partition_fault(task, use)):
+            yield f"{use.option}.{use.dataset}", text, None, None
     yield from _check_other_options(task, given[-1])
 
 
@@ -72,7 +84,13 @@ def _why_no_folder(task: Task) -> str:
 
 def _check_use(use: DatasetUse) -> Iterator[Fault]:
     field = f"{use.option}.{use.dataset}"
-    if use.is_write and is_records(use.dataset):
+    if "/" in use.dataset and is_name(owner_of(name := dataset_in(use.dataset))):
+        text = (
+            f"a task has one folder and one set of options for {name}: list all partitions in one"
+            f" entry, as in {name}: {{folder: {use.folder}, partitions: [...]}}"
+        )
+        yield use.option, text, repr(use.dataset)[:80], None
+    elif use.is_write and is_records(use.dataset):
         yield field, "only its service writes records: move it to `reads`", None, None
     elif not is_name(owner_of(use.dataset)):
         text = "not a valid name of a dataset"
@@ -82,6 +100,34 @@ def _check_use(use: DatasetUse) -> Iterator[Fault]:
         yield use.option, text, repr(use.dataset)[:80], allowed
     elif text := _folder_fault(use.folder):
         yield field, text, repr(use.folder)[:80], None
+
+
+def _partition_fault(task: Task, use: DatasetUse) -> str:
+    """Finds what is wrong whatever values the templates insert."""
+    from grampus.domain.datasets.selectors import SelectorError, check_selectors, depends_on_item
+
+    try:
+        is_per_element = depends_on_item(use)
+    except TemplateError:
+        return ""  # `check_task` reports it.
+    try:
+        check_selectors(use, [each for each in use.partitions if not is_template(each)])
+        for template in filter(is_template, use.partitions):
+            if not is_simple(template):
+                from grampus.domain.templates.expressions.jinja import compile_parts
+
+                compile_parts(template)
+            check_selectors(use, [_INSERTION.sub("…", template)])
+    except (SelectorError, TemplateError) as error:
+        return str(error)
+    if references_in(use.partitions).folders:
+        return "partitions are named before the task has any files: use a task's output"
+    if is_per_element and task.batch is not None:
+        return "the elements of a batch share their folders: remove `batch`, or don't use `item`"
+    if use.writes_partitions and task.map is not None and not is_per_element:
+        example = f"{use.dataset}/day={{{{ item }}}}"
+        return f"all elements would write the same partition: use `item`, as in {example}"
+    return ""
 
 
 def _folder_fault(folder: str) -> str:
@@ -116,6 +162,11 @@ def _check_pairs(uses: list[DatasetUse]) -> Iterator[Fault]:
             yield field, "is named with and without `@latest`: keep one", None, None
         elif first.dataset == second.dataset:
             text = f"a writer can read its dataset too: remove {first.dataset} from `reads`"
+            if second.writes_partitions:
+                text = (
+                    "a task can't have a dataset in both `reads` and `writes`: name all partitions"
+                    " that it needs in `writes`, or write to another dataset"
+                )
             yield field, text, None, None
         elif one.is_relative_to(other) or other.is_relative_to(one):
             text = (
@@ -155,11 +206,10 @@ def check_against_files(workflow: Workflow, files: Container[str]) -> Iterator[P
 
 def mapped_writer_hints(workflow: Workflow) -> Iterator[Problem]:
     for task in workflow.tasks:
-        if task.map is not None and task.writes:
-            names = " and ".join(written_by(task))
+        if task.map is not None and (names := wholly_written(task)):
             text = (
-                f"the elements take turns, and each adds a version of {names}."
-                " To run them in parallel, return their data, and write it in one task after the"
-                " map"
+                f"the elements take turns, and each adds a version of {' and '.join(names)}."
+                " To run them in parallel, give each a partition of its own, such as"
+                f' "{names[0]}/part={{{{ item }}}}"'
             )
             yield Problem(text, field=f"tasks.{task.name}.writes")

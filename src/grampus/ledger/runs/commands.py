@@ -21,6 +21,7 @@ from grampus.domain.workflow import CONTENT_LIMIT
 from grampus.ledger.commands import Refusal as Refusal
 from grampus.ledger.runs.flow_commands import (
     AddItems,
+    AddSelectors,
     CancelTask,
     CollectMap,
     DecideTasks,
@@ -453,6 +454,7 @@ Command = (
     | SetTask
     | DecideTasks
     | AddItems
+    | AddSelectors
     | FillMap
     | CollectMap
     | MarkBatches

@@ -152,6 +152,20 @@ class AddItems(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     pieces: tuple[tuple[int, bytes], ...]
 
 
+class AddSelectors(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-selectors"
+):
+    """Stores the partitions of a task or call, before DecideTasks. Answers like AddItems."""
+
+    at: int
+    epoch: int
+    run: str
+    index: int
+    opened: int
+    #: Rows of `task_selectors`, each with its own index or that of one of its elements.
+    rows: tuple[tuple[int, bytes], ...]
+
+
 class FillMap(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fill-map"):
     """Starts further elements of a task with `map`. Answer: False if another command has done
     that."""

@@ -28,10 +28,12 @@ from grampus.domain.flow.start_params import StartedWorkflow, StartParams, evalu
 from grampus.domain.scalars.database_values import encode_marked
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart, decide_start
-from grampus.domain.workflow import Param, Schedule
+from grampus.domain.workflow import Param, Schedule, Task
 
 #: Processor time in seconds for one question. A limit of wall time would depend on other processes.
 CPU_LIMIT_S = 2.0
+#: The same for the partitions of all elements of a `map`.
+_MAP_CPU_LIMIT_S = 15.0
 #: Address space of this process, in bytes.
 MEMORY_LIMIT = 1 << 30
 #: Signal that ends this process when the time of a question is over.
@@ -104,7 +106,28 @@ class TextQuestion(Struct, frozen=True, tag="text"):
         return render_question(self.text, self.scope)
 
 
-Question = TextQuestion | EventQuestion | ConditionQuestion | ListQuestion | StartQuestion
+class PartitionQuestion(Struct, frozen=True, tag="partitions"):
+    """The partitions that a task names. The answer is a `NamedPartitions`."""
+
+    task: Task
+    scope: Scope
+
+    def answer(self) -> object:
+        from grampus.domain.flow.partitions import name_partitions
+
+        if self.task.map is not None:
+            signal.setitimer(signal.ITIMER_PROF, _MAP_CPU_LIMIT_S)
+        return name_partitions(self.task, self.scope)
+
+
+Question = (
+    PartitionQuestion
+    | TextQuestion
+    | EventQuestion
+    | ConditionQuestion
+    | ListQuestion
+    | StartQuestion
+)
 
 
 class Failure(Struct, frozen=True, tag="failure", tag_field="failure"):

@@ -17,6 +17,7 @@ from msgspec import Struct, structs
 
 from grampus.clock import Clock
 from grampus.consensus.interfaces import Stopped
+from grampus.domain.datasets.options import partition_templates
 from grampus.domain.flow.conditions import MAX_INPUT_BYTES, Condition, Scope, evaluate_at_once
 from grampus.domain.flow.elements import MAX_LIST_BYTES, MAX_STARTS
 from grampus.domain.flow.outline import located
@@ -320,6 +321,10 @@ class WorkDriver:
                     )
                 await self._warn(work, asked)
                 return Decision(*key, asked.outcome, asked.reason)
+            if not has_list and partition_templates(task):
+                scope = scope or await self._scope(work, MAX_INPUT_BYTES)
+                named = await self._name_partitions(epoch, work, scope)
+                return Decision(*key, named.outcome, named.reason)
             if not has_list:
                 return Decision(*key, "go")
             scope = await self._scope(work, MAX_LIST_BYTES)
@@ -332,6 +337,8 @@ class WorkDriver:
                 return await self._decide_list(epoch, work, structs.replace(scope, blobs=blobs))
         except (InputFailed, OutputLost, ExpressionFailed, ItemTooLarge, RecursionError) as error:
             where = "map" if has_list else "when"
+            if partition_templates(task):
+                where = f"{where} or partitions" if has_list or task.when else "partitions"
             if starts is not None and not has_list:
                 where = "workflow" if task.when is None or is_element else "when or workflow"
             if isinstance(task.action, Approve):
@@ -363,7 +370,20 @@ class WorkDriver:
         await add_items(
             self._proposer, self._clock, epoch, work, found.items, found.pickled, found.params
         )
+        if found.items and partition_templates(task):
+            named = await self._name_partitions(epoch, work, structs.replace(scope, blobs={}))
+            if named.outcome != "go":
+                return Decision(*key, named.outcome, named.reason)
         return Decision(*key, "go", found.reason, len(found.items))
+
+    async def _name_partitions(self, epoch: int, work: OpenWork, scope: Scope) -> Condition:
+        from grampus.scheduler.work.partition_work import store_partitions
+
+        named = await store_partitions(
+            self._evaluator, self._proposer, self._clock, epoch, work, scope
+        )
+        await self._warn(work, named)
+        return named
 
     async def _scope(self, work: OpenWork, limit: int) -> Scope:
         """Returns the values that the expressions of a task can use. Raises InputFailed if the

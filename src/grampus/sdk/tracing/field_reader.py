@@ -33,8 +33,8 @@ from grampus.domain.workflow import (
 from grampus.errors import MAX_PROBLEMS, Problem
 from grampus.sdk.tracing.foreign_names import our_name
 from grampus.sdk.tracing.resource_fields import (
-    dataset_folders,
     dataset_reads,
+    dataset_writes,
     gpus,
     labels,
     memory,
@@ -301,7 +301,7 @@ def texts(value: Any) -> dict[str, str]:
 
 #: Converters that need the original text of a YAML file: they reject numbers, or format them again.
 _TEXT_CONVERTERS: frozenset[Convert] = frozenset(
-    {text, condition, upper, names, texts, labels, dataset_folders, dataset_reads}
+    {text, condition, upper, names, texts, labels, dataset_writes, dataset_reads}
 )
 
 
@@ -395,7 +395,7 @@ OPTIONS: dict[str, Convert] = {
     "batch": integer,
     "task_group": text,
     "reads": dataset_reads,
-    "writes": dataset_folders,
+    "writes": dataset_writes,
     "description": text,
 }
 DEADLINE: dict[str, Convert] = {"by": text, "after": duration, "tz": text}

@@ -13,7 +13,7 @@ from typing import Any
 from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.domain.scalars.duration import parse_duration
 from grampus.domain.scalars.size import SIZE_FORMATS, parse_size
-from grampus.domain.workflow import DatasetRead
+from grampus.domain.workflow import DatasetRead, DatasetWrite
 
 
 def memory(value: Any) -> int:
@@ -75,36 +75,49 @@ def paths(value: Any) -> tuple[str, ...]:
     return tuple(dict.fromkeys(map(os.fsdecode, values)))
 
 
-def dataset_folders(value: Any) -> dict[str, str]:
-    """Returns the folder of each dataset."""
+def dataset_reads(value: Any) -> dict[str, str | DatasetRead]:
+    entries = _dataset_entries(value, ("read_only", "allow_missing"))
+    return {key: x if isinstance(x, str) else DatasetRead(**x) for key, x in entries.items()}
+
+
+def dataset_writes(value: Any) -> dict[str, str | DatasetWrite]:
+    entries = _dataset_entries(value, ("replace",))
+    return {key: x if isinstance(x, str) else DatasetWrite(**x) for key, x in entries.items()}
+
+
+def _dataset_entries(value: Any, flags: tuple[str, ...]) -> dict[str, str | dict[str, Any]]:
+    """Returns the folder of each dataset, or its options."""
     if not isinstance(value, Mapping) or not all(
-        isinstance(each, str | os.PathLike) for each in value.values()
+        isinstance(each, str | os.PathLike | Mapping) for each in value.values()
     ):
         name = value if isinstance(value, str) and value.isidentifier() else "shop"
         raise ValueError(f'each dataset with its folder, such as {{"{name}": "data"}}')
-    return {str(name): _with_slashes(path) for name, path in value.items()}
+    return {
+        str(key): _dataset_options(key, x, flags) if isinstance(x, Mapping) else _with_slashes(x)
+        for key, x in value.items()
+    }
 
 
-def dataset_reads(value: Any) -> dict[str, str | DatasetRead]:
-    """Like `dataset_folders`, but a folder can come with options."""
-    if not isinstance(value, Mapping):
-        return dict(dataset_folders(value))
-    return {str(name): _dataset_read(str(name), entry) for name, entry in value.items()}
-
-
-def _dataset_read(name: str, entry: Any) -> str | DatasetRead:
-    if not isinstance(entry, Mapping):
-        return dataset_folders({name: entry})[name]
+def _dataset_options(name: str, entry: Mapping[str, Any], flags: tuple[str, ...]) -> dict[str, Any]:
     # The values of a YAML file arrive as they are written, because a folder may look like a number.
-    folder, read_only = entry.get("folder"), str(entry.get("read_only", False)).lower()
-    has_others = not set(entry).issubset(DatasetRead.__struct_fields__)
+    folder, words = entry.get("folder"), {x: str(entry.get(x, False)).lower() for x in flags}
     if (
-        has_others
+        not set(entry).issubset({"folder", "partitions", *flags})
         or not isinstance(folder, str | os.PathLike)
-        or read_only not in ("true", "false")
+        or not {"true", "false"}.issuperset(words.values())
     ):
-        raise ValueError(f"for {name}, a `folder`, and optionally `read_only` as true or false")
-    return DatasetRead(_with_slashes(folder), read_only == "true")
+        listed = " and ".join(f"`{flag}`" for flag in flags)
+        raise ValueError(
+            f"for {name}, a `folder`, and optionally {listed} as true or false, and `partitions`"
+        )
+    options: dict[str, Any] = {flag: word == "true" for flag, word in words.items()}
+    if "partitions" in entry:
+        given = entry["partitions"]
+        selectors = tuple(given) if isinstance(given, list | tuple) else (given,)
+        if not selectors or not all(isinstance(each, str) for each in selectors):
+            raise ValueError(f'for {name}, one or more `partitions`, such as ["day=2027-01-05"]')
+        options["partitions"] = selectors
+    return options | {"folder": _with_slashes(folder)}
 
 
 def _with_slashes(path: str | os.PathLike[str]) -> str:

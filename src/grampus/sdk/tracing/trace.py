@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
+from grampus.domain.datasets.options import with_normal_folders
 from grampus.domain.graph import templated_fields
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, references_in, texts_in
@@ -379,7 +380,7 @@ class Trace:
             self.with_requires.add(name)
         done["cleanup"] = self._cleaned(cleanup, field)
         done |= self._after(after, field)
-        task = Task(name=name, action=action, **task_fields(done))
+        task = with_normal_folders(Task(name=name, action=action, **task_fields(done)))
         self._check_call(task)
         self.added.before(task, options)
         if name not in self._added:

@@ -1,4 +1,4 @@
-"""Filters for dates and times in templates: `shift`, `floor` and `strftime`.
+"""Filters for dates and times in templates: `shift`, `floor`, `trailing` and `strftime`.
 
 They accept `tick.end`, a date or time of Python, or its text as in params and JSON, and return the
 same kind of value. Days and longer units follow the calendar: the local time stays the same over a
@@ -18,6 +18,7 @@ from grampus.domain.templates.references import TemplateError
 
 #: Filters that templates can use since apply version 5.
 DATE_FILTERS = ("shift", "floor", "strftime")
+_MAX_TRAILING = 10_000
 _UNITS = ("m", "h", "d", "w", "mo", "y")
 _SHIFT = re.compile(r"([+-]?)((?:\d{1,6}(?:mo|[mhdwy]))+)")
 _PART = re.compile(r"(\d+)(mo|[mhdwy])")
@@ -38,6 +39,20 @@ def floor(value: object, unit: str) -> Any:
     """Returns the beginning of the minute, hour, day, week (Monday), month or year."""
     check_unit(unit)
     return _change(value, lambda when: _floor(when, unit))
+
+
+def trailing(value: object, length: str) -> list[Any]:
+    """Returns the dates or times that end with `value`, the oldest first. `7d` gives seven days."""
+    count, unit = read_trailing(length)
+    return [shift(value, f"-{back}{unit}") for back in reversed(range(count))]
+
+
+def read_trailing(length: object) -> tuple[int, str]:
+    found = _PART.fullmatch(length) if isinstance(length, str) and len(length) < 10 else None
+    if found is None or not 1 <= int(found[1]) <= _MAX_TRAILING:
+        text = f"trailing takes a number from 1 to {_MAX_TRAILING} and a unit, such as '7d'"
+        raise TemplateError(f"{text}, not {str(length)[:40]!r}; units are {_ALLOWED}")
+    return int(found[1]), found[2]
 
 
 def strftime(value: object, format: str) -> str:

@@ -249,7 +249,7 @@ def _add_newer_filters(node: nodes.Node, found: ReferenceSets) -> None:
     named = node.args[:1] if node.name == "map" else []
     names = [node.name, *(arg.value for arg in named if isinstance(arg, nodes.Const))]
     for name in names:
-        if name in DATE_FILTERS or name in DOLPHIN_FILTERS:
+        if name in DATE_FILTERS or name in DOLPHIN_FILTERS or name == "trailing":
             found.add_newer(name)
 
 
@@ -367,7 +367,26 @@ def _expression(text: str, strictness: Strictness | None) -> Callable[..., Any] 
     only = only_expression(_tree(text, strictness))
     if only is None or not text.startswith("{{"):
         return None
-    result = nodes.Assign(nodes.Name("result", "store"), only, lineno=1)
+    return _as_function(only)
+
+
+@lru_cache(maxsize=256)
+def compile_parts(text: str, strictness: Strictness | None = None) -> Callable[..., Any]:
+    """Returns the function behind `evaluate_parts`. Raises TemplateError."""
+    parts: list[nodes.Expr] = []
+    for node in _tree(text, strictness).body:
+        if not isinstance(node, nodes.Output):
+            advice = "insert a list for several names, or write {{ a if condition else b }}"
+            raise TemplateError(f"`{{% %}}` can't be used here: {advice}")
+        for part in node.nodes:
+            if isinstance(part, nodes.TemplateData):
+                part = _filtered(nodes.Const(part.data, lineno=part.lineno), "raw")
+            parts.append(part)
+    return _as_function(nodes.List(parts, lineno=1))
+
+
+def _as_function(expression: nodes.Node) -> Callable[..., Any]:
+    result = nodes.Assign(nodes.Name("result", "store"), expression, lineno=1)
     tree = nodes.Template([result], lineno=1)
     tree.set_environment(ENVIRONMENT)
     return TemplateExpression(ENVIRONMENT.from_string(tree), undefined_to_none=False)
@@ -423,6 +442,14 @@ def evaluate(text: str, scope: Mapping[str, Any]) -> Any:
     except Exception as error:
         raise _as_template_error(error) from error
     return str.__str__(value) if isinstance(value, str) and type(value) not in TYPES else value
+
+
+def evaluate_parts(text: str, scope: Mapping[str, Any]) -> list[Any]:
+    """See `template.evaluate_parts`."""
+    try:
+        return list(to_native(compile_parts(text, scope.get(STRICT))(scope)))
+    except Exception as error:
+        raise _as_template_error(error) from error
 
 
 def _as_template_error(error: Exception) -> TemplateError:

@@ -45,7 +45,8 @@ _NO_DEFAULT: Any = object()
 FILTERS = frozenset(
     "abs capitalize count d default dictsort file first float floor int items join last length list"
     " lower map max min raw reject rejectattr replace reverse round select selectattr shift sort"
-    " strftime string sum title tojson trim truncate unique upper urlencode wordcount".split()
+    " strftime string sum title tojson trailing trim truncate unique upper urlencode"
+    " wordcount".split()
 ).union(DOLPHIN_FILTERS)
 #: Filters for text. For an enum member, they use its value.
 _TEXT_FILTERS = "capitalize lower string title trim truncate upper urlencode wordcount".split()
@@ -261,6 +262,7 @@ def _environment() -> _Sandbox:
         "float": _float,
         "shift": _shift,
         "floor": _floor,
+        "trailing": lambda value, length: date_filters.trailing(_as_date(value), length),
         "strftime": _strftime,
         "ds_expand": expand,
         "ds_number": lambda value: as_number(to_native(value)),

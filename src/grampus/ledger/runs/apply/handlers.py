@@ -55,6 +55,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.flow_commands import (
     AddItems,
+    AddSelectors,
     CancelTask,
     CollectMap,
     DecideTasks,
@@ -150,5 +151,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     10: _VERSION_8,
     11: _VERSION_8,
     12: _VERSION_8,
-    13: _VERSION_8,
+    13: {**_VERSION_8, AddSelectors: decisions.add_selectors},
 }

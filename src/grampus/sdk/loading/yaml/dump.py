@@ -265,7 +265,9 @@ def _task(task: Task) -> dict[str, Any]:
     if task.airflow is not None:
         shown["airflow"] = msgspec.json.decode(msgspec.json.encode(task.airflow))
     if task.reads:
-        shown["reads"] = msgspec.to_builtins(task.reads)
+        shown["reads"] = msgspec.json.decode(msgspec.json.encode(task.reads))
+    if task.writes:
+        shown["writes"] = msgspec.json.decode(msgspec.json.encode(task.writes))
     if task.retry != Retry():
         shown["retry"] = _changed(task.retry, Retry())
     return shown

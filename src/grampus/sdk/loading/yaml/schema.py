@@ -22,7 +22,7 @@ from grampus.sdk.tracing.field_reader import DEADLINE, RESOURCES, RETRY, Convert
 _SCALAR = ("string", "number", "boolean")
 _TYPES: dict[Convert, tuple[str, ...]] = {
     field_reader.text: _SCALAR,
-    resource_fields.dataset_folders: ("object",),
+    resource_fields.dataset_writes: ("object",),
     resource_fields.dataset_reads: ("object",),
     field_reader.upper: ("string",),
     field_reader.condition: ("string",),

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.domain.datasets.options import partition_templates
 from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVER
 from grampus.domain.flow.elements import MAX_PLACES, element_index, element_number, task_index
@@ -114,7 +115,8 @@ class OpenMaps:
     def open_element(self, element: int, attempts: int = 0) -> None:
         tx, at, graph = self._tx, self._at, self._graph
         starts_run = task_index(element) in graph.starts
-        state = TaskState.WAITING if starts_run else TaskState.READY
+        needs_leader = starts_run or bool(partition_templates(graph.task(element)))
+        state = TaskState.WAITING if needs_leader else TaskState.READY
         self._db.execute(
             "INSERT OR REPLACE INTO element (run, idx, state, reason, attempt, failures, lost, due,"
             " round) SELECT id, ?, ?, '', ?, 0, 0, ?, round FROM run WHERE id = ?",
@@ -122,7 +124,7 @@ class OpenMaps:
         )
         if graph.is_looking(element):
             open_look(tx, self._run, element, at + looking_limit(graph.task(element)))
-        if starts_run:
+        if needs_leader:
             open_work(tx, at, self._run, graph.label(element), element, "decide")
         else:
             emit_ready(tx, at, self._row, graph, element, attempts + 1, at, state)

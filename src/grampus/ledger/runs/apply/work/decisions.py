@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
@@ -10,18 +10,37 @@ from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.maps import begin_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
-from grampus.ledger.runs.apply.rows.run_rows import begin_task, read_run
+from grampus.ledger.runs.apply.rows.run_rows import begin_task, make_ready, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.rows.work_rows import close_work, open_question, open_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.work.map_handlers import check_epoch
 from grampus.ledger.runs.apply.work.sub_runs import begin_sub_run
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import RunSubmitted
-from grampus.ledger.runs.flow_commands import DecideTasks, Decision
+from grampus.ledger.runs.flow_commands import AddSelectors, DecideTasks, Decision
 
 #: When the sub-runs that a command has created have this number of tasks, it creates no further
 #: one, because all other commands wait for it. The leader decides about the remaining tasks again.
 MAX_NEW_TASKS = 10_000
+
+
+def add_selectors(tx: RunTransaction, command: AddSelectors) -> bool | Refusal:
+    """The task's own row comes first, and replaces what an earlier round or leader has stored."""
+    if refusal := check_epoch(tx, command.epoch):
+        return refusal
+    db, run, index = tx.db, command.run, command.index
+    if (
+        db.value("SELECT opened FROM work WHERE run = ? AND idx = ?", (run, index))
+        != command.opened
+    ):
+        return False
+    if index < FIRST_ELEMENT and index in dict(command.rows):
+        sql = "DELETE FROM task_selectors WHERE run = ? AND idx >= ? AND idx < ?"
+        db.execute(sql, (run, element_index(index, 0), element_index(index + 1, 0)))
+    sql = "INSERT OR REPLACE INTO task_selectors VALUES (?, ?, ?)"
+    db.executemany(sql, [(run, *row) for row in command.rows])
+    return True
 
 
 def decide_tasks(tx: RunTransaction, command: DecideTasks) -> list[bool] | Refusal:
@@ -61,6 +80,10 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
         elif decision.reason and tx.version >= BOUND_CALL_VERSION:
             add_warning(tx, row.id, decision.reason, index=index)
         return done
+    if is_element and decision.outcome == "go":  # A call whose partitions have their names now.
+        last = tx.db.value("SELECT attempt FROM element WHERE run = ? AND idx = ?", (row.id, index))
+        make_ready(tx, at, row, graph, index, TaskState.WAITING, attempt=last + 1, due=at)
+        return True
     if is_element:
         end_task(tx, at, row, graph, (index, TaskState.WAITING, TaskState.FAILED), decision.reason)
         return True

@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from grampus.domain.datasets.options import partition_templates
 from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT
 from grampus.domain.flow.start_params import StartedWorkflow
 from grampus.domain.run import Value
@@ -88,6 +89,7 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         item = db.value("SELECT data FROM call WHERE run = ? AND idx = ?", (run, index))
     action, started, goes_on = task.action, None, False
     expressions: list[Any] = [] if is_element else [task.when, task.map]
+    expressions += partition_templates(task)
     bound, is_replaced, arguments = None, False, {}
     if isinstance(action, StartWorkflow) and action.call:
         sql = "SELECT callee_version, is_replaced FROM run_callee WHERE run = ? AND callee = ?"
