@@ -19,7 +19,7 @@ from typing import Any, Protocol
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.datasets.options import read_folders
+from grampus.domain.datasets.options import read_folders, write_folders
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.run import Value
 from grampus.domain.secrets.secret_names import cell_items, secret_names
@@ -440,7 +440,7 @@ def _with_runner(
         version=invocation.version,
         task=task,
         reads=read_folders(task_plan.task),
-        writes=task_plan.task.writes,
+        writes=write_folders(task_plan.task),
         attempt=invocation.attempt,
         fencing_token=invocation.fencing_token,
         params=_PARAMS.decode(invocation.params),

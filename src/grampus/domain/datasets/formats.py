@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 from msgspec import Raw, Struct
 
-from grampus.domain.datasets.versions import Content
+from grampus.domain.datasets.versions import Content, GivenDataset
 from grampus.ids import content_hash
 
 #: Format 2 adds compression, hard links, large holes, and the times of folders and links.
@@ -38,3 +38,11 @@ def cache_key_of(content: Content) -> str:
     except msgspec.DecodeError:
         return content.hash
     return root[-1].fingerprint.hex()
+
+
+def cache_key_of_view(given: GivenDataset) -> str | None:
+    if given.partitions is not None:
+        return given.partitions.fingerprint
+    if given.content is None:
+        return None
+    return "\n".join((cache_key_of(given.content), *given.selectors))

@@ -55,11 +55,12 @@ def encode_list(
 ) -> PartitionList:
     """Adds a long list to `new_blobs`, which the caller has to store."""
     data = msgspec.msgpack.encode(rows)
-    hash = content_hash(data)
+    files = [(row.path, row.fingerprint) for row in rows if isinstance(row, Partition)]
+    hash, fingerprint = content_hash(data), content_hash(msgspec.msgpack.encode(files))
     if len(data) <= MAX_INLINE_LIST:
-        return PartitionList(hash, data, len(data))
+        return PartitionList(hash, data, len(data), fingerprint)
     new_blobs[hash] = data
-    return PartitionList(hash, None, len(data))
+    return PartitionList(hash, None, len(data), fingerprint)
 
 
 def decode_partitions(data: bytes) -> list[Partition]:

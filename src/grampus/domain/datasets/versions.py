@@ -9,6 +9,7 @@ from msgspec import Meta, Struct
 
 from grampus.domain.run import INLINE_LIMIT
 from grampus.domain.scalars.integers import Count
+from grampus.ids import content_hash
 
 #: The limits of one version.
 MAX_BYTES, MAX_FILES = 64 * 1024**3, 100_000
@@ -58,6 +59,8 @@ class PartitionList(Struct, frozen=True, array_like=True):
     data: Annotated[bytes, Meta(max_length=MAX_INLINE_LIST)] | None
     #: Their length in bytes.
     size: Count
+    #: For partitions: a hash of their paths and files that ignores the times.
+    fingerprint: Annotated[str, Meta(max_length=64)] = ""
 
 
 class PartitionedChange(Struct, frozen=True, array_like=True):
@@ -89,6 +92,13 @@ class GivenDataset(Struct, frozen=True, array_like=True):
     partitions: PartitionList | None = None
     #: How many levels their names have; 0 until the dataset's first partition is written.
     depth: int = 0
+
+    @property
+    def view(self) -> str:
+        """A hash that is equal for attempts that see the same files; "" for a new dataset."""
+        source = self.partitions or self.content
+        hash = "" if source is None else source.hash
+        return content_hash(ascii((hash, self.selectors)).encode()) if self.selectors else hash
 
 
 def pack_hashes(hashes: Iterable[str]) -> bytes:

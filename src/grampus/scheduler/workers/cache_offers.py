@@ -17,7 +17,7 @@ from grampus.domain.cache.keys import (
     referenced_values,
     requirement_parts,
 )
-from grampus.domain.datasets.formats import cache_key_of
+from grampus.domain.datasets.formats import cache_key_of_view
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.graph import references_of
 from grampus.domain.scalars.duration import format_duration
@@ -98,7 +98,7 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
     given |= {f"the files of {name}": hash for name, hash in archives.items()}
     given |= {f"the state of {name}": state for name, state in invocation.states.items()}
     for each in invocation.datasets:
-        given[f"the dataset {each.dataset}"] = each.content and cache_key_of(each.content)
+        given[f"the dataset {each.dataset}"] = cache_key_of_view(each)
     given |= invocation.secrets
     if invocation.outlined:
         given["the use of its result in `when` or `map`"] = True

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from grampus.ledger.bucket.queries import Setting, find_objects
-from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
+from grampus.ledger.bucket.queries import Setting, StoredObject, find_objects
+from grampus.server.bucket.transfers import Transfers
 from grampus.storage.blob_threads import on_blob_thread
 
 #: How long a copy stays after its last use, in seconds.
 MIN_IDLE_S = 60
+_PAGE = 2_000
 
 
 class DiskCache:
@@ -25,8 +26,10 @@ class DiskCache:
         before = transfers.clock.now() / 1000 - MIN_IDLE_S
         if not setting.active or await transfers.setting() != setting:
             return
-        used = await on_blob_thread(self._large_blobs)
-        cached = await transfers.query(find_objects, list(used))
+        used = await on_blob_thread(lambda: dict(local.hashes()))
+        hashes, cached = list(used), dict[str, StoredObject]()
+        for start in range(0, len(hashes), _PAGE):
+            cached |= await transfers.query(find_objects, hashes[start : start + _PAGE])
         total = sum(each.size for each in cached.values())
         limit = min(self._limit, (total + await on_blob_thread(local.spare_bytes)) // 2)
         if local.lacked_room:
@@ -39,7 +42,3 @@ class DiskCache:
             elif hash not in self.in_use() and not transfers.is_uploading(hash):
                 await on_blob_thread(local.remove, hash, before)
                 total -= cached[hash].size
-
-    def _large_blobs(self) -> dict[str, float]:
-        local = self._local
-        return {hash: used for hash, used in local.hashes() if local.size(hash) > SMALL_BYTES}

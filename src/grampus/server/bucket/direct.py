@@ -132,12 +132,13 @@ class DirectBlobHandler(BlobHandler):
         if isinstance(message, PutBlob) or message.direct is None:
             return await super().answer(message, worker, now)
         hash, asked = message.hash, message.direct
-        is_small = 0 <= self._transfers.local.size(hash) <= SMALL_BYTES
+        # A worker only offers a small blob, with its size, if that belongs to a partition.
+        is_small = not asked.size and 0 <= self._transfers.local.size(hash) <= SMALL_BYTES
         if is_small or not (access := await self._access(worker, asked)):
             return await super().answer(message, worker, now)
         if isinstance(message, GetBlob):
             return await self._link(access, hash) or await super().answer(message, worker, now)
-        if not access.abilities.writes or not SMALL_BYTES < asked.size <= BLOB_LIMIT:
+        if not access.abilities.writes or not 0 < asked.size <= BLOB_LIMIT:
             return await super().answer(message, worker, now)
         try:
             if asked.upload is not None:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cache.entries import CacheUse
 from grampus.domain.cluster.lease import MIN_LEASE_MS
-from grampus.domain.datasets.versions import Change
+from grampus.domain.datasets.versions import Change, PartitionedChange
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.secrets.url_passwords import hide_passwords
@@ -209,6 +209,7 @@ class Attempts:
         warnings: tuple[str, ...] = (),
         cache: CacheUse | None = None,
         datasets: tuple[Change, ...] = (),
+        partitioned: tuple[PartitionedChange, ...] = (),
         ended: Ended | None = None,
         stderr: int = 0,
     ) -> None:
@@ -240,6 +241,7 @@ class Attempts:
             warnings=warnings,
             cache=cache,
             datasets=datasets,
+            partitioned=partitioned,
             image=attempt.record.image,
             ended=ended,
             stderr=stderr,
@@ -263,6 +265,7 @@ class Attempts:
         warnings: tuple[str, ...] = (),
         cache: CacheUse | None = None,
         datasets: tuple[Change, ...] = (),
+        partitioned: tuple[PartitionedChange, ...] = (),
         image: str = "",
         ended: Ended | None = None,
         stderr: int = 0,
@@ -292,6 +295,7 @@ class Attempts:
             image=image,
             cache=cache,
             datasets=datasets,
+            partitioned=partitioned,
             stderr=stderr,
             cause=cause,
             usage=usage,

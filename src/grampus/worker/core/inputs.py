@@ -7,7 +7,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.domain.cache.entries import CachedResult, CacheUse
-from grampus.domain.datasets.versions import Change
+from grampus.domain.datasets.versions import Change, PartitionedChange
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles, Summary
 from grampus.protocol import Invocation
@@ -187,6 +187,7 @@ class ResultRead(Struct, frozen=True):
     parts: bytes = b""
     datasets: tuple[Change, ...] = ()
     columns: bytes = b""
+    partitioned: tuple[PartitionedChange, ...] = ()
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
         """Returns the result of an attempt that fails although its process has succeeded."""

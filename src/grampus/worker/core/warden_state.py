@@ -197,6 +197,7 @@ class WardenState:
             warnings=read.warnings,
             cache=read.cache,
             datasets=read.datasets if state is AttemptState.SUCCEEDED else (),
+            partitioned=read.partitioned if state is AttemptState.SUCCEEDED else (),
             ended=attempt.ended,
         )
 

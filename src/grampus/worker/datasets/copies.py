@@ -25,6 +25,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import FIRST_FORMAT
+from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.worker.datasets.shares import Share
@@ -57,6 +58,7 @@ class Loan(Struct, frozen=True):
     format: int = FIRST_FORMAT
     inputs: dict[str, str] = {}
     is_read_only: bool = False
+    replaces: bool = False
 
     def on_disk(self) -> str:
         work = self.work if os.path.lexists(self.work) else self.held
@@ -82,6 +84,8 @@ class CopyRecord(Struct, frozen=True):
     loan: Loan | None = None
     #: For a view: the name of the shared copy's home.
     base: str = ""
+    #: The part of the version that it had; all of it if there are none.
+    selectors: tuple[str, ...] = ()
 
 
 @dataclass(eq=False)
@@ -168,21 +172,30 @@ class Copies:
             if copy.is_free and not copy.files.exists():
                 self.discard(copy)
 
-    def take(self, given: GivenDataset) -> Copy:
+    def take(self, given: GivenDataset, size: int = 0) -> Copy:
         """Returns the free copy that is closest to a version, or an empty one. Raises OSError."""
-        copy = self.find_free(given) or self._add(CopyRecord(given.dataset))
+        copy = self.find_free(given, size) or self._add(CopyRecord(given.dataset))
         copy.home.mkdir(mode=0o700, parents=True, exist_ok=True)
         copy.is_taken = True
         return copy
 
-    def find_free(self, given: GivenDataset) -> Copy | None:
-        hash = "" if given.content is None else given.content.hash
+    def find_free(self, given: GivenDataset, size: int) -> Copy | None:
+        """`size` is how many bytes of the version the attempt needs."""
+        view, selectors = given.view, set(given.selectors)
 
-        def closeness(copy: Copy) -> tuple[bool, bool, int]:
+        def closeness(copy: Copy) -> tuple[bool, bool, int, bool, int]:
             record = copy.record
-            return record.hash == hash, record.trial == given.trial, record.used_at
+            is_same_part = record.selectors == given.selectors
+            overlap = len(selectors.intersection(record.selectors))
+            is_same_trial = record.trial == given.trial
+            return record.hash == view, is_same_part, overlap, is_same_trial, record.used_at
 
-        free = [copy for copy in self._of(given.dataset) if copy.is_free]
+        def is_too_good(record: CopyRecord) -> bool:
+            """A task that needs one day mustn't wipe what tomorrow's reader of all days needs."""
+            has_many = len(record.selectors) != 1 or is_pattern(record.selectors[0])
+            return bool(selectors) and has_many and record.size > 2 * size
+
+        free = [x for x in self._of(given.dataset) if x.is_free and not is_too_good(x.record)]
         return max(free, key=closeness, default=None)
 
     def _add(self, record: CopyRecord) -> Copy:
@@ -210,6 +223,10 @@ class Copies:
         """Returns a filled copy that an attempt has, with this version if there is one."""
         filled = [copy for copy in self._of(dataset) if copy.is_taken and copy.record.hash]
         return max(filled, key=lambda copy: copy.record.hash == hash, default=None)
+
+    def find_largest(self, dataset: str) -> Copy | None:
+        filled = (copy for copy in self._of(dataset) if copy.record.hash)
+        return max(filled, key=lambda copy: copy.record.size, default=None)
 
     def _of(self, dataset: str) -> list[Copy]:
         return [copy for copy in self._copies if copy.record.dataset == dataset]
@@ -264,7 +281,9 @@ class Copies:
         free.sort(key=lambda copy: copy.record.used_at)
         newest = {copy.record.dataset: copy for copy in free}
         for left, copy in zip(range(len(free), 0, -1), free, strict=True):
-            keep = KEEP_MS if newest[copy.record.dataset] is copy else KEEP_SPARE_MS
+            last = newest[copy.record.dataset]
+            has_more = last.record.selectors and copy is self.find_largest(copy.record.dataset)
+            keep = KEEP_MS if copy is last or has_more else KEEP_SPARE_MS
             if left > MAX_UNUSED or self._now() - copy.record.used_at > keep:
                 self.discard(copy)
 

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -35,6 +36,7 @@ class CopyThread:
         self._copy, self._on_progress = copy, on_progress
         self._loop = asyncio.get_running_loop()
         self._is_abandoned = False
+        self._started = deque[concurrent.futures.Future[None]]()
         self._report_at = time.monotonic() + REPORT_INTERVAL_S
 
     async def run(self, work: Callable[[], T]) -> T:
@@ -50,7 +52,10 @@ class CopyThread:
             try:
                 try:
                     result = work()
+                    self.wait_for_started()
                 finally:
+                    for future in self._started:
+                        future.cancel()
                     with suppress(RuntimeError):  # The loop is closed.
                         self._loop.call_soon_threadsafe(on_ended)
             except BaseException as error:
@@ -67,7 +72,18 @@ class CopyThread:
 
     def call(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Called in the thread. Waits for a coroutine."""
-        future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        return self._wait(asyncio.run_coroutine_threadsafe(coroutine, self._loop))
+
+    def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Called in the thread. The work doesn't end before the coroutine does."""
+        self._started.append(asyncio.run_coroutine_threadsafe(coroutine, self._loop))
+
+    def wait_for_started(self, leaving: int = 0) -> None:
+        """Called in the thread. Raises their errors."""
+        while len(self._started) > leaving:
+            self._wait(self._started.popleft())
+
+    def _wait(self, future: concurrent.futures.Future[T]) -> T:
         while not concurrent.futures.wait([future], _POLL_S).done:
             if self._is_abandoned:
                 future.cancel()

@@ -11,7 +11,7 @@ import filecmp
 import os
 import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from functools import partial
 from hashlib import sha256
@@ -72,6 +72,18 @@ class DeployedFiles:
             self._equal.append(path)
         elif self._replaced.get(path) != fingerprint:
             (self.shown if entry is None else self.surprises).append(path)
+
+    @property
+    def paths(self) -> list[str]:
+        """All that the bundle adds to the version."""
+        return [*self.folders, *self.shown]
+
+    def narrow(self, paths: Container[str], index: Index) -> None:
+        """For a reader that gets only these paths from the bundle, and `index` from the version."""
+        self._entries = index.entries
+        self.folders = [path for path in self.folders if path in paths]
+        self.shown = [path for path in self.shown if path in paths]
+        self.surprises = [path for path in self.surprises if self._entry(path)]
 
     def show(self, folder: Path) -> None:
         """Completes a folder that is equal to the version."""

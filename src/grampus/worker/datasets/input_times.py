@@ -45,6 +45,8 @@ class _Note(NamedTuple):
 class _Outputs(NamedTuple):
     notes: dict[str, _Note]
     newest_ns: int
+    #: Partitions have no notes, so any input may have changed.
+    is_partitioned: bool
 
 
 def plan_times(
@@ -105,7 +107,9 @@ def _date_read(
             is_new = went_back or (last_file is not None and entry.mtime_ns > last_file.time_ns)
             if note is not None and note.content == content:
                 time = max(time, note.time_ns or time)
-            elif (note is not None or is_new) and entry.mtime_ns <= each.newest_ns:
+            elif (
+                note is not None or is_new or each.is_partitioned
+            ) and entry.mtime_ns <= each.newest_ns:
                 moved += 1  # They stay in their order.
                 time = max(time, each.newest_ns + moved * _STEP_NS)
         seen[key] = _Note(source, content, 0 if time == entry.mtime_ns else time)
@@ -138,7 +142,7 @@ def _outputs_of(opened: Opened, now_ns: int) -> _Outputs:
     index = opened.index
     entries = () if index is None else (index.top, *index.entries.values())
     times = (x.mtime_ns for x in entries if x.mtime_ns <= limit and not x.is_replaced_list)
-    return _Outputs(notes, max(times, default=0))
+    return _Outputs(notes, max(times, default=0), opened.is_partitioned)
 
 
 def _short(*values: object) -> str:

@@ -18,7 +18,9 @@ def find_changes(folder: str, opened: Opened, lent_ns: int, progress: Progress) 
     """Returns the files that are new, changed or gone since the change time `lent_ns`. It blocks,
     and raises what `commit` does."""
     top, before = os.fsencode(folder), {entry.path: entry for entry in opened.files}
-    listing = list_folder(top, before, (), Meter(progress, "listing"))
+    listing = list_folder(
+        top, before, (), Meter(progress, "listing"), has_limits=not opened.is_partitioned
+    )
     now = {each.entry.path: each for each in listing if each.entry.kind != "folder"}
     changed = []
     for name in opened.deployed.shown:

@@ -11,7 +11,7 @@ from grampus.datasets.listing import Found, list_folder
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.reading import hash_file
 from grampus.domain.workflow import Task
-from grampus.errors import TooLarge, UsageError
+from grampus.errors import UsageError
 from grampus.worker.datasets.versions import Opened
 
 
@@ -45,8 +45,8 @@ class Share(NamedTuple):
 
 def list_copy(folder: Path, progress: Progress) -> list[Found] | None:
     try:
-        return list_folder(bytes(folder), {}, (), Meter(progress, "listing"))
-    except (UsageError, TooLarge):
+        return list_folder(bytes(folder), {}, (), Meter(progress, "listing"), has_limits=False)
+    except UsageError:
         return None
 
 

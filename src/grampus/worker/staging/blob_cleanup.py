@@ -29,7 +29,7 @@ INTERVAL_S = 60.0
 MAX_UNUSED_S = 7 * 24 * 3600
 #: A blob that was used within this time stays, because it may be about to be unpacked.
 MIN_UNUSED_S = 60
-#: The blobs of `evict_soon` stay for this time, unless they are at most so small.
+#: The blobs of `evict_soon` stay for this time. Small ones stay while there is room.
 BRIEFLY_S, _SMALL_BYTES = 300, 256 * 1024
 
 
@@ -100,8 +100,7 @@ class BlobCleanup:
 
     def evict_soon(self, hash: str) -> None:
         """Shortens the stay of a blob whose bytes the worker also has in another form."""
-        if self._blobs.size(hash) > _SMALL_BYTES:
-            self._brief.add(hash)
+        self._brief.add(hash)
 
     async def run(self) -> None:
         """Runs until cancelled."""
@@ -120,7 +119,8 @@ class BlobCleanup:
         blobs, now = self._blobs, self._clock.now() / 1000
         blobs.discard_idle_uploads()
         for hash in self._brief - in_use:
-            blobs.remove(hash, now - BRIEFLY_S)
+            if blobs.size(hash) > _SMALL_BYTES:
+                blobs.remove(hash, now - BRIEFLY_S)
             if blobs.size(hash) < 0:
                 self._brief.discard(hash)
         stored = sorted(blobs.hashes(), key=itemgetter(1))

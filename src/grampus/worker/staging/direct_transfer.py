@@ -7,7 +7,7 @@ import asyncio
 import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -68,6 +68,7 @@ class DirectTransfer:
         #: By hash. The leader accepts a finished one again without reading its object.
         self._uploads: dict[str, _Progress] = {}
         self._uploading: dict[str, asyncio.Event] = {}
+        self._any_size: list[str] = []
         self._downloads = asyncio.Semaphore(MAX_DOWNLOADS)
         self._on_progress: list[Callable[[], None]] = []
         self._progress_due = 0.0
@@ -152,9 +153,18 @@ class DirectTransfer:
         await read_ahead(range(file.start, size, READ_PART_BYTES), read, use, UNHASHED_PARTS)
         await on_blob_thread(file.complete)
 
+    @contextmanager
+    def at_any_size(self, hash: str) -> Iterator[None]:
+        """Makes `upload` take this blob even if it is small. Many small partitions add up."""
+        self._any_size.append(hash)
+        try:
+            yield
+        finally:
+            self._any_size.remove(hash)
+
     async def upload(self, hash: str, is_column: bool = False) -> bool:
         """Returns True if the blob is stored durably, and False if it has to go to the servers."""
-        if self._blobs.size(hash) <= SMALL_BYTES:
+        if self._blobs.size(hash) <= SMALL_BYTES and hash not in self._any_size:
             return False
         while other := self._uploading.get(hash):
             await other.wait()

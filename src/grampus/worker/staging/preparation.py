@@ -22,6 +22,7 @@ from functools import partial
 from pathlib import Path
 
 from grampus.domain.cluster.small_disks import describe_small_disk
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.run import AttemptState
 from grampus.errors import GrampusError, InvalidInput
@@ -29,7 +30,7 @@ from grampus.protocol import Invocation, MakeEnvironment
 from grampus.storage.blob_store import DiskFull
 from grampus.system.disk_space import FULL_DISK
 from grampus.system.side_work import log_failure
-from grampus.tasks.launch import TaskFailure, TemplateError
+from grampus.tasks.launch import TaskFailure, TemplateError, plan
 from grampus.worker.core.inputs import CacheHit, PrepareFailed, ResultRead
 from grampus.worker.core.journal_state import Launched
 from grampus.worker.disk.owner import Disk
@@ -345,7 +346,9 @@ def _release_all(needs: list[Need]) -> None:
 def describe_too_large(invocation: Invocation, refusal: DiskFull, disk: Disk) -> str:
     """Returns the error if its data wouldn't even fit on the empty disk, or ""."""
     inputs = {blob.hash: blob.size for blob in needed_inputs(invocation)}
-    datasets = sum(given.content.size for given in invocation.datasets if given.content)
+    uses = uses_of(plan(invocation.spec).task) if invocation.datasets else ()
+    whole = {use.dataset for use in uses if not (use.partitions or use.replaces)}
+    datasets = sum(x.content.size for x in invocation.datasets if x.content and x.dataset in whole)
     # Inputs can share columns, so their sum would be too much.
     needed = max(refusal.size, datasets + max(inputs.values(), default=0))
     return describe_small_disk(needed, disk.capacity()) if needed > disk.capacity() else ""

@@ -160,6 +160,7 @@ def _size(report: Report) -> int:
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out) + len(report.parts)
     size += len(report.columns)
+    size += sum(500 + len(each.changes.data or b"") for each in report.partitioned)
     for change in report.datasets:
         size += 200 + 4 * len(change.dataset) + len(change.blobs)
         if (content := change.content) is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import TypeVar
 
@@ -17,7 +17,14 @@ from grampus.datasets.entries import REPLACED_FILE, show_path
 from grampus.datasets.index import Index
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.options import describe_read_only
-from grampus.domain.datasets.versions import MAX_BLOBS, Change, unpack_hashes, version_name
+from grampus.domain.datasets.partition_names import takes_all
+from grampus.domain.datasets.versions import (
+    MAX_BLOBS,
+    Change,
+    PartitionedChange,
+    unpack_hashes,
+    version_name,
+)
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.errors import GrampusError, TooLarge, UsageError
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
@@ -29,12 +36,13 @@ from grampus.worker.datasets.copy_thread import CopyThread
 from grampus.worker.datasets.reader_changes import find_changes
 from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.process.warden_messages import Ended
-from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.blob_transfer import MAX_TRANSFERS, BlobTransfer, retry_delays
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 T = TypeVar("T")
+_OnSkipped = Callable[[str], object]
 
 #: How often a writer asks whether the servers still have the blobs of its base, and how long that
 #: may take, in seconds.
@@ -65,6 +73,8 @@ class DatasetCommitter:
         self._warnings: list[str] = []
         #: The datasets in which nothing has changed but the inputs that their writer has seen.
         self._with_old_notes: list[tuple[Copy, Loan]] = []
+        self._stored: set[str] = set()
+        self._partitioned: list[PartitionedChange] = []
 
     async def finish(self, read: ResultRead) -> ResultRead:
         """Returns a success with its changes, or turns it into a failure."""
@@ -75,7 +85,9 @@ class DatasetCommitter:
         except BlobLost as error:
             return read.as_failure(str(error))
         warnings = (*map(self._mask, dict.fromkeys(self._warnings)), *read.warnings)
-        return replace(read, datasets=changes, warnings=warnings)
+        return replace(
+            read, datasets=changes, partitioned=tuple(self._partitioned), warnings=warnings
+        )
 
     def note_killed(self, ended: Ended) -> None:
         """Warns about a writer's background processes. It is no failure, because a database
@@ -107,7 +119,9 @@ class DatasetCommitter:
         for copy in self._state.copies.values():
             loan = copy.record.loan
             assert loan is not None
-            if loan.writes:
+            if loan.writes and loan.given.partitions is not None:
+                await self._commit_partitions(copy, loan)
+            elif loan.writes:
                 changes[loan.given.dataset] = await self._commit(copy, loan)
             elif not copy.record.base:
                 await self._check_reader(copy, loan)
@@ -123,6 +137,56 @@ class DatasetCommitter:
         return tuple(changes.values())
 
     async def _commit(self, copy: Copy, loan: Loan, *, notes_count: bool = False) -> Change:
+        def work(folder: str, opened: Opened, thread: CopyThread, skip: _OnSkipped) -> Committed:
+            settle = partial(opened.deployed.settle, folder, loan.inputs)
+            settled = thread.call(self._patiently(settle))
+            committed = commit(
+                loan.given.dataset,
+                folder,
+                opened.index,
+                partial(self._store, thread),
+                format=loan.format,
+                scan=copy.record.scan,
+                path=loan.path[:_MAX_PATH],
+                leave_out=settled.leave_out,
+                notes_count=notes_count or settled.has_replaced,
+                on_skipped=skip,
+                lost=thread.call(self._find_lost(copy, opened.index)) if opened.index else (),
+                secrets=self._staged.masks,
+                progress=thread.progress,
+            )
+            if committed.change.content is None and loan.inputs != opened.deployed.notes.inputs:
+                self._with_old_notes.append((copy, loan))
+            return committed
+
+        change, scan = await self._save(copy, loan, work)
+        copy.record = replace(copy.record, scan=scan)
+        if change.content is not None:
+            copy.record = replace(copy.record, hash=change.content.hash, size=change.content.size)
+        return change
+
+    async def _commit_partitions(self, copy: Copy, loan: Loan) -> None:
+        from grampus.worker.staging.datasets.saving_partitions import Saving, save_partitions
+
+        def work(folder: str, opened: Opened, thread: CopyThread, skip: _OnSkipped) -> None:
+            saving = Saving(
+                store=partial(self._store, thread),
+                store_pack=partial(self._store, thread, prefers_bucket=True),
+                lost=thread.call(self._find_lost(copy, opened.index)) if opened.index else (),
+                on_skipped=skip,
+                secrets=self._staged.masks,
+                progress=thread.progress,
+            )
+            change, warnings = save_partitions(folder, copy, opened, saving)
+            self._partitioned.append(change)
+            self._warnings += warnings
+
+        await self._save(copy, loan, work)
+
+    async def _save(
+        self, copy: Copy, loan: Loan, save: Callable[[str, Opened, CopyThread, _OnSkipped], T]
+    ) -> T:
+        """Calls `save` in a thread, with a writer's folder. Raises TaskFailure and BlobLost."""
         given, staged = loan.given, self._staged
         refusal = f"could not save the dataset {given.dataset} from {loan.folder}/"
         if (folder := loan.locate()) is None:
@@ -135,33 +199,14 @@ class DatasetCommitter:
             raise TaskFailure(f"{refusal}: the worker could not check it for secrets")
         thread, skipped = CopyThread(copy, self._set_waiting), list[str]()
 
-        def work() -> Committed:
+        def work() -> T:
             opened = self._open(loan, thread)
-            if opened.files and not _has_files(folder):
+            if _can_empty(loan, opened) and not _has_files(folder):
                 self._warnings.append(_describe_emptied(loan))
-            settle = partial(opened.deployed.settle, folder, loan.inputs)
-            settled = thread.call(self._patiently(settle))
-            committed = commit(
-                given.dataset,
-                folder,
-                opened.index,
-                lambda hash, data: thread.call(self._store(hash, data)),
-                format=loan.format,
-                scan=copy.record.scan,
-                path=loan.path[:_MAX_PATH],
-                leave_out=settled.leave_out,
-                notes_count=notes_count or settled.has_replaced,
-                on_skipped=lambda path: skipped.append(f"{loan.folder}/{path}"),
-                lost=thread.call(self._find_lost(copy, opened.index)) if opened.index else (),
-                secrets=staged.masks,
-                progress=thread.progress,
-            )
-            if committed.change.content is None and loan.inputs != opened.deployed.notes.inputs:
-                self._with_old_notes.append((copy, loan))
-            return committed
+            return save(folder, opened, thread, lambda x: skipped.append(f"{loan.folder}/{x}"))
 
         try:
-            change, scan = await thread.run(work)
+            saved = await thread.run(work)
         except (UsageError, TooLarge) as error:
             raise TaskFailure(f"{refusal}: {error}", (OUTPUT_NOT_KEPT,)) from None
         except OSError as error:
@@ -175,10 +220,7 @@ class DatasetCommitter:
                 f"the dataset {given.dataset} was saved without {names},"
                 " because it can't hold sockets or named pipes. Delete them before the task ends"
             )
-        copy.record = replace(copy.record, scan=scan)
-        if change.content is not None:
-            copy.record = replace(copy.record, hash=change.content.hash, size=change.content.size)
-        return change
+        return saved
 
     def _open(self, loan: Loan, thread: CopyThread) -> Opened:
         """Called in `thread`."""
@@ -187,7 +229,7 @@ class DatasetCommitter:
         fetch: Fetch = partial(
             self._lending.filler.open_blob, self._staged, loan.given, thread, self._fetch
         )
-        return open_version(loan.given, loan.deployed, fetch)
+        return open_version(loan.given, loan.deployed, fetch, loan.replaces)
 
     async def _fetch(self, blob: NeededBlob) -> None:
         await self._needed.fetch_for(self._staged.n, blob)
@@ -206,7 +248,17 @@ class DatasetCommitter:
             copy.check_at = now if lost else now + CHECK_INTERVAL_S
         return lost
 
-    async def _store(self, hash: str, data: bytes) -> None:
+    def _store(
+        self, thread: CopyThread, hash: str, data: bytes, prefers_bucket: bool = False
+    ) -> None:
+        """Called in `thread`. A few blobs travel at once, unless the disk is short of room."""
+        has_room = self._transfer.blobs.spare_bytes() > MAX_TRANSFERS * len(data)
+        if hash not in self._stored:
+            self._stored.add(hash)
+            thread.start(self._send(hash, data, prefers_bucket))
+            thread.wait_for_started(leaving=MAX_TRANSFERS - 1 if has_room else 0)
+
+    async def _send(self, hash: str, data: bytes, prefers_bucket: bool) -> None:
         """Stores and uploads a blob, however long the servers are away."""
         blobs = self._transfer.blobs
 
@@ -217,8 +269,9 @@ class DatasetCommitter:
 
         self._staged.blobs.add(hash)
         await self._patiently(put)
-        while not await self._upload(hash):
-            await self._patiently(put)
+        with self._transfer.direct.at_any_size(hash) if prefers_bucket else nullcontext():
+            while not await self._upload(hash):
+                await self._patiently(put)
         self._lending.filler.let_go(self._staged, hash)
 
     async def _patiently(self, write: Callable[[], T]) -> T:
@@ -258,6 +311,14 @@ class DatasetCommitter:
                 f" reads the dataset {loan.given.dataset}. To save them, use `writes` instead of"
                 " `reads`. Write temporary files to a temporary directory"
             )
+
+
+def _can_empty(loan: Loan, opened: Opened) -> bool:
+    """Returns True if the dataset has files, and an empty folder would delete them all."""
+    given = loan.given
+    if not loan.replaces:
+        return bool(opened.files) and takes_all(given.selectors)
+    return not given.selectors and bool(opened.existing or (given.content and given.content.files))
 
 
 def _has_files(folder: str) -> bool:

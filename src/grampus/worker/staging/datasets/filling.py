@@ -31,8 +31,9 @@ from grampus.datasets.restore import restore
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset, version_name
-from grampus.errors import NotFound, Refused
+from grampus.errors import NotFound, Refused, UsageError
 from grampus.storage.damage_notes import record_damage
+from grampus.tasks.failure import TaskFailure
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.datasets.cloning import clone, shares_blocks
 from grampus.worker.datasets.copies import Copies, Copy, CopyRecord
@@ -70,14 +71,16 @@ class Part:
     inputs: dict[str, str] | None = None
     is_read_only: bool = False
     is_shared: bool = False
+    replaces: bool = False
 
     @property
     def hash(self) -> str:
-        return "" if self.given.content is None else self.given.content.hash
+        return "" if self.replaces else self.given.view
 
     @property
     def size(self) -> int:
-        return 0 if self.given.content is None else self.given.content.size
+        content = self.opened.index.content if self.opened.index else self.given.content
+        return 0 if content is None or self.replaces else content.size
 
     @property
     def share_key(self) -> object:
@@ -117,8 +120,16 @@ class CopyFiller:
     async def open(self, part: Part) -> Opened:
         thread = part.thread()
         open_blob = partial(self.open_blob, part.staged, part.given, thread, part.fetch)
-        with _reporting_damage(part.given):
-            return await thread.run(partial(open_version, part.given, part.deployed, open_blob))
+
+        def announce(hashes: list[str]) -> None:
+            thread.call(_fetch_together(part, hashes))
+
+        work = partial(open_version, part.given, part.deployed, open_blob, part.replaces, announce)
+        try:
+            with _reporting_damage(part.given):
+                return await thread.run(work)
+        except UsageError as error:
+            raise TaskFailure(f"could not read the dataset {part.given.dataset}: {error}") from None
 
     @asynccontextmanager
     async def booking(
@@ -164,7 +175,8 @@ class CopyFiller:
     def _measure(self, parts: Sequence[Part]) -> Need:
         copies, size = [], 0
         for part in filter(self._needs_copy, parts):
-            copy = part.state.copies.get(part.given.dataset) or self._copies.find_free(part.given)
+            copy = part.state.copies.get(part.given.dataset)
+            copy = copy or self._copies.find_free(part.given, part.size)
             if copy is None:
                 size += part.size
             else:
@@ -174,7 +186,7 @@ class CopyFiller:
 
     def _take(self, part: Part) -> None:
         if part.given.dataset not in part.state.copies:
-            part.state.copies[part.given.dataset] = self._copies.take(part.given)
+            part.state.copies[part.given.dataset] = self._copies.take(part.given, part.size)
 
     async def share(self, part: Part) -> None:
         """Gives a reader a view. Of those that start together, only one fills or checks a copy."""
@@ -185,7 +197,7 @@ class CopyFiller:
             await self.fill(part)
             base, thread = part.copy, part.thread()
             listing = await thread.run(partial(list_copy, base.files, thread.progress))
-            if listing is not None:  # Deployed files can take it over a limit.
+            if listing is not None:
                 base.save()
                 part.state.copies[given.dataset] = self._copies.add_view(base)
                 base.share = Share(key, part.opened, listing)
@@ -255,6 +267,8 @@ class CopyFiller:
         copy, index, hash, size = part.copy, opened.index, part.hash, part.size
         await self._make_room(size - copy.record.size)
         thread, neighbor = part.thread(), self._copies.find_taken(given.dataset, hash)
+        if given.selectors and (neighbor is None or neighbor.record.hash != hash):
+            neighbor = self._copies.find_largest(given.dataset)
         open_blob = partial(self.open_blob, staged, given, thread, part.fetch)
 
         coming = deque[Pack]()
@@ -296,14 +310,19 @@ class CopyFiller:
         copy.record = replace(copy.record, hash="", size=max(size, copy.record.size))
         with _reporting_damage(given):
             scan = await thread.run(work)
-        copy.record = replace(copy.record, hash=hash, trial=given.trial, size=size, scan=scan)
+        copy.record = replace(
+            copy.record,
+            hash=hash,
+            trial=given.trial,
+            size=size,
+            scan=scan,
+            selectors=given.selectors,
+        )
 
     async def _fetch_ahead(self, part: Part, packs: list[Pack]) -> None:
         """Fetches the next packs together, unless the copy may need their room."""
         if part.size + sum(pack.size for pack in packs) <= self._transfer.blobs.spare_bytes():
-            what = f"dataset {version_name(part.given.dataset, part.given.version)}"
-            with suppress(NotFound):  # `open_blob` says what that means.
-                await transfer_each(part.fetch, [NeededBlob(pack.hash, what, "") for pack in packs])
+            await _fetch_together(part, [pack.hash for pack in packs])
 
     @contextmanager
     def open_blob(
@@ -360,6 +379,12 @@ class CopyFiller:
             self._transfer.blobs.require_spare(size)
 
 
+async def _fetch_together(part: Part, hashes: list[str]) -> None:
+    what = f"dataset {version_name(part.given.dataset, part.given.version)}"
+    with suppress(NotFound):  # `open_blob` says what that means.
+        await transfer_each(part.fetch, [NeededBlob(hash, what, "") for hash in hashes])
+
+
 def _describe_wait(part: Part) -> str:
     return f"dataset {part.given.dataset}: another task is fetching it"
 
@@ -375,6 +400,9 @@ def _reporting_damage(given: GivenDataset) -> Iterator[None]:
 
 def _may_be_temporary(staged: StagedAttempt, given: GivenDataset, hash: str) -> bool:
     """Returns True for a blob that the leader may have made only to keep the assignment small. It
-    does that from the third dataset on, and the next assignment brings the blob again."""
+    does that with long lists, and from the third dataset on. The next assignment brings it
+    again."""
+    if given.partitions is not None:
+        return hash == given.partitions.hash
     earlier = () if staged.invocation is None else staged.invocation.datasets[:2]
     return given.content is not None and hash == given.content.hash and given not in earlier

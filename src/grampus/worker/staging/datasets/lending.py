@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from grampus.datasets.absolute_paths import find_mention
 from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.partition_names import describe_missing, is_hidden
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.scalars.size import describe_size
 from grampus.system.disk_space import FULL_DISK
@@ -88,15 +89,17 @@ class DatasetLending:
         state.warnings |= dict.fromkeys(invocation.dataset_warnings)
         if not state.shown and self._has_mounts():
             state.shown = WORK_PATH
-        parts, read_only = [], {use.dataset for use in uses_of(task) if use.is_read_only}
+        parts, uses = [], {use.dataset: use for use in uses_of(task)}
         for name, folder in folders_of(task).items():
             if name not in given:
                 raise TaskFailure(f"the server has sent no version of the dataset {name}")
             deployed, writes = _find_deployed(bundle, name, folder), name in task.writes
             part = Part(staged, state, given[name], folder, writes, deployed, fetch, on_progress)
+            part.is_read_only, part.replaces = uses[name].is_read_only, uses[name].replaces
             if name not in state.opened:
                 state.opened[name] = await self.filler.open(part)
-            part.is_read_only = name in read_only
+            if part.opened.missing and not uses[name].allows_missing:
+                raise TaskFailure(describe_missing(name, part.opened.missing))
             if self._is_protected(part) and part.opened.index is not None:
                 part.is_shared = can_share(task, folder)
             parts.append(part)
@@ -123,7 +126,7 @@ class DatasetLending:
             await (self.filler.share(part) if part.is_shared else self.filler.fill(part))
         except OSError as error:
             if error.errno in FULL_DISK:
-                error.strerror = _describe_no_room(part.given)
+                error.strerror = _describe_no_room(part)
             elif name in state.copies:  # Perhaps it has another user's files.
                 self.copies.discard(state.copies.pop(name))
             raise
@@ -133,7 +136,8 @@ class DatasetLending:
         self, state: AttemptDatasets, parts: list[Part], on_progress: Callable[[str], None]
     ) -> None:
         """For a worker without mounts."""
-        wanted = str(self._fixed / fixed_name(parts[0].given)) if parts[0].writes else ""
+        parts = [part for part in parts if not part.opened.is_partitioned]  # Those run in parallel.
+        wanted = str(self._fixed / fixed_name(parts[0].given)) if parts and parts[0].writes else ""
         # A reader or a trial that follows such a path must find its own copy there.
         for part in reversed(parts):
             before = work_path_of(part.given.content.path) if part.given.content else ""
@@ -172,11 +176,13 @@ class DatasetLending:
             state.warnings[_describe_hidden(given, [f"{part.folder}/{x}" for x in hidden])] = None
         target = os.path.join(state.work, part.folder)
         if part.deployed:
+            if opened.is_partitioned and await asyncio.to_thread(_has_data, part.deployed):
+                state.warnings[_describe_covered(part)] = None
             await asyncio.to_thread(remove, target)
         os.makedirs(os.path.dirname(target), exist_ok=True)
         loan = Loan(
             part.staged.stem, given, part.writes, state.work, held, part.folder, path,
-            part.deployed, format, part.inputs or {}, part.is_read_only,
+            part.deployed, format, part.inputs or {}, part.is_read_only, part.replaces,
         )  # fmt: skip
         copy.record = replace(copy.record, loan=loan)
         copy.save()
@@ -253,8 +259,20 @@ def _describe_hidden(given: GivenDataset, files: list[str]) -> str:
     )
 
 
-def _describe_no_room(given: GivenDataset) -> str:
+def _has_data(folder: str) -> bool:
+    return any(not is_hidden(name) for _, _, names in os.walk(folder) for name in names)
+
+
+def _describe_covered(part: Part) -> str:
+    return (
+        f"it doesn't see the files that you deployed in {part.folder}/, because the partitions of"
+        f" the dataset {part.given.dataset} are there. Deploy them in another folder, or not at all"
+    )
+
+
+def _describe_no_room(part: Part) -> str:
+    given = part.given
     text = f"the disk has no room for dataset {version_name(given.dataset, given.version)}"
-    if given.content is not None:
-        text += f", which takes {describe_size(given.content.size)}"
+    if part.size:
+        text += f", which takes {describe_size(part.size)}"
     return f"{text}: free some space, or use a group whose workers have larger disks"

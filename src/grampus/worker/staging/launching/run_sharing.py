@@ -159,7 +159,7 @@ def _key_parts(
 def _datasets_of(task: Task, invocation: Invocation, run: _Run) -> tuple[StepDataset, ...]:
     folders, found = folders_of(task), []
     for given in invocation.datasets:
-        name, hash = given.dataset, given.content.hash if given.content else ""
+        name, hash = given.dataset, given.view
         written, writer = run.written.get(name, ("", None))
         found.append(StepDataset(name, folders[name], hash, writer if written == hash else None))
     return tuple(found)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 
+from grampus.domain.datasets.options import write_folders
 from grampus.protocol import Invocation
 from grampus.tasks.launch import plan
 from grampus.worker.core.inputs import ResultRead
@@ -83,7 +84,7 @@ class Datasets(Need):
 
         held, fetch = stores.tracking.held_folder(staged.stem), partial(self.fetch, deadline)
         await stores.datasets.lend(staged, staged.source or None, held, fetch, on_progress)
-        if staged.checkpoints and (writes := plan(self.invocation.spec).task.writes):
+        if staged.checkpoints and (writes := write_folders(plan(self.invocation.spec).task)):
             path, origin = stores.checkpoints.path, self.invocation.checkpoint_origin
             folders = path(staged.checkpoints), path(origin) if origin else None
             if await asyncio.to_thread(unsaved_writes.begin, *folders, staged.stem):
@@ -97,7 +98,7 @@ class Datasets(Need):
         self.stores.datasets.adopt(self.staged)
 
     async def finish(self, ended: Ended, read: ResultRead) -> ResultRead:
-        staged, is_saved = self.staged, bool(read.datasets)
+        staged, is_saved = self.staged, bool(read.datasets or read.partitioned)
         if staged.checkpoints and staged.datasets is not None:
             path = self.stores.checkpoints.path(staged.checkpoints)
             await _unless_it_hangs(
