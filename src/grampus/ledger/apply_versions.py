@@ -131,3 +131,4 @@ LIVE_WARNING_VERSION = 13  # A model that goes live with a warning raises an ale
 PROCESS_VERSION = 13  # Attempts record which steps came before them in their process.
 BATCH_VERSION = 13  # One attempt can run several elements of a map.
 COLUMN_VERSION = 13  # The large buffers of a result are blobs of their own.
+PARTITION_VERSION = 13  # Datasets can have partitions.

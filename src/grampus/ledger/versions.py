@@ -36,6 +36,7 @@ from grampus.ledger.calls import handlers as calls
 from grampus.ledger.datasets.early_expiry import EARLY_EXPIRY
 from grampus.ledger.datasets.handlers import DATASETS
 from grampus.ledger.datasets.idle_turns import IDLE_TURNS
+from grampus.ledger.datasets.partition_handlers import PARTITIONED_VERSIONS
 from grampus.ledger.datasets.trial_guard import TRIAL_GUARD, TRIAL_GUARD_OF_DEPENDENTS
 from grampus.ledger.datasets.turns import TURNS
 from grampus.ledger.datasets.undo import UNDO
@@ -105,7 +106,7 @@ SUBJECTS: tuple[Subject, ...] = (
     packages.PACKAGES,
     LINEAGE,
     RESTORES,
-    DATASETS, TRIAL_GUARD, TURNS, IDLE_TURNS, EARLY_EXPIRY, UNDO,
+    DATASETS, TRIAL_GUARD, TURNS, IDLE_TURNS, EARLY_EXPIRY, UNDO, PARTITIONED_VERSIONS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     ASSETS,
     SUCCEEDED_TICKS, DATES,
@@ -235,6 +236,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     13: (
         ("grampus.ledger.datasets", "schema_13.sql"),
         ("grampus.ledger.tick_windows", "schema_13.sql"),
+        ("grampus.ledger.datasets", "schema_13_partition_versions.sql"),
         ("grampus.ledger.services", "schema_13.sql"),
         ("grampus.ledger.deployments", "schema_13.sql"),
         ("grampus.ledger.run_warnings", "schema_13.sql"),

@@ -6,9 +6,14 @@ command applies to the trial's private versions.
 
 from __future__ import annotations
 
-from msgspec import Struct
+from collections.abc import Iterable, Iterator
 
+from msgspec import Struct, msgpack
+
+from grampus.domain.datasets.partitions import PartitionChange
 from grampus.domain.datasets.versions import Change, Content
+
+MAX_PIECE_CHANGES, MAX_PIECE_BYTES = 500, 128 * 1024
 
 
 class OfferChange(
@@ -142,6 +147,102 @@ class UndoWrites(
     sender: str = ""
 
 
+class StagePartitions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="stage-partitions"
+):
+    """Adds a piece from `in_pieces` to the changes of a commit, which has to follow within an
+    hour. This and the following commands need apply version 13."""
+
+    at: int
+    name: str
+    #: Tells this commit from others. Only those of attempts may begin with "attempt".
+    stage: str
+    changes: tuple[PartitionChange, ...]
+
+
+class OfferPartitions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="offer-partitions"
+):
+    """Like `OfferChange`, for the `count` changes that have been staged for an attempt."""
+
+    at: int
+    session: int
+    n: int
+    name: str
+    count: int
+    depth: int
+    added: int
+
+
+class PutPartitions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-partitions"
+):
+    """Like `PutDataset`, for the `count` changes of a stage. Other partitions stay as they are."""
+
+    at: int
+    name: str
+    stage: str
+    count: int
+    depth: int
+    added: int
+    by: str
+    request: str
+    sender: str = ""
+    #: The version that has to be the latest, or 0 for any.
+    base: int = 0
+    #: `base` isn't partitioned, and the changes are all of its files.
+    converts: bool = False
+
+
+class DeletePartitions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-partitions"
+):
+    """Adds a version without the partitions that normal selectors match, like `PutDataset`."""
+
+    at: int
+    name: str
+    selectors: tuple[str, ...]
+    by: str
+    request: str
+    sender: str = ""
+
+
+class RestorePartitions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="restore-partitions"
+):
+    """Like `RestoreDataset`, for the partitions that normal selectors match."""
+
+    at: int
+    name: str
+    version: int
+    selectors: tuple[str, ...]
+    by: str
+    request: str
+    sender: str = ""
+
+
+class SweepPartitions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="sweep-partitions"
+):
+    """Releases some of the partitions that no version needs. The leader repeats it."""
+
+    at: int
+
+
+def in_pieces(changes: Iterable[PartitionChange]) -> Iterator[tuple[PartitionChange, ...]]:
+    """Yields as many changes at a time as one `StagePartitions` may have."""
+    piece, size = list[PartitionChange](), 0
+    for change in changes:
+        length = len(msgpack.encode(change))
+        if piece and (size + length > MAX_PIECE_BYTES or len(piece) == MAX_PIECE_CHANGES):
+            yield tuple(piece)
+            piece, size = [], 0
+        piece.append(change)
+        size += length
+    if piece:
+        yield tuple(piece)
+
+
 DatasetCommand = (
     OfferChange
     | PutDataset
@@ -153,4 +254,10 @@ DatasetCommand = (
     | ExpireTurns
     | ExpireEarly
     | UndoWrites
+    | StagePartitions
+    | OfferPartitions
+    | PutPartitions
+    | DeletePartitions
+    | RestorePartitions
+    | SweepPartitions
 )

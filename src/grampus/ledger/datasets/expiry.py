@@ -9,9 +9,10 @@ import msgspec
 from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired, find_expired_records
 from grampus.domain.datasets.records import SUFFIX, is_records
 from grampus.ledger.apply_versions import DATASET_VERSION
-from grampus.ledger.datasets.commands import ExpireVersions
+from grampus.ledger.datasets.commands import ExpireVersions, SweepPartitions
 from grampus.ledger.datasets.expected import read_expected
 from grampus.ledger.datasets.history import read_undo_points
+from grampus.ledger.datasets.partition_sweep import needs_sweep
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
@@ -72,11 +73,14 @@ def _numbers(name: str, versions: Iterable[str]) -> list[int]:
     return sorted(int(rest) for rest in rests if rest.isdecimal())
 
 
-def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions]:
-    """Returns a command for each dataset that has expired versions."""
+def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions | SweepPartitions]:
+    """Returns a command for each dataset that has expired versions, once the partitions of the
+    deleted ones have been swept."""
     if not queries.has_version(DATASET_VERSION):
         return []
     db = queries.database
+    if needs_sweep(db, now):
+        return [SweepPartitions(now)]
     sql = (
         "SELECT name, trial FROM dataset_version GROUP BY name, trial"
         " HAVING count(*) > ? OR name GLOB ?"

@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable
 
 import msgspec
 
 from grampus.domain.datasets.records import is_records
-from grampus.domain.datasets.versions import Content, unpack_hashes, version_name
+from grampus.domain.datasets.versions import unpack_hashes, version_name
 from grampus.domain.workbench import is_interpreter
 from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, DATASET_VERSION
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
+    DeletePartitions,
     ExpireVersions,
     OfferChange,
     PutDataset,
+    PutPartitions,
     RecordDatasetRead,
     RestoreDataset,
+    RestorePartitions,
     StoreRecords,
 )
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.records import store_records
+from grampus.ledger.runs.apply.datasets.partition_commits import go_back
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.undoing import update_undone
 from grampus.ledger.runs.apply.datasets.versions import (
@@ -41,12 +45,11 @@ from grampus.ledger.runs.dataset_rows import (
     find_key,
     has_version,
     latest_key,
-    read_blobs,
-    read_content,
     read_writer,
     trial_of,
     why_read_only,
 )
+from grampus.ledger.runs.partition_rows import read_shape
 from grampus.ledger.subject import Subject
 from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
 
@@ -56,6 +59,9 @@ MAX_DATASETS = 10_000
 MAX_READS, MAX_PUTS = 200, 200
 #: How many versions one command deletes.
 MAX_EXPIRED = 200
+#: The number of a version, and whether it is new.
+Added = tuple[int, bool]
+_Put = PutDataset | RestoreDataset | PutPartitions | DeletePartitions | RestorePartitions
 
 
 def offer_change(tx: RunTransaction, command: OfferChange) -> None:
@@ -72,63 +78,78 @@ def offer_change(tx: RunTransaction, command: OfferChange) -> None:
         )
 
 
-def put_dataset(tx: RunTransaction, command: PutDataset) -> tuple[int, bool] | Refusal:
-    change = command.change
-    if change.content is None:
+def put_dataset(tx: RunTransaction, command: PutDataset) -> Added | Refusal:
+    name, change, content = command.name, command.change, command.change.content
+    if content is None:
         return Refusal("conflict", "a version needs content")
-    if not latest_key(tx.db, command.name, "").version:
+    if refusal := refuse_new_dataset(tx, name):
+        return refusal
+    if read_shape(tx.db, latest_key(tx.db, name, trial_of_sender(tx, command.sender))):
+        return Refusal("conflict", f"dataset {name} is partitioned. To put it, upgrade your client")
+    source = Source(command.at, added=change.added, author=command.by, request=command.request)
+    run, workflow = acting_run(tx)
+    source, blobs = source._replace(run=run, workflow=workflow), unpack_hashes(change.blobs)
+    return find_repeated(tx, command) or put_version(
+        tx, command, lambda line: add_version(tx, name, line, content, blobs, source)
+    )
+
+
+def refuse_new_dataset(tx: RunTransaction, name: str) -> Refusal | None:
+    if not latest_key(tx.db, name, "").version:
         sql = "SELECT count(DISTINCT name) FROM dataset_version WHERE trial = ''"
         if tx.db.value(sql) >= MAX_DATASETS:
             text = f"there are {MAX_DATASETS:,} datasets, which is the limit: delete some"
             return Refusal("too-many", text)
-    source = Source(command.at, added=change.added, author=command.by, request=command.request)
-    run, workflow = _acting_run(tx)
-    source = source._replace(run=run, workflow=workflow)
-    return _put(tx, command, change.content, unpack_hashes(change.blobs), source)
+    return None
 
 
-def _acting_run(tx: RunTransaction) -> tuple[str, str]:
+def acting_run(tx: RunTransaction) -> tuple[str, str]:
     """Returns the run and the workflow of the task that has sent the command, or empty texts."""
     run = tx.actor.run if tx.actor is not None else ""  # Anybody can claim to be the `sender`.
     workflow = tx.db.value("SELECT workflow FROM run WHERE id = ?", (run,))
     return (run, workflow) if workflow and not is_interpreter(workflow) else ("", "")
 
 
-def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> tuple[int, bool] | Refusal:
+def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> Added | Refusal:
     if is_records(command.name):
         return Refusal("conflict", f"only its service adds versions to {command.name}")
     key = find_key(tx.db, command.name, trial_of_sender(tx, command.sender), command.version)
-    content = None if key is None else read_content(tx.db, key)
-    if key is None or content is None:
-        text = f"there is no version {version_name(command.name, command.version)}. To list those"
-        return Refusal("not-found", f"{text} that are kept: grampus dataset show {command.name}")
+    if key is None:
+        return refuse_missing_version(command.name, command.version)
     source = Source(command.at, author=command.by, request=command.request, restored=key.version)
-    return _put(tx, command, content, read_blobs(tx.db, key), source)
+    return find_repeated(tx, command) or put_version(
+        tx, command, lambda line: go_back(tx, line, key, source)
+    )
 
 
-def _put(
-    tx: RunTransaction,
-    command: PutDataset | RestoreDataset,
-    content: Content,
-    blobs: Collection[str],
-    source: Source,
-) -> tuple[int, bool] | Refusal:
-    db, name, trial = tx.db, command.name, trial_of_sender(tx, command.sender)
+def refuse_missing_version(name: str, version: int) -> Refusal:
+    text = f"there is no version {version_name(name, version)}. To list those that are kept:"
+    return Refusal("not-found", f"{text} grampus dataset show {name}")
+
+
+def find_repeated(tx: RunTransaction, command: _Put) -> Added | None:
     sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? AND request = ?"
-    if command.request and (known := db.value(sql, (name, trial, command.request))):
-        return known, True
+    values = command.name, trial_of_sender(tx, command.sender), command.request
+    return (known, True) if command.request and (known := tx.db.value(sql, values)) else None
+
+
+def put_version(
+    tx: RunTransaction, command: _Put, add: Callable[[str], int | None]
+) -> Added | Refusal:
+    """`add` adds the version to a line, and returns its number, or None if nothing changes."""
+    db, name, trial = tx.db, command.name, trial_of_sender(tx, command.sender)
     if refusal := refuse_change(tx, name, trial, command.sender):
         return refusal
     base = latest_key(db, name, trial)
-    if (version := add_version(tx, name, trial, content, blobs, source)) is None:
+    if (version := add(trial)) is None:
         return base.version, False
     if not trial and tx.version >= DATASET_FLOW_VERSION:
-        if source.restored:
+        if isinstance(command, RestoreDataset):
             outdate_users_of_reloads(tx, name, update_undone(tx, name))
         else:  # The response to the upload has the warning.
             db.execute("DELETE FROM dataset_shortage WHERE name = ?", (name,))
     warn_holders(tx, name, command.sender, "a put changed")
-    if run := _acting_run(tx)[0]:
+    if run := acting_run(tx)[0]:
         _record_put(tx, command.at, run, base, version)
         if trial:
             # Nothing has announced this copy, and the jobs of released clients look like trials.
@@ -159,10 +180,10 @@ def trial_of_sender(tx: RunTransaction, sender: str) -> str:
 
 
 def refuse_change(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
-    if why := why_read_only(tx.db, sender or _acting_run(tx)[0], name):
+    if why := why_read_only(tx.db, sender or acting_run(tx)[0], name):
         return Refusal("conflict", why)
     if (writer := read_writer(tx.db, name, trial)) is None:
-        return _refuse_during_turn(tx, name, sender or _acting_run(tx)[0])
+        return _refuse_during_turn(tx, name, sender or acting_run(tx)[0])
     if writer.run == sender:
         text = f"a task of this run is writing dataset {name}. Change the files in its folder"
         return Refusal("conflict", f"{text} instead: its success stores them")
@@ -185,7 +206,7 @@ def _refuse_during_turn(tx: RunTransaction, name: str, sender: str) -> Refusal |
 def warn_holders(tx: RunTransaction, name: str, sender: str, what: str) -> None:
     """Released programs may change a dataset between a run's writers, so that isn't refused."""
     if tx.version >= DATASET_FLOW_VERSION:
-        for run in other_holders(tx.db, sender or _acting_run(tx)[0], name):
+        for run in other_holders(tx.db, sender or acting_run(tx)[0], name):
             text = f"{what} dataset {name} during its turn, and its later writers build on that"
             add_warning(tx, run, f"{text}. To prevent this, make the workflow atomic")
 

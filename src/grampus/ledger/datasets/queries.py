@@ -32,12 +32,18 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     trial_of_line,
 )
+from grampus.ledger.runs.partition_rows import find_partition_blobs, has_partitions, read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: How many versions of a dataset are listed, how many readers of a version, and uses of a run.
 MAX_VERSIONS, MAX_READERS, MAX_USES = 500, 20, 1_000
 #: SQL condition for the rows of a line, and of those that it has branched from.
 _IN_LINE = f"(trial = '' OR instr(? || '{DRAFT_SIGN}', trial || '{DRAFT_SIGN}') = 1)"
+_IN_PARTITION = f"""
+SELECT p.line AS trial FROM partition_blob b CROSS JOIN dataset_partition p
+INDEXED BY dataset_partition_by_content ON p.content = b.content AND p.content > 0
+WHERE b.hash = ? AND p.name = ? AND {_IN_LINE} LIMIT 1
+"""
 
 
 class TaskName(Struct, frozen=True):
@@ -73,6 +79,9 @@ class VersionView(Struct, frozen=True):
     #: Then `trial` is the atomic run.
     is_draft: bool = False
     origin: Origin = Origin()
+    #: How many levels its partitions have, or None if it isn't partitioned, and their number.
+    depth: int | None = None
+    partitions: int = 0
 
 
 class DatasetView(Struct, frozen=True):
@@ -89,6 +98,7 @@ class StoredVersion(Struct, frozen=True):
 
     view: VersionView
     content: Content
+    #: Empty if it is partitioned. Then `content` only has the totals.
     blobs: tuple[str, ...]
     line: str = ""
 
@@ -197,7 +207,11 @@ def find_own_blobs(queries: RunQueries, name: str, hashes: list[str], sender: st
     db = queries.database
     sql = f"SELECT 1 FROM dataset_blob WHERE hash = ? AND name = ? AND {_IN_LINE}"
     trial = line_of(db, sender)
-    return {hash for hash in hashes if db.one(sql, (hash, name, trial))}
+    own = {hash for hash in hashes if db.one(sql, (hash, name, trial))}
+    if has_partitions(db):
+        own.update(hash for hash in hashes if db.one(_IN_PARTITION, (hash, name, trial)))
+        own |= find_partition_blobs(db, latest_key(db, name, trial), set(hashes) - own)
+    return own
 
 
 def read_uses(queries: RunQueries, run: str, limit: int = MAX_USES) -> list[UseView]:
@@ -259,9 +273,10 @@ def _view(
         sql = "SELECT run, base FROM dataset_draft WHERE line = ? AND name = ?"
         owner, before = db.one(sql, (key.trial, key.name))
         origin = Origin(before=before)
+    depth, partitions, _ = read_shape(db, key) or (None, 0, 0)
     return VersionView(
         key.name, owner, key.version, base, at, size, files, added, run, workflow, task, attempt,
-        worker, author, restored, readers, is_draft(key.trial), origin,
+        worker, author, restored, readers, is_draft(key.trial), origin, depth, partitions,
     )  # fmt: skip
 
 

@@ -6,11 +6,12 @@ from grampus.ledger.apply_versions import UNDO_VERSION
 from grampus.ledger.datasets.commands import UndoWrites
 from grampus.ledger.datasets.handlers import refuse_change, trial_of_sender, warn_holders
 from grampus.ledger.datasets.undo_plan import why_impossible
+from grampus.ledger.runs.apply.datasets.partition_commits import go_back
 from grampus.ledger.runs.apply.datasets.undoing import update_undone
-from grampus.ledger.runs.apply.datasets.versions import Source, add_version
+from grampus.ledger.runs.apply.datasets.versions import Source
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
-from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_blobs, read_content
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.subject import Subject
 from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
 
@@ -28,9 +29,8 @@ def undo_writes(tx: RunTransaction, command: UndoWrites) -> Refusal | None:
             return Refusal("conflict", why)
     for each in command.reversals:
         before = VersionKey(each.name, "", each.to)
-        content = read_content(db, before) or command.empty
         source = Source(command.at, author=command.by, restored=each.to)
-        add_version(tx, each.name, "", content, read_blobs(db, before), source, is_undo=True)
+        go_back(tx, "", before, source, command.empty)
         outdate_users_of_reloads(tx, each.name, update_undone(tx, each.name))
         warn_holders(tx, each.name, command.sender, "an undo changed")
     return None

@@ -15,6 +15,7 @@ BLOB_TABLES = {
     "outcome": 8,
     "blob_ref": 9,
     "dataset_blob": 11,
+    "partition_blob": 13,
 }
 
 

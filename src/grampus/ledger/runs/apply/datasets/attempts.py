@@ -14,8 +14,15 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import COMPRESSION_VERSION, DATASET_FLOW_VERSION, RELOAD_VERSION
+from grampus.ledger.apply_versions import (
+    COMPRESSION_VERSION,
+    DATASET_FLOW_VERSION,
+    PARTITION_VERSION,
+    RELOAD_VERSION,
+)
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
+from grampus.ledger.runs.apply.datasets.partition_commits import add_partitions
+from grampus.ledger.runs.apply.datasets.partition_stages import take_offer, why_bad_offer
 from grampus.ledger.runs.apply.datasets.snapshots import choose_from_snapshot
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_warning
@@ -194,6 +201,8 @@ def why_no_commit(
         )
         if use is None:
             return f"its worker did not report what it has written to dataset {name}"
+        if tx.version >= PARTITION_VERSION and (why := why_bad_offer(db, report, run, index, name)):
+            return why
         sql = "SELECT session, n FROM dataset_writer WHERE name = ? AND trial = ?"
         holder = db.one(sql, (name, trial))
         if holder == (report.session, report.n):
@@ -243,12 +252,15 @@ def commit_changes(
         key, line = (run, index, name), line_of(db, run)
         change = _CHANGE.decode(db.value(f"SELECT change FROM dataset_use WHERE {_CURRENT}", key))
         wrote, base = None, read_given(db, *key)
-        if change.content is not None:
-            worker = db.value("SELECT name FROM session WHERE id = ?", (report.session,))
-            source = Source(
-                report.at, task.keep, change.added, run, graph.workflow.name, graph.label(index),
-                attempt, worker,
-            )  # fmt: skip
+        worker = db.value("SELECT name FROM session WHERE id = ?", (report.session,))
+        source = Source(
+            report.at, task.keep, change.added, run, graph.workflow.name, graph.label(index),
+            attempt, worker,
+        )  # fmt: skip
+        if tx.version >= PARTITION_VERSION and (commit := take_offer(db, report, name, line)):
+            base = latest_key(db, name, line)  # Writers of other partitions may have come between.
+            wrote = add_partitions(tx, commit, source)
+        elif change.content is not None:
             blobs = unpack_hashes(change.blobs)
             wrote = add_version(tx, name, line, change.content, blobs, source)
         sql = f"UPDATE dataset_use SET wrote = ?, change = NULL WHERE {_CURRENT}"

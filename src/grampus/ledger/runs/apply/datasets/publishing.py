@@ -6,6 +6,11 @@ from grampus.domain.datasets.expiry import KEPT_FAILURES
 from grampus.domain.run import RunState
 from grampus.ledger.apply_versions import REPLACED_DRAFT_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import leave
+from grampus.ledger.runs.apply.datasets.partition_commits import (
+    Commit,
+    add_partitions,
+    read_own_changes,
+)
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -29,6 +34,7 @@ from grampus.ledger.runs.dataset_rows import (
     read_blobs,
     read_content,
 )
+from grampus.ledger.runs.partition_rows import read_shape
 from grampus.ledger.runs.story import listed
 
 _FAILED = f"""
@@ -150,7 +156,11 @@ def _add_last(tx: RunTransaction, at: int, run: str, last: VersionKey) -> Versio
         "SELECT sum(added), max(keep) FROM dataset_version WHERE name = ? AND trial = ?", last[:2]
     )
     source = writer._replace(at=at, added=min(added, content.size), keep=keep)
-    wrote = add_version(tx, last.name, outer, content, read_blobs(db, last), source, publisher=run)
+    if shape := read_shape(db, last):
+        commit = Commit(last.name, outer, shape.depth, read_own_changes(db, last), publisher=run)
+        wrote = add_partitions(tx, commit, source)
+    else:
+        wrote = add_version(tx, last.name, outer, content, read_blobs(db, last), source, run)
     if wrote and not is_draft(outer):
         db.execute(
             "UPDATE dataset_use SET wrote = ? WHERE run = ? AND name = ? AND trial IN (?, ?, '')"

@@ -11,12 +11,14 @@ from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.datasets.partition_commits import add_layers
 from grampus.ledger.runs.apply.datasets.trial_effects import event_id, record_cause
 from grampus.ledger.runs.apply.datasets.versions import delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import latest_key, read_blobs, trial_of
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import read_shape
 from grampus.ledger.runs.story import listed
 
 
@@ -150,6 +152,10 @@ def _copy_latest(tx: RunTransaction, earlier: str, trial: str) -> None:
         )
         rows = [(name, trial, hash, key.version) for hash in read_blobs(db, key)]
         db.executemany("INSERT INTO dataset_blob VALUES (?, ?, ?, ?, NULL)", rows)
+        if shape := read_shape(db, key):
+            copy = key._replace(trial=trial)
+            db.execute("INSERT INTO partitioned_version VALUES (?, ?, ?, ?, ?, ?)", (*copy, *shape))
+            add_layers(db, copy, key)
 
 
 def forget_run(tx: RunTransaction, at: int, run: str) -> None:

@@ -7,15 +7,17 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Content
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, PARTITION_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import record_write
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import (
     KEEP_RELEASED_MS,
+    VersionKey,
     latest_key,
     read_content,
     trial_of_line,
 )
+from grampus.ledger.runs.partition_rows import as_json
 
 
 class Source(NamedTuple):
@@ -52,6 +54,23 @@ def add_version(
     before = read_content(tx.db, base)
     if before is not None and before.hash == content.hash and not is_undo:
         return None
+    key = insert_version(tx, base, trial, content, source, publisher, is_undo)
+    _refer(tx, *key, set(blobs))
+    _end_partitions(tx, base._replace(trial=trial))
+    return key.version
+
+
+def insert_version(
+    tx: RunTransaction,
+    base: VersionKey,
+    trial: str,
+    content: Content,
+    source: Source,
+    publisher: str,
+    is_undo: bool,
+) -> VersionKey:
+    """Writes the rows that all versions have, whether or not they are partitioned."""
+    name = base.name
     version: int = tx.db.value(
         "INSERT INTO dataset VALUES (?1, ?2, ?3 + 1)"
         " ON CONFLICT DO UPDATE SET numbered = max(numbered, ?3) + 1 RETURNING numbered",
@@ -62,11 +81,29 @@ def add_version(
         content.hash, content.size, content.files, content.path, content.data,
     )  # fmt: skip
     tx.db.execute(f"INSERT INTO dataset_version VALUES ({', '.join('?' * len(row))})", row)
-    _refer(tx, name, trial, version, set(blobs))
     if tx.version >= DATASET_FLOW_VERSION and not trial and not is_records(name):
         parent = source.restored if source.restored or is_undo else base.version
         record_write(tx, name, version, parent, publisher or (source.run if source.task else ""))
-    return version
+    return VersionKey(name, trial, version)
+
+
+def _end_partitions(tx: RunTransaction, last: VersionKey) -> None:
+    if tx.version >= PARTITION_VERSION:
+        sql = "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2"
+        tx.db.execute(f"{sql} AND last IS NULL", last)
+
+
+def _forget_partitions(tx: RunTransaction, name: str, line: str, versions: Collection[int]) -> None:
+    """Leaves the partitions themselves to `SweepPartitions`, because there can be many."""
+    rows = "WHERE name = ? AND line = ? AND version IN (SELECT value FROM json_each(?))"
+    values = name, line, as_json(list(versions))
+    for table, key in (
+        ("partitioned_version", "name, line, version"),
+        ("partition_layer", "name, base_line, base"),
+    ):
+        sql = f"INSERT OR IGNORE INTO partition_sweep SELECT {key} FROM {table} {rows}"
+        tx.db.execute(sql, values)
+        tx.db.execute(f"DELETE FROM {table} {rows}", values)
 
 
 def forget_ticks(tx: RunTransaction, trial: str) -> None:
@@ -104,6 +141,8 @@ def delete_versions(
         "DELETE FROM dataset_version WHERE name = ? AND trial = ? AND version = ?",
         [(name, trial, version) for version in versions],
     )
+    if tx.version >= PARTITION_VERSION:
+        _forget_partitions(tx, name, trial, versions)
     unused = tx.db.query(
         "SELECT hash, first FROM dataset_blob b WHERE name = ?1 AND trial = ?2 AND NOT EXISTS"
         " (SELECT 1 FROM dataset_version WHERE name = ?1 AND trial = ?2"
@@ -124,4 +163,5 @@ def delete_all_versions(tx: RunTransaction, at: int, name: str, trial: str) -> i
     sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? ORDER BY version"
     versions = [version for (version,) in tx.db.query(sql, (name, trial))]
     delete_versions(tx, at, name, trial, versions)
+    _end_partitions(tx, VersionKey(name, trial, max(versions, default=0)))
     return len(versions)

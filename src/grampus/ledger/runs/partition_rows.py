@@ -1,0 +1,175 @@
+"""Reads the partitions of versions, for `apply`, the scheduler and queries."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from grampus.domain.datasets.partition_names import is_pattern, select, takes_all
+from grampus.domain.datasets.partitions import Partition
+from grampus.ledger.apply_versions import PARTITION_VERSION
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_given, reader_index
+from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
+
+#: In place of a content's ID: the partition doesn't exist, or that state is no longer kept.
+ABSENT, EXPIRED = 0, -1
+#: SQL condition for the states `p` that belong to the version ?3.
+IN_VERSION = "p.first <= ?3 AND (p.last IS NULL OR p.last >= ?3)"
+_LAST_CHARACTER = "\U0010ffff"
+
+
+class Shape(NamedTuple):
+    """The table `partitioned_version` describes the fields."""
+
+    depth: int
+    partitions: int
+    since: int
+
+
+class StoredPartition(NamedTuple):
+    name: str
+    partition: Partition
+    #: The version that wrote it, and when.
+    version: int
+    at: int
+
+
+def has_partitions(db: Database) -> bool:
+    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return version >= PARTITION_VERSION
+
+
+def as_json(value: object) -> str:
+    """With `json_each`, one statement handles thousands of rows without the interpreter's lock."""
+    return msgspec.json.encode(value).decode()
+
+
+def read_shape(db: Database, key: VersionKey) -> Shape | None:
+    """Returns None if the version doesn't exist, or isn't partitioned."""
+    if not key.version or not has_partitions(db):
+        return None
+    sql = "SELECT depth, count, since FROM partitioned_version"
+    row = db.one(f"{sql} WHERE name = ? AND line = ? AND version = ?", key)
+    return None if row is None else Shape(*row)
+
+
+def read_depth(db: Database, key: VersionKey) -> int | None:
+    shape = read_shape(db, key)
+    return None if shape is None else shape.depth
+
+
+def read_layers(db: Database, key: VersionKey) -> list[VersionKey]:
+    """Returns the versions below a private one, from the lowest, and then that version itself."""
+    sql = (
+        "SELECT name, base_line, base FROM partition_layer"
+        " WHERE name = ? AND line = ? AND version = ? ORDER BY position"
+    )
+    return [*map(VersionKey._make, db.query(sql, key) if key.trial else ()), key]
+
+
+def query_states(
+    db: Database, columns: str, condition: str, key: VersionKey, selectors: Sequence[str]
+) -> list[Any]:
+    """Returns the name and `columns` of the states `p` in a line that selectors match. In
+    `condition`, ?3 is the number of the version."""
+    found = db.value(
+        f"SELECT json_group_array(json_array(p.part, {columns})) FROM json_each(?4) r"
+        " CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1"
+        " ON p.name = ?1 AND p.line = ?2 AND p.part BETWEEN r.value ->> 0 AND r.value ->> 1"
+        f" WHERE {condition}",
+        (*key, as_json(_name_ranges(selectors))),
+    )
+    rows: list[Any] = msgspec.json.decode(found)
+    if not any(map(is_pattern, selectors)):
+        return rows
+    names = set(select(selectors, {row[0] for row in rows})[0])
+    return [row for row in rows if row[0] in names]
+
+
+def _name_ranges(selectors: Sequence[str]) -> list[tuple[str, str]]:
+    """Returns ranges that don't overlap, and contain all names that the selectors can match."""
+    ranges = []
+    for selector in ("*",) if takes_all(selectors) else selectors:
+        prefix = selector.partition("*")[0]
+        if not is_pattern(selector):
+            ranges.append((selector, selector))
+            prefix += "/"
+        ranges.append((prefix, prefix + _LAST_CHARACTER))
+    merged: list[tuple[str, str]] = []
+    for first, last in sorted(ranges):
+        if merged and first <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(last, merged[-1][1])
+        else:
+            merged.append((first, last))
+    return merged
+
+
+def _read_present(db: Database, key: VersionKey, selectors: Sequence[str]) -> list[Any]:
+    rows = {}
+    for layer in read_layers(db, key):
+        for row in query_states(db, "p.content, p.first, p.at", IN_VERSION, layer, selectors):
+            rows[row[0]] = row
+    return [row for row in rows.values() if row[1] > ABSENT]
+
+
+def read_content_ids(
+    db: Database, key: VersionKey, selectors: Sequence[str] = ()
+) -> dict[str, int]:
+    return {name: content for name, content, _, _ in _read_present(db, key, selectors)}
+
+
+def read_partitions(
+    db: Database, key: VersionKey, selectors: Sequence[str] = ()
+) -> list[StoredPartition]:
+    """Returns the partitions of a partitioned version that normal selectors match, by name."""
+    return with_contents(db, _read_present(db, key, selectors))
+
+
+def with_contents(db: Database, rows: Collection[Sequence[Any]]) -> list[StoredPartition]:
+    """Each row has a name, a content's ID, a version and a time."""
+    found = db.query(
+        "SELECT id, path, hash, size, files, fingerprint FROM partition_content"
+        " WHERE id IN (SELECT value FROM json_each(?))",
+        (as_json([row[1] for row in rows]),),
+    )
+    contents = {id: Partition(*fields) for id, *fields in found}
+    return [StoredPartition(name, contents[id], *rest) for name, id, *rest in sorted(rows)]
+
+
+def read_given_partitions(
+    db: Database, run: str, graph: Graph, index: int, name: str
+) -> list[StoredPartition] | None:
+    """Returns what a started attempt sees, or None if its version isn't a partitioned one."""
+    owner = index if name in graph.task(index).writes else reader_index(graph, index)
+    key = read_given(db, run, owner, name)
+    if key is None or read_shape(db, key) is None:
+        return None
+    return read_partitions(db, key, read_selectors(db, run, index, name))
+
+
+def changed_since(
+    db: Database, key: VersionKey, selectors: Sequence[str], line: str | None = None
+) -> bool:
+    """Returns True if these partitions differ between `key` and the latest version of a line,
+    which is that of `key` by default."""
+    latest = latest_key(db, key.name, key.trial if line is None else line)
+    if latest == key:
+        return False
+    if read_shape(db, latest) is None or (key.version and read_shape(db, key) is None):
+        return True
+    return read_content_ids(db, key, selectors) != read_content_ids(db, latest, selectors)
+
+
+def find_partition_blobs(db: Database, key: VersionKey, hashes: Iterable[str]) -> set[str]:
+    """Returns those of the blobs that a partitioned version needs."""
+    sql = (
+        "SELECT p.part, p.content FROM partition_blob b CROSS JOIN dataset_partition p"
+        " INDEXED BY dataset_partition_by_content ON p.content = b.content AND p.content > 0"
+        f" WHERE b.hash = ?4 AND p.name = ?1 AND p.line = ?2 AND {IN_VERSION} LIMIT 1"
+    )
+    layers = read_layers(db, key)
+    return {hash for hash in hashes if any(db.one(sql, (*layer, hash)) for layer in layers)}
