@@ -373,6 +373,9 @@ class LeaderServices:
             ],
         )  # fmt: skip
 
+    async def offer_partitions(self) -> None:
+        await self.report_writer.offer_long_lists(lambda hash: self._all_blobs.open(hash))
+
     def make_api(
         self,
         *,

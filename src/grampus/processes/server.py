@@ -361,6 +361,7 @@ class ClusterNode:
             self._keys.run(),
             stop_at_report(self._generation),
             in_background("writing reports", services.report_writer.run),
+            in_background("offering partitions", services.offer_partitions),
             in_background("the scheduler", services.leadership.run),
             in_background("reporting workers that are cut off", self._handover.run),
         )

@@ -272,6 +272,7 @@ class StandaloneNode:
             stop_at_report(Generation(self._config.data, 0)),
             watch_folder(Generation(self._config.data, 0)),
             in_background("writing reports", services.report_writer.run),
+            in_background("offering partitions", services.offer_partitions),
             in_background("the scheduler", services.leadership.run),
             self._keys.run(),
             api.run(),

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 from grampus.clock import Clock
 from grampus.domain.cache.entries import CachedResult
@@ -19,7 +19,7 @@ from grampus.domain.training.gang_files import UNMATCHED
 from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
-from grampus.ledger.datasets.commands import OfferChange
+from grampus.ledger.datasets.commands import DatasetCommand, OfferChange
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess
@@ -33,6 +33,13 @@ log = logging.getLogger("grampus.master")
 #: How many reports are proposed together, and how many can wait. Others are dropped.
 MAX_REPORTS_PER_PROPOSAL = 500
 MAX_WAITING_REPORTS = 20_000
+#: How many of them can wait until their long lists of partitions have been offered.
+MAX_LONG_REPORTS = 1_000
+
+
+def _has_long_list(report: Report) -> bool:
+    is_long = any(each.changes.data is None for each in report.partitioned)
+    return is_long and report.state == AttemptState.SUCCEEDED
 
 
 class ReportWriter:
@@ -52,11 +59,15 @@ class ReportWriter:
         self.propose: Callable[..., Awaitable[list[object]]] = proposer.propose
         #: Gets the session and the numbers of final reports when they are acknowledged.
         self.on_acknowledged: Callable[[int, list[int]], None] = lambda session, numbers: None
+        self._proposer = proposer
         self._clock = clock
         #: Reports that are not proposed yet, each with its connection and the time of the reported
         #: event, as wall time of this server in ms.
         self._waiting: list[tuple[Connection[Message], Report | ReportHealth, int]] = []
         self._wake = asyncio.Event()
+        #: Those with long lists, by session and number.
+        self._long: dict[tuple[int, int], tuple[Connection[Message], Report, int]] = {}
+        self._has_long = asyncio.Event()
 
     def takes_metrics(self) -> bool:
         """Returns True if all servers know summaries of metrics, and so their stream."""
@@ -67,8 +78,32 @@ class ReportWriter:
     ) -> None:
         """Queues reports. Each comes with the age of the reported event, in ms."""
         room, now = MAX_WAITING_REPORTS - len(self._waiting), self._clock.now()
-        self._waiting.extend((connection, report, now - ago) for report, ago in reports[:room])
-        self._wake.set()
+        for report, ago in reports[: max(room, 0)]:
+            if isinstance(report, ReportHealth) or not _has_long_list(report):
+                self._waiting.append((connection, report, now - ago))
+                self._wake.set()
+            elif len(self._long) < MAX_LONG_REPORTS:
+                self._long[report.session, report.n] = connection, report, now - ago
+                self._has_long.set()
+
+    async def offer_long_lists(self, open_blob: Callable[[str], AsyncIterator[bytes]]) -> None:
+        """Runs beside `run` until it is cancelled, so that other reports don't wait for these."""
+        await self._has_long.wait()
+        from grampus.scheduler.workers.partition_offers import offer_long_lists
+
+        while await self._has_long.wait():
+            key, (_, report, _) = next(iter(self._long.items()))
+            try:
+                report = await offer_long_lists(self._proposer, self._clock, open_blob, report)
+                connection, _, when = self._long[key]
+                self._waiting.append((connection, report, when))
+                self._wake.set()
+            except (GrampusError, TimeoutError) as error:
+                log.warning("a report was not written, its worker sends it again: %r", error)
+            finally:
+                del self._long[key]
+                if not self._long:
+                    self._has_long.clear()
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -112,11 +147,19 @@ class ReportWriter:
             if parts and owner
         ]
 
-    def _offers(self, report: Report | ReportHealth) -> list[OfferChange]:
+    def _offers(self, report: Report | ReportHealth) -> list[DatasetCommand]:
         if isinstance(report, ReportHealth) or report.state != AttemptState.SUCCEEDED:
             return []
-        now = self._clock.now() if report.datasets else 0
-        return [OfferChange(now, report.session, report.n, each) for each in report.datasets]
+        now = self._clock.now() if report.datasets or report.partitioned else 0
+        offers: list[DatasetCommand] = [
+            OfferChange(now, report.session, report.n, each) for each in report.datasets
+        ]
+        for change in report.partitioned:
+            from grampus.scheduler.workers.partition_offers import make_offer
+
+            if change.changes.data is not None:
+                offers += make_offer(now, report, change, change.changes.data)
+        return offers
 
     def _process(self, report: Report | ReportHealth) -> RecordProcess | None:
         """Only tasks with `reuse: run` have a record, so the ledger knows the command."""
