@@ -27,7 +27,7 @@ def watching_leaks(
     folder = os.getcwd()
     start = folder if spec.task.cwd is None else None
     files = LeftFiles(filter(None, (spec.bundle, spec.scratch, start)))
-    variables = _Globals(spec.bundle)
+    variables, environment = _Globals(spec.bundle), _Environment()
 
     def watched(item: Any) -> Any:
         files.turn += 1
@@ -36,6 +36,7 @@ def watching_leaks(
         try:
             return call(item)
         finally:
+            environment.compare(is_first=files.turn == 1)
             os.chdir(folder)
 
     try:
@@ -44,11 +45,34 @@ def watching_leaks(
     finally:
         if files.finding:
             warn(f"{files.finding}, {_DIFFERS}: give each element its own temporary folder")
+        if environment.changed:
+            warn(
+                f"it changed the environment variable {environment.changed}, which the elements of"
+                f" a batch share, {_DIFFERS}: change it back, or pass `env` to the subprocess"
+            )
         if files.turn > 1 and (change := variables.describe_change()):
             warn(
                 f"{change}, which the elements of a batch share, {_DIFFERS}: use a local variable,"
                 " or `functools.cache` for a value that never changes"
             )
+
+
+class _Environment:
+    """Notices a change of the variables. The first element and imports may set them up."""
+
+    def __init__(self) -> None:
+        # Comparing `os.environ` itself would take longer than a tiny element.
+        self._now: dict[bytes, bytes] = getattr(os.environ, "_data", {})
+        self._before, self._module_count = dict(self._now), len(sys.modules)
+        self.changed = ""
+
+    def compare(self, *, is_first: bool) -> None:
+        if self._now != self._before:
+            if not is_first and len(sys.modules) == self._module_count:
+                name, _ = min(self._now.items() ^ self._before.items())
+                self.changed = os.fsdecode(name)
+            self._before = dict(self._now)
+        self._module_count = len(sys.modules)
 
 
 class _Globals:
