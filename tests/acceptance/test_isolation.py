@@ -376,9 +376,17 @@ def test_a_lock_in_tmp_excludes_outside_programs_or_warns(teams):
         fcntl.flock(file, fcntl.LOCK_EX)
         run = teams.run_task(shell=script)
         is_taken = "taken" in teams.log(run, "t")
-        assert [file.name in text for text in warnings_of(teams, run)] == [True] * is_taken
+        assert sum(file.name in text for text in warnings_of(teams, run)) == is_taken
         fcntl.flock(file, fcntl.LOCK_UN)
         assert warnings_of(teams, teams.run_task(shell=script)) == []
+
+
+def test_a_shell_task_is_told_once_where_patterns_find_nothing(teams):
+    text = "workflow: etl_pattern\ntasks: {t: {shell: 'ls TOP || echo unlisted'}}"
+    first, second = teams.run("pattern.yaml", text), teams.run("pattern.yaml", text)
+    is_empty = "unlisted" in teams.log(first, "t")
+    assert ["finds nothing" in text for text in warnings_of(teams, first)] == [True] * is_empty
+    assert warnings_of(teams, second) == []
 
 
 @pytest.mark.parametrize("folder", ["TOP", "TOP/etl"])

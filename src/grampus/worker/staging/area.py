@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -27,7 +28,7 @@ from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.teams.folders import TeamFolders
-from grampus.worker.teams.outside_locks import describe_outside_locks
+from grampus.worker.teams.outside_locks import LOCK_INTERVAL_S, describe_outside_locks
 from grampus.worker.teams.paths import NodePaths
 from grampus.worker.teams.surroundings import Surroundings
 from grampus.worker.teams.trusted_work import TrustedWork
@@ -82,6 +83,9 @@ class Areas:
         self._areas: dict[str, Area] = {}
         #: The folders of the staged attempts that have a team, by stem.
         self.teams: dict[str, TeamFolders] = {}
+        #: Those that learn of outside locks, by stem.
+        self._watched: dict[str, StagedAttempt] = {}
+        self._is_check_due = False
         #: The servers, while the worker has a leader.
         self._urls: Sequence[str] | None = None
 
@@ -111,11 +115,34 @@ class Areas:
                 area.team.repair_if_changed()
                 if area.around.misses_mounts():
                     area.around.refresh(self.paths)
-                staged.outside_locks.update(describe_outside_locks(area.around.view))
+                staged.team_warnings.update(describe_outside_locks(area.around.view))
+                staged.team_warnings.update(area.around.describe_unlistable(staged.invocation))
+            if area.around.view.has_mounts:
+                self._watch_locks(staged)
             staged.team, staged.walls = team, area.around.view.walls
             self.teams[staged.stem] = area.team
         elif self._trusted_work and (given := staged.invocation) and given.hide_data is not None:
             self.hidden = self._trusted_work.hidden_paths(given.hide_data, given.bucket)
+
+    def _watch_locks(self, staged: StagedAttempt) -> None:
+        if staged.invocation is None or staged.invocation.endpoint is None:
+            self._watched[staged.stem] = staged
+            self._check_locks_later()
+
+    def _check_locks_later(self) -> None:
+        if self._watched and not self._is_check_due:
+            self._is_check_due = True
+            asyncio.get_running_loop().call_later(LOCK_INTERVAL_S, self._check_locks)
+
+    def _check_locks(self) -> None:
+        self._is_check_due = False
+        self._check_locks_later()
+        for team, area in self._areas.items():
+            attempts = [staged for staged in self._watched.values() if staged.team == team]
+            if attempts and area.around is not None:
+                warnings = describe_outside_locks(area.around.view)
+                for staged in attempts:
+                    staged.team_warnings.update(warnings)
 
     def close_bucket(self, folder: str) -> None:
         """Raises OSError."""
@@ -135,6 +162,7 @@ class Areas:
 
     def remove(self, staged: StagedAttempt) -> None:
         self.teams.pop(staged.stem, None)
+        self._watched.pop(staged.stem, None)
 
     def scratch_folder(self, stem: str) -> str:
         team = self.teams.get(stem)

@@ -76,11 +76,11 @@ class OutputReader:
 
     def check_locks(self, staged: StagedAttempt) -> None:
         if self._view is not None and not staged.port:
-            staged.outside_locks.update(describe_outside_locks(self._view))
+            staged.team_warnings.update(describe_outside_locks(self._view))
 
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt may have metrics, files or warnings to report."""
-        if staged.miss is not None or staged.outside_locks:
+        if staged.miss is not None or staged.team_warnings:
             return True
         is_cut = max(ended.stdout, ended.stderr) > DEFAULT_CAP
         return bool(staged.metrics or staged.keeps_files or staged.has_written or is_cut)
@@ -167,7 +167,7 @@ class OutputReader:
     async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         read = await self._upload_result(staged, ended, await self._read_patiently(staged, ended))
         stream, warnings = StreamReader(), _cut_streams(staged, ended)
-        warnings += sorted(staged.outside_locks)
+        warnings += sorted(staged.team_warnings)
         if staged.metrics:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
             warnings += [*find_omissions(stream, summary), *stream.warnings]

@@ -56,8 +56,8 @@ class StagedAttempt(Struct):
     #: Its team and the walls around it, if it is isolated.
     team: str = ""
     walls: Walls | None = None
-    #: The warnings of `describe_outside_locks`, from its start and its end.
-    outside_locks: set[str] = set()
+    #: What isolation may have changed for it without an error.
+    team_warnings: set[str] = set()
     #: UUIDs of its GPUs.
     gpus: tuple[str, ...] = ()
     #: Port of an endpoint, 0 for other attempts.

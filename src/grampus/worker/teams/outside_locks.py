@@ -12,8 +12,9 @@ from grampus.worker.process.pids.pid_claims import CLAIM_FILE
 from grampus.worker.teams.view import TeamView
 
 _TEMPORARY = ("/tmp", "/var/tmp")
-#: It runs on the event loop, at the start and the end of each of a team's attempts.
-_MAX_NAMES = 500
+#: It runs on the event loop, at the start and the end of each of a team's attempts, and at this
+#: interval between them.
+_MAX_NAMES, LOCK_INTERVAL_S = 1_000, 0.5
 _LOCKED_INODE = re.compile(r" [0-9a-f]+:[0-9a-f]+:(\d+) ")
 
 
@@ -35,15 +36,17 @@ def describe_outside_locks(view: TeamView) -> list[str]:
 
 
 def _find_namesakes(view: TeamView) -> dict[str, int]:
-    """Returns the machine's paths with their inodes."""
-    found = {}
-    for own, folder in view.walls.replacing:
-        if folder in _TEMPORARY:
-            with suppress(OSError), os.scandir(own) as entries:
-                for entry in islice(entries, _MAX_NAMES):
-                    path = f"{folder}/{entry.name}"
-                    is_shared = view.on_disk(path) == path  # By `team_paths`.
-                    if not is_shared and entry.name != CLAIM_FILE:
-                        with suppress(OSError):
-                            found[path] = os.lstat(path).st_ino
+    """Returns the machine's paths with their inodes. It only enters folders that both have."""
+    found, left = {}, _MAX_NAMES
+    folders = [(own, folder) for own, folder in view.walls.replacing if folder in _TEMPORARY]
+    for own, folder in folders:
+        with suppress(OSError), os.scandir(own) as entries:
+            for entry in islice(entries, left):
+                path, left = f"{folder}/{entry.name}", left - 1
+                is_shared = view.on_disk(path) == path  # By `team_paths`.
+                if not is_shared and entry.name != CLAIM_FILE:
+                    with suppress(OSError):
+                        found[path] = os.lstat(path).st_ino
+                        if entry.is_dir(follow_symlinks=False):
+                            folders.append((entry.path, path))
     return found

@@ -70,6 +70,14 @@ def find_unlistable(node: NodePaths, walls: Walls) -> list[str]:
     return [x for x in split if x != "/" and any(is_within(path, x) for path in closed)]
 
 
+def has_shared_entries(folder: str, view: TeamView) -> bool:
+    """Returns True if the folder has something that neither is a team's, nor leads to it."""
+    with suppress(OSError), os.scandir(folder) as entries:
+        visible = (entry.path for entry in entries if not entry.name.startswith("."))
+        return any(not any(is_within(x, path) for x in view.places) for path in visible)
+    return False
+
+
 def _listed(paths: list[str]) -> str:
     more = f" and {len(paths) - _MAX_NAMED} more" if len(paths) > _MAX_NAMED else ""
     return (", ".join(paths[:_MAX_NAMED]) + more).encode(errors="replace").decode()

@@ -13,7 +13,11 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.workflow import Shell
+from grampus.protocol import Invocation
 from grampus.system.uv_program import find_uv
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.launch import plan
 from grampus.worker.process.confined_command import WALLS_VARIABLE
 from grampus.worker.process.isolation.landlock import list_split_folders
 from grampus.worker.process.isolation.walls import MOUNTS, Walls, is_within
@@ -38,7 +42,7 @@ from grampus.worker.teams.programs import (
     with_programs,
 )
 from grampus.worker.teams.reach import set_view
-from grampus.worker.teams.surprises import find_unlistable
+from grampus.worker.teams.surprises import find_unlistable, has_shared_entries
 from grampus.worker.teams.view import TeamView
 
 #: These name the account's folders. Without them, programs use HOME and TMPDIR.
@@ -48,6 +52,7 @@ _OF_ACCOUNT = (
 )
 #: Following the entries of these would replace the shims all the time.
 _ALWAYS_CHANGING = ("/tmp", "/var/tmp", SHARED_MEMORY)
+_MAX_WARNED = 10_000
 
 
 class Variables(NamedTuple):
@@ -83,6 +88,9 @@ class Surroundings:
         self._mounted: list[str] = []
         self._mount_table = b""
         self._unlistable: list[str] = []
+        #: Those in which the team would miss something, and the versions that were told so.
+        self._misleading: list[str] = []
+        self._warned: dict[str, int] = {}
         self.view = TeamView(folders, has_mounts=method == MOUNTS)
         self._building = TeamView(folders, has_mounts=method == MOUNTS)
         for folder in (folders.top, *checkpoints):
@@ -117,9 +125,30 @@ class Surroundings:
                 _update(self.authority, self._authority.read_bytes())
         if not has_mounts:
             self._unlistable = find_unlistable(node, walls)
+            self._misleading = [x for x in self._unlistable if has_shared_entries(x, self.view)]
             self._link_tmp()
             self._link_into(folders.home, walls, programs)
             self._link_into(folders.build, building, programs)
+
+    def describe_unlistable(self, invocation: Invocation) -> list[str]:
+        """Returns the warning for the first shell task of each version of a workflow. Nobody can
+        see whether its programs try to list such a folder, and many hide the error."""
+        if not self._misleading or self._warned.get(invocation.workflow) == invocation.version:
+            return []
+        try:
+            if invocation.endpoint or not isinstance(plan(invocation.spec).task.action, Shell):
+                return []
+        except TaskFailure:
+            return []  # The attempt will fail with this error.
+        if len(self._warned) >= _MAX_WARNED:
+            self._warned.clear()
+        self._warned[invocation.workflow] = invocation.version
+        folder = self._misleading[0]
+        return [
+            f"this worker doesn't let it list {folder}, because another team's folder is below it."
+            f" If it uses a pattern such as {folder}/*, that finds nothing: use a subfolder. Only"
+            " a version's first run on the worker says this"
+        ]
 
     def misses_mounts(self) -> bool:
         """Returns True if disks have come or gone below a read-only path since `refresh`. Only new
