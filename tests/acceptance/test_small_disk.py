@@ -54,7 +54,13 @@ def test_an_idle_dataset_gives_way_and_what_is_too_large_goes_elsewhere(ground, 
             (folder / "rows").write_bytes(os.urandom(size))
             client.datasets.put(name, folder)
         assert outcomes(READER.replace("NAME", "shop")) == [("small", "SUCCEEDED")]
-        assert outcomes(RESULT, size=20 * MB) == [("small", "SUCCEEDED")]
+        run = client.start(ground.write("flow.yaml", RESULT), {"size": 20 * MB}).id
+        client.wait(run, PATIENCE)
+        (made,), (used,) = (task.attempts for task in client.tasks(run))
+        assert (used.worker, used.state) == ("small", "SUCCEEDED")
+        assert (made.transfers.uploaded // MB, made.transfers.fetched // MB) == (20, 0)
+        assert (used.transfers.uploaded // MB, used.transfers.fetched // MB) == (0, 20)
+        assert min(made.transfers.upload_time, used.transfers.fetch_time) > 0
         too_large = READER.replace("NAME", "archive")
         (failed,) = attempts(too_large)
         assert "it needs 40 MB, and there is room for 27 MiB" in failed.error

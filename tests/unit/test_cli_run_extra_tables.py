@@ -5,9 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from grampus.cli.run.summary import _print_startups
+from grampus.cli.run.summary import _print_startups, _print_transfers
 from grampus.cli.run.usage import print_usage
 from grampus.domain.training.outcome import FIRST_RUN
+from grampus.sdk.answers.tasks import Transfers
 
 
 @pytest.mark.parametrize(
@@ -23,7 +24,7 @@ def test_which_tables_appear(capsys, seconds, limit, reason, tables):
     start = datetime(2026, 1, 1, tzinfo=UTC)
     attempt = SimpleNamespace(
         task="a", attempt=1, started=start, ended=start + timedelta(seconds=seconds),
-        startup=1000 * seconds, cold_reason=reason,
+        startup=1000 * seconds, cold_reason=reason, transfers=None,
         usage=SimpleNamespace(memory=1, memory_limit=limit, cpu_limit=0, cpu_time=1, gpu_busy=None),
     )  # fmt: skip
     tasks = [SimpleNamespace(name="a", attempts=[attempt], members=[])]
@@ -31,3 +32,18 @@ def test_which_tables_appear(capsys, seconds, limit, reason, tables):
     _print_startups(tasks)
     shown = capsys.readouterr().out
     assert [name for name in ("USED", "START-UP") if name in shown] == tables
+
+
+@pytest.mark.parametrize(
+    ("moved", "row"),
+    [
+        (None, ""),
+        (Transfers(fetched=900, fetch_time=20), ""),
+        (Transfers(fetched=3 << 20, fetch_time=1_500), "a 3 MiB in 1.5s"),
+        (Transfers(uploaded=2 << 30, upload_time=2_500), "a 2 GiB in 2.5s"),
+        (Transfers(fetch_time=2_500), "a waited 2.5s for another task's download"),
+    ],
+)
+def test_transfers_appear_if_they_were_large_or_slow(capsys, moved, row):
+    _print_transfers([SimpleNamespace(members=[SimpleNamespace(task="a", transfers=moved)])])
+    assert capsys.readouterr().out.split()[3:] == row.split()

@@ -31,4 +31,8 @@ BEGAN = datetime(2026, 1, 1, tzinfo=UTC)
 def test_usage_is_shown_beside_its_limits_in_their_units(given, text):
     usage = Usage(**{"memory": round(11.2 * GIB), "cpu_time": 31_000, **given})
     attempt = SimpleNamespace(usage=usage, started=BEGAN, ended=BEGAN + timedelta(seconds=10))
+    attempt.transfers = None
+    assert describe_usage(attempt) == text
+    attempt.ended += timedelta(minutes=1)
+    attempt.transfers = SimpleNamespace(upload_time=60_000)
     assert describe_usage(attempt) == text

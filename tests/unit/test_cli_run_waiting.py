@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from datetime import UTC, datetime
 from typing import Any, ClassVar
+from unittest.mock import Mock
 
 import pytest
 
@@ -124,23 +125,14 @@ def test_a_run_with_many_tasks_is_asked_whether_it_stands() -> None:
     assert [each.code for each in told] == ["no-worker"]
 
 
-def test_a_run_whose_tasks_run_costs_no_request() -> None:
-    class Unused:
-        def copy(self) -> None:
-            raise AssertionError("a request while a task runs")
-
-    client: Any = Unused()
+def test_a_running_task_is_asked_about_ever_less_often_until_it_uploads() -> None:
+    told: list[WaitingTask] = []
+    servers: Any = Servers(*[explanation("no-free-slot")] * 5, explanation("pool-full", "storage"))
     run = watched(RunState.RUNNING, TaskState.RUNNING, attempt=AttemptState.RUNNING)
-    looked = threading.Semaphore(0)
-
-    class Tasks(list[Any]):
-        def __iter__(self) -> Any:
-            looked.release()
-            return super().__iter__()
-
-    run.tasks = Tasks(run.tasks)
-    with WaitWatch(client, run, interval_s=0.001) as waits:
-        for _ in range(3):
-            assert looked.acquire(timeout=60)
-        assert waits.text() == ""
-        assert waits._thread.is_alive()
+    waits: Any = WaitWatch(servers, run, told.append, interval_s=10)
+    waits._over = Mock(is_set=bool, wait=Mock(side_effect=[False] * 22 + [True]))
+    asked_at = []
+    servers.copy = lambda: asked_at.append(10 * waits._over.wait.call_count) or servers
+    waits._follow()
+    assert asked_at == [10, 20, 40, 80, 140, 200, 210, 220]
+    assert [each.code for each in told] == ["storage"]

@@ -27,7 +27,7 @@ import { isDriver, isLooking } from "./task_rows"
 import { rulesText } from "./task_rules"
 import { ElementWaits, Waits } from "./waits"
 import "./inspector.css"
-import { usageText } from "./usage"
+import { transfersText, usageText } from "./usage"
 
 /** More upstream tasks are only counted. */
 const MAX_NAMES = 3
@@ -163,6 +163,7 @@ function TaskInspector(props: InspectorProps) {
           <span>on {member ? count(task.members.length, "worker") : attempt.worker}</span>
         )}
         {attempt?.usage && <span>{usageText(attempt)}</span>}
+        {attempt?.transfers && <span>{transfersText(attempt.transfers)}</span>}
         {attempt?.image && <span style={{ overflowWrap: "anywhere" }}>in {attempt.image}</span>}
         {attempt?.process && <ProcessNote process={attempt.process} />}
         {attempt?.cache && <CacheNote attempt={attempt} />}

@@ -18,6 +18,7 @@ async def upload_blob(
     request: Callable[[HasBlob | PutBlob], Awaitable[Message]],
     piece_bytes: int,
     stream: Callable[[str], Awaitable[None]] | None = None,
+    on_sent: Callable[[int], None] = lambda position: None,
 ) -> None:
     """Returns when the server has the blob. After an error, another call continues where this one
     stopped."""
@@ -43,3 +44,4 @@ async def upload_blob(
         last = not data or offset + len(data) >= size
         await request(PutBlob(hash, offset, data, last, size, knows_streams=True))
         offset += len(data)
+        on_sent(offset)

@@ -42,7 +42,12 @@ from grampus.ledger.publishing.commands import PublishingCommand
 from grampus.ledger.quotas.commands import QuotaCommand
 from grampus.ledger.reservations.commands import ReservationCommand
 from grampus.ledger.restores.commands import RestoreCommand
-from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, WarnRun
+from grampus.ledger.run_warnings.commands import (
+    AnnotateAttempt,
+    RecordProcess,
+    RecordTransfers,
+    WarnRun,
+)
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
 from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.topics.commands import DeliverEvent, TopicCommand
@@ -62,6 +67,7 @@ AnyCommand = (
     | AssetCommand
     | AnnotateAttempt
     | RecordProcess
+    | RecordTransfers
     | WarnRun
     | OutputCommand
     | AnswerTask

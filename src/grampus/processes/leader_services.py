@@ -28,7 +28,12 @@ from grampus.consensus.interfaces import Listener, Replica
 from grampus.domain.datasets.records import SPOOL_FOLDER
 from grampus.errors import Refused
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
-from grampus.ledger.apply_versions import CHECKSUM_VERSION, PARTIAL_VERSION, WARNING_VERSION
+from grampus.ledger.apply_versions import (
+    CHECKSUM_VERSION,
+    PARTIAL_VERSION,
+    PROCESS_VERSION,
+    WARNING_VERSION,
+)
 from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
@@ -196,6 +201,7 @@ class LeaderServices:
             self.clock,
             takes_partial=lambda: queries.has_version(PARTIAL_VERSION),
             takes_warnings=lambda: queries.has_version(WARNING_VERSION),
+            takes_transfers=lambda: queries.has_version(PROCESS_VERSION),
         )
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None

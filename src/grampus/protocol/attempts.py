@@ -24,7 +24,14 @@ from grampus.domain.process_use import ProcessUse
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
-from grampus.domain.training.outcome import MAX_ARCHIVE_PARTS, Cause, KeptFiles, Summary, Usage
+from grampus.domain.training.outcome import (
+    MAX_ARCHIVE_PARTS,
+    Cause,
+    KeptFiles,
+    Summary,
+    Transfers,
+    Usage,
+)
 from grampus.domain.values.columns import MAX_COLUMNS
 from grampus.protocol.endpoints import EndpointContext
 from grampus.protocol.packages import PinScope
@@ -283,6 +290,7 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     columns: Annotated[bytes, Meta(max_length=32 * (MAX_COLUMNS + 1))] = b""
     #: Like `datasets`, for those that are partitioned.
     partitioned: Annotated[tuple[PartitionedChange, ...], Meta(max_length=MAX_TASK_DATASETS)] = ()
+    transfers: Transfers | None = None
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

@@ -10,6 +10,7 @@ from grampus.cli.output import ago, escape, note, param_text, print_table, short
 from grampus.cli.run.datasets import print_datasets
 from grampus.cli.run.processes import print_processes
 from grampus.cli.run.usage import SLOW_MS, print_usage
+from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.outcome import FIRST_RUN
 from grampus.errors import GrampusError
 
@@ -124,6 +125,7 @@ def print_run(
     print_table(("TASK", "KIND", "STATE", "ATTEMPTS", "TOOK", "WORKER", "REASON"), rows)
     print_datasets(run)
     print_usage(tasks)
+    _print_transfers(tasks)
     _print_startups(tasks)
     print_processes(tasks, run.why_unshared)
     _print_images(tasks)
@@ -175,6 +177,29 @@ def brief_reason(run: Run) -> str:
     if len(run.warnings) == 1:
         return "1 warning"
     return f"{len(run.warnings)} warnings" if run.warnings else ""
+
+
+def _print_transfers(tasks: Sequence[TaskRun]) -> None:
+    rows = []
+    for task in tasks:
+        for attempt in task.members or task.attempts[-1:]:
+            if (moved := attempt.transfers) is not None:
+                fetched = _describe_transfer(moved.fetched, moved.fetch_time)
+                uploaded = _describe_transfer(moved.uploaded, moved.upload_time)
+                if fetched or uploaded:
+                    rows.append((attempt.task, fetched, uploaded))
+    if rows:
+        print()
+        print_table(("TASK", "FETCHED", "UPLOADED"), rows)
+
+
+def _describe_transfer(size: int, ms: int) -> str:
+    """Returns "" for one that was both small and quick."""
+    if size < 1024 * 1024 and ms < 2_000:
+        return ""
+    if not size:
+        return f"waited {short_duration(ms)} for another task's download"
+    return f"{describe_size(size)} in {short_duration(ms)}"
 
 
 def _print_startups(tasks: Sequence[TaskRun]) -> None:

@@ -47,7 +47,8 @@ def describe_usage(attempt: Attempt) -> str:
         memory = f"{number if limit.endswith(unit) else memory} of {limit}"
     parts = [f"memory {memory}"]
     if attempt.started is not None and attempt.ended is not None:
-        took = max(1000 * (attempt.ended - attempt.started).total_seconds(), 1)
+        uploading = attempt.transfers.upload_time if attempt.transfers else 0
+        took = max(1000 * (attempt.ended - attempt.started).total_seconds() - uploading, 1)
         allowed = f" of {usage.cpu_limit / 1000:g}" if usage.cpu_limit else ""
         parts.append(f"{usage.cpu_time / took:.1f}{allowed} CPUs")
     if usage.gpu_busy is not None:

@@ -1,7 +1,7 @@
-"""Asks why the tasks of a run do not start, while nothing else happens in it.
+"""Asks why the tasks of a run do not start or end, while nothing else happens in it.
 
-Rule: a request is sent only after `INTERVAL_S` without an event, and only if a task could start and
-none runs. Without a result, the next ones follow later and later.
+Rule: a request is sent only after `INTERVAL_S` without an event. While a task runs, only uploads
+are told. Without a result, the next requests follow later and later.
 """
 
 from __future__ import annotations
@@ -26,6 +26,8 @@ _TOLD = frozenset(
         "worker-old", "worker-silent", "worker-troubled",
     }
 )  # fmt: skip
+#: The code for a task whose process has ended, and whose output is being stored.
+_STORING = frozenset({"storage"})
 
 
 class WaitingTask:
@@ -41,11 +43,11 @@ def is_standing(watched: Watched) -> bool:
     return watched.state == "RUNNING" and RUNNING not in steps and bool(steps & {READY, STARTED})
 
 
-def first_waiting(found: Explanation) -> WaitingTask | None:
-    """Returns the first task with a reason that users are told."""
+def first_waiting(found: Explanation, codes: frozenset[str] = _TOLD) -> WaitingTask | None:
+    """Returns the first task with one of these reasons."""
     for task in found.tasks:
         for reason in task.reasons:
-            if reason.code in _TOLD:
+            if reason.code in codes:
                 return WaitingTask(task.task, task.state, reason.code, reason.text)
     return None
 
@@ -94,18 +96,26 @@ class WaitWatch:
 
     def _follow(self) -> None:
         told: set[tuple[str, str]] = set()
-        pause, seen = self._interval_s, self._events
-        while not self._over.wait(pause):
-            if seen != self._events or not (self._many or is_standing(self._watched)):
-                pause, seen = self._interval_s, self._events
+        # The time since the last event, and at which such time the next request is due.
+        seen, quiet_s, ask_at_s = self._events, 0.0, 0.0
+        while not self._over.wait(self._interval_s):
+            stands = self._many or is_standing(self._watched)
+            runs = any(task.mark[1] == RUNNING for task in self._watched.tasks)
+            if seen != self._events or not (stands or runs):
+                seen, quiet_s, ask_at_s = self._events, 0.0, 0.0
+                continue
+            quiet_s += self._interval_s
+            if quiet_s < ask_at_s:
                 continue
             try:
                 # The main thread uses the other client.
                 with self._client.copy() as client:
                     if self._many and self._has_changed(client):
-                        pause = self._interval_s
+                        quiet_s = ask_at_s = 0.0
                         continue
-                    found = first_waiting(client.explain(self._watched.id))
+                    found = first_waiting(
+                        client.explain(self._watched.id), _TOLD if stands else _STORING
+                    )
             except GrampusError:
                 found = None  # The command itself reports that no server answers.
             if self._over.is_set():
@@ -113,7 +123,7 @@ class WaitWatch:
             if seen != self._events:
                 continue  # The answer is outdated.
             self._found = found, seen
-            pause = self._interval_s if found else min(2 * pause, MAX_INTERVAL_S)
+            ask_at_s = quiet_s + (0 if found else min(quiet_s, MAX_INTERVAL_S))
             if found and (found.task, found.code) not in told:
                 told.add((found.task, found.code))
                 self._tell(found)

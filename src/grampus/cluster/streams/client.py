@@ -59,10 +59,12 @@ class StreamClient:
         #: In seconds of the event loop.
         self._paused_until: dict[tuple[str, int], float] = {}
 
-    async def push(self, remote: Remote, hash: str) -> None:
+    async def push(
+        self, remote: Remote, hash: str, on_sent: Callable[[int], None] = lambda position: None
+    ) -> None:
         """Sends a blob of the local store."""
         size = await self._require_intact(hash)
-        send = partial(self.movers.send, path=self._blobs.path(hash))
+        send = partial(self.movers.send, path=self._blobs.path(hash), on_sent=on_sent)
         async with self._turn_to_push(remote):
             await self._transfer(remote, OpenStream(hash, size, uploads=True), send, lambda: None)
 

@@ -91,8 +91,14 @@ class Movers:
         self._niceness = SERVER_NICENESS if tls.subject.role == SERVER else 0
         self._idle: dict[_Mover, asyncio.TimerHandle] = {}
 
-    async def send(self, job: Job, connection: socket.socket, path: Path) -> Report:
-        return await self._run(job, connection, path, lambda position: None)
+    async def send(
+        self,
+        job: Job,
+        connection: socket.socket,
+        path: Path,
+        on_sent: Callable[[int], None] = lambda position: None,
+    ) -> Report:
+        return await self._run(job, connection, path, on_sent)
 
     async def forward(self, job: Job, connection: socket.socket, arrival: Arrival) -> Report:
         """Sends a blob while it arrives, and then its checksum."""

@@ -80,6 +80,27 @@ class KeptFiles(Struct, frozen=True, array_like=True):
     left_out: Annotated[str, Meta(max_length=MAX_LEFT_OUT)] = ""
 
 
+class Transfers(Struct, frozen=True, array_like=True):
+    """The bytes that a worker has moved for an attempt, and the ms that this took."""
+
+    fetched: Count = 0
+    fetch_time: Count = 0
+    uploaded: Count = 0
+    #: From the end of its process until all is stored.
+    upload_time: Count = 0
+
+
+def add_transfers(before: Transfers | None, after: Transfers | None) -> Transfers | None:
+    if before is None or after is None:
+        return before or after
+    return Transfers(
+        before.fetched + after.fetched,
+        before.fetch_time + after.fetch_time,
+        before.uploaded + after.uploaded,
+        before.upload_time + after.upload_time,
+    )
+
+
 class Outcome(Struct, frozen=True):
     """What the ledger has stored of all this for one attempt."""
 
@@ -100,3 +121,4 @@ class Outcome(Struct, frozen=True):
     cold_reason: str = ""
     #: For a task with `reuse: run`.
     process: ProcessUse | None = None
+    transfers: Transfers | None = None

@@ -7,6 +7,7 @@ from msgspec import Struct
 from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.process_use import ProcessUse
 from grampus.domain.run_warnings import WarningTexts
+from grampus.domain.training.outcome import Transfers
 
 
 class AnnotateAttempt(
@@ -37,6 +38,17 @@ class RecordProcess(
     session: int
     n: int
     process: ProcessUse
+
+
+class RecordTransfers(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-transfers"
+):
+    """Records what was fetched and uploaded for an attempt. It precedes the report."""
+
+    at: int
+    session: int
+    n: int
+    transfers: Transfers
 
 
 class WarnRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="warn-run"):

@@ -1,4 +1,4 @@
-"""Handlers that record warnings, and the image and the process of an attempt."""
+"""Handlers that record warnings, and the image, process and transfers of an attempt."""
 
 from __future__ import annotations
 
@@ -6,7 +6,12 @@ import msgspec
 
 from grampus.ledger.apply_versions import PROCESS_VERSION, TEMPLATE_WARNING_VERSION, WARNING_VERSION
 from grampus.ledger.cache.entries import record_cache_use
-from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, WarnRun
+from grampus.ledger.run_warnings.commands import (
+    AnnotateAttempt,
+    RecordProcess,
+    RecordTransfers,
+    WarnRun,
+)
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Subject
@@ -40,6 +45,11 @@ def record_process(tx: RunTransaction, command: RecordProcess) -> None:
     tx.db.execute(sql, (msgspec.msgpack.encode(command.process), command.session, command.n))
 
 
+def record_transfers(tx: RunTransaction, command: RecordTransfers) -> None:
+    sql = "UPDATE attempt SET transfers = ? WHERE session = ? AND n = ?"
+    tx.db.execute(sql, (msgspec.msgpack.encode(command.transfers), command.session, command.n))
+
+
 def warn_run(tx: RunTransaction, command: WarnRun) -> None:
     for text in command.warnings:
         add_warning(tx, command.run, text, index=command.index, counts=False)
@@ -47,4 +57,6 @@ def warn_run(tx: RunTransaction, command: WarnRun) -> None:
 
 OF_TEMPLATES = Subject(TEMPLATE_WARNING_VERSION, commands={WarnRun: warn_run})
 WARNINGS = Subject(WARNING_VERSION, commands={AnnotateAttempt: annotate_attempt})
-PROCESSES = Subject(PROCESS_VERSION, commands={RecordProcess: record_process})
+PROCESSES = Subject(
+    PROCESS_VERSION, commands={RecordProcess: record_process, RecordTransfers: record_transfers}
+)

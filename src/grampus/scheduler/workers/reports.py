@@ -22,7 +22,7 @@ from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.datasets.commands import DatasetCommand, OfferChange
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess
+from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, RecordTransfers
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.services.commands import ReportHealth
 from grampus.protocol import Ack, HealthAck, Message, Report
@@ -49,10 +49,12 @@ class ReportWriter:
         clock: Clock,
         takes_partial: Callable[[], bool] = bool,
         takes_warnings: Callable[[], bool] = bool,
+        takes_transfers: Callable[[], bool] = bool,
     ) -> None:
         """`takes_partial` returns True if the ledger tells partial outputs from results. Such a
         ledger also takes `ReportAttempt2`. `takes_warnings` returns True if it stores warnings."""
         self._takes_warnings = takes_warnings
+        self._takes_transfers = takes_transfers
         self._takes_partial = takes_partial
         #: Proposes reports, and returns their answers. The owner may set another function, which
         #: also proposes the starts of tasks that become ready with them.
@@ -119,7 +121,8 @@ class ReportWriter:
             kept = [parts for _, report, _ in batch for parts in self._keep_parts(report)]
             offers = [offer for _, report, _ in batch for offer in self._offers(report)]
             processes = [use for _, report, _ in batch if (use := self._process(report))]
-            before = (*kept, *annotations, *processes, *offers)
+            moved = [each for _, report, _ in batch if (each := self._transfers(report))]
+            before = (*kept, *annotations, *processes, *moved, *offers)
             try:
                 answers = await self.propose(
                     *before, *(self._command(report, when) for _, report, when in batch)
@@ -166,6 +169,11 @@ class ReportWriter:
         if isinstance(report, ReportHealth) or report.process is None:
             return None
         return RecordProcess(self._clock.now(), report.session, report.n, report.process)
+
+    def _transfers(self, report: Report | ReportHealth) -> RecordTransfers | None:
+        if isinstance(report, ReportHealth) or not (report.transfers and self._takes_transfers()):
+            return None
+        return RecordTransfers(self._clock.now(), report.session, report.n, report.transfers)
 
     def _annotation(self, report: Report | ReportHealth) -> AnnotateAttempt | None:
         if isinstance(report, ReportHealth):

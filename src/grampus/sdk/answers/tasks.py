@@ -58,6 +58,20 @@ class ProcessUse(Struct, frozen=True, kw_only=True):
     why_ended: str = ""
 
 
+class Transfers(Struct, frozen=True, kw_only=True):
+    """What a worker has moved for an attempt. Whatever the receiver already had doesn't count.
+
+    `fetched`, `fetch_time`: the bytes of code, inputs, datasets and models, and the ms they took.
+    `uploaded`: the bytes of its result, files and datasets.
+    `upload_time`: the ms from the end of its process until those were stored.
+    """
+
+    fetched: int = 0
+    fetch_time: int = 0
+    uploaded: int = 0
+    upload_time: int = 0
+
+
 class Attempt(Struct, frozen=True, kw_only=True):
     """One attempt to run a task.
 
@@ -80,6 +94,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     `startup`: the ms until its Python function was called, if 250 or more.
     `cold_reason`: with `startup`, why it had to import its module.
     `process`: with `reuse: run`, which steps came before it in its process, after its end.
+    `transfers`: what was fetched and uploaded for it, after its end; None if nothing was.
     """
 
     task: str
@@ -107,6 +122,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     startup: int | None = None
     cold_reason: str = ""
     process: ProcessUse | None = None
+    transfers: Transfers | None = None
 
 
 class ElementCounts(Struct, frozen=True, kw_only=True):

@@ -20,7 +20,14 @@ from grampus.domain.datasets.versions import Change, PartitionedChange
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.secrets.url_passwords import hide_passwords
-from grampus.domain.training.outcome import Cause, KeptFiles, Summary, Usage
+from grampus.domain.training.outcome import (
+    Cause,
+    KeptFiles,
+    Summary,
+    Transfers,
+    Usage,
+    add_transfers,
+)
 from grampus.protocol import Report
 from grampus.worker.core.attempt import UNLAUNCHED, Attempt, Stage
 from grampus.worker.core.booked import cause_of, usage_of
@@ -155,6 +162,7 @@ class Attempts:
                 folder=prepared.folder,
                 image=prepared.image,
                 warnings=prepared.warnings,
+                transfers=prepared.transfers,
             )
             self.seen.add(n)
             self._step.record(attempt.record)
@@ -212,6 +220,7 @@ class Attempts:
         partitioned: tuple[PartitionedChange, ...] = (),
         ended: Ended | None = None,
         stderr: int = 0,
+        transfers: Transfers | None = None,
     ) -> None:
         """Removes a live attempt and creates its final report. `ended` is the notice of the warden,
         if there is one."""
@@ -247,6 +256,7 @@ class Attempts:
             stderr=stderr,
             cause=cause_of(attempt, state, ended),
             usage=usage_of(attempt, ended),
+            transfers=add_transfers(attempt.record.transfers, transfers),
         )
 
     def add_report(
@@ -271,6 +281,7 @@ class Attempts:
         stderr: int = 0,
         cause: Cause = "",
         usage: Usage | None = None,
+        transfers: Transfers | None = None,
     ) -> None:
         """Creates the final report of number `n`, which is not live (any more). `stderr` is the
         size of the log of an attempt that was not launched.
@@ -299,6 +310,7 @@ class Attempts:
             stderr=stderr,
             cause=cause,
             usage=usage,
+            transfers=transfers,
         )
         if ended is not None:
             report = replace(
@@ -306,6 +318,10 @@ class Attempts:
                 ticks=ended.ticks, took=ended.took, startup=ended.startup, process=ended.process,
                 cold_reason=ended.cold_reason and hide_passwords(ended.cold_reason),
             )  # fmt: skip
+        if transfers is not None and report.took is not None:
+            later = transfers.upload_time  # An attempt lasts until its output is stored.
+            ticks = report.ticks and report.ticks + later
+            report = replace(report, at=at + later, ticks=ticks, took=report.took + later)
         self.seen.add(n)
         self._step.record(report)
         self.outbox.add(report, self._step.now)

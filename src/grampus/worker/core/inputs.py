@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.datasets.versions import Change, PartitionedChange
 from grampus.domain.run import AttemptState, Value
-from grampus.domain.training.outcome import KeptFiles, Summary
+from grampus.domain.training.outcome import KeptFiles, Summary, Transfers
 from grampus.protocol import Invocation
 from grampus.worker.core.journal_state import BookedRecord, EndpointRecord, FolderRecord
 from grampus.worker.process.warden_messages import Ended, KnownAttempt
@@ -90,6 +90,7 @@ class Prepared(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     #: The working directory of an endpoint.
     endpoint_folder: str = ""
+    transfers: Transfers | None = None
 
 
 class CacheHit(Struct, frozen=True):
@@ -188,6 +189,7 @@ class ResultRead(Struct, frozen=True):
     datasets: tuple[Change, ...] = ()
     columns: bytes = b""
     partitioned: tuple[PartitionedChange, ...] = ()
+    transfers: Transfers | None = None
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
         """Returns the result of an attempt that fails although its process has succeeded."""

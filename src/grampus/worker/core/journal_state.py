@@ -13,6 +13,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
+from grampus.domain.training.outcome import Transfers
 from grampus.protocol import Report
 from grampus.worker.core.interval_set import IntervalSet
 
@@ -109,6 +110,7 @@ class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     image: str = ""
     warnings: tuple[str, ...] = ()
     team: str = ""
+    transfers: Transfers | None = None
 
     @property
     def stem(self) -> str:

@@ -196,6 +196,7 @@ class WardenState:
             columns=read.columns,
             warnings=read.warnings,
             cache=read.cache,
+            transfers=read.transfers,
             datasets=read.datasets if state is AttemptState.SUCCEEDED else (),
             partitioned=read.partitioned if state is AttemptState.SUCCEEDED else (),
             ended=attempt.ended,

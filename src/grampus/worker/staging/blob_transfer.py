@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import TypeVar
 from weakref import WeakValueDictionary
@@ -25,6 +25,7 @@ from grampus.worker.link.followers import Followers
 from grampus.worker.server_selection import Address
 from grampus.worker.staging.blob_cleanup import BlobCleanup
 from grampus.worker.staging.direct_transfer import DirectTransfer
+from grampus.worker.staging.transfer_meter import fetching, note_fetched, note_uploaded
 
 PIECE_BYTES = 4 * 1024 * 1024
 #: How many blobs are uploaded at a time. A server limits their number too.
@@ -107,6 +108,11 @@ class BlobTransfer:
     async def fetch(self, hash: str, since: float | None = None) -> None:
         """Fetches a blob into the worker's store unless it is intact there. `since` is as for
         `LocalBlobStore.verify`. Raises NotFound if the server does not have it."""
+        # Waiting for another attempt's transfer of the same blob takes time too.
+        with fetching() if self._blobs.size(hash) < 0 else nullcontext():
+            await self._fetch_once(hash, since)
+
+    async def _fetch_once(self, hash: str, since: float | None) -> None:
         async with self._fetching.setdefault(hash, asyncio.Lock()):
             if self.has(hash, since):
                 return
@@ -126,6 +132,7 @@ class BlobTransfer:
         if first.use_followers and self.followers is not None and self._blobs.size(hash) < 0:
             await self.followers.transfer(hash, fetch_rest, reads=True)
         await fetch_rest(*self._to_leader())
+        note_fetched(hash, first.size, first.size)
 
     def _to_leader(self) -> tuple[SendRequest, Address | None]:
         """Returns a way to send requests to the present leader, and its address."""
@@ -148,7 +155,7 @@ class BlobTransfer:
             if piece.size != size:
                 raise ProtocolError(f"the size of the blob {hash} has changed")
             if piece.streams and self.streams is not None and server is not None:
-                on_progress = partial(self._on_progress, hash, size)
+                on_progress = partial(self._on_received, hash, size)
                 await self.streams.pull(_remote(server, request), hash, size, on_progress)
             may_stream = False
 
@@ -187,6 +194,10 @@ class BlobTransfer:
             raise ProtocolError(f"the blob {hash} is shorter than its size")
         last = offset + len(data) >= size
         await asyncio.to_thread(self._blobs.append, hash, offset, data, last, size=size)
+        self._on_received(hash, size)
+
+    def _on_received(self, hash: str, size: int) -> None:
+        note_fetched(hash, size, self._blobs.received(hash) or max(self._blobs.size(hash), 0))
         self._on_progress(hash, size)
 
     def _on_progress(self, hash: str, size: int) -> None:
@@ -215,11 +226,13 @@ class BlobTransfer:
         )
 
     async def _upload(self, hash: str, request: SendRequest, server: Address | None) -> None:
-        stream = None
+        stream, on_sent = None, partial(note_uploaded, hash, self._blobs.size(hash))
         if self.streams is not None and server is not None:
-            stream = partial(self.streams.push, _remote(server, request))
+            stream = partial(self.streams.push, _remote(server, request), on_sent=on_sent)
         async with self._uploading.setdefault(hash, asyncio.Lock()):
-            await upload_blob(self._blobs, hash, partial(_piece, request), PIECE_BYTES, stream)
+            await upload_blob(
+                self._blobs, hash, partial(_piece, request), PIECE_BYTES, stream, on_sent
+            )
 
     async def is_stored(self, hash: str) -> bool:
         """Returns True if the servers have a blob as durably as after an upload."""

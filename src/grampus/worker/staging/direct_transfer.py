@@ -23,6 +23,7 @@ from grampus.storage.bucket_http import BUFFER_BYTES, Answer, BucketHttp, Reques
 from grampus.storage.read_ahead import read_ahead
 from grampus.worker.staging import shared_folder
 from grampus.worker.staging.download_file import DownloadFile, discard_download
+from grampus.worker.staging.transfer_meter import note_fetched, note_uploaded
 
 log = logging.getLogger("grampus.worker")
 
@@ -144,6 +145,7 @@ class DirectTransfer:
 
         async def use(offset: int, end: int) -> None:
             await on_blob_thread(file.hash_until, end)
+            note_fetched(hash, size, end)
             now = asyncio.get_running_loop().time()
             if now >= self._progress_due:
                 self._progress_due = now + PROGRESS_INTERVAL_S
@@ -210,6 +212,7 @@ class DirectTransfer:
             if not progress.upload.id:
                 await shared_folder.write(found.link.url, self._blobs.pieces(hash, is_new=True))
                 progress.sent = ()
+                note_uploaded(hash, size, size)
             if len(self._uploads) >= MAX_UPLOADS:
                 del self._uploads[next(iter(self._uploads))]
             self._uploads[hash] = progress
@@ -269,6 +272,7 @@ class DirectTransfer:
             md5 = await on_blob_thread(checksum)
             answer = await self._send(put, await renew(), renew)
         progress.etags[number] = answer.etag
+        note_uploaded(hash, progress.size, len(progress.etags) * UPLOAD_PART_BYTES)
 
     async def _link(self, request: HasBlob | GetBlob) -> BucketLink:
         if (link := (await self._ask(request)).link) is None:

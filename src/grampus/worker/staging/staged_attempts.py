@@ -52,6 +52,7 @@ from grampus.worker.staging.environments.dependencies import NONE
 from grampus.worker.staging.launching.steps import spark_access
 from grampus.worker.staging.needed_blobs import needed_inputs
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.staging.transfer_meter import Meter
 
 
 class AttemptNeeds(NamedTuple):
@@ -182,8 +183,10 @@ class StagedAttempts:
             self._on_input(self._prepared(staged) if answer is True else answer)
 
     async def _prepare(self, staged: StagedAttempt) -> None:
+        meter = self._meter(staged)
         try:
-            answer = await self._area(staged).preparation.prepare(staged)
+            with meter:
+                answer = await self._area(staged).preparation.prepare(staged)
         except Exception as error:
             answer = _not_prepared(staged, error)
         staged.task = None
@@ -196,7 +199,17 @@ class StagedAttempts:
                 self._on_log(staged.n, staged.stem, answer.stderr)
             self._on_input(answer)
         else:
-            self._on_input(self._prepared(staged))
+            self._on_input(replace(self._prepared(staged), transfers=meter.result()))
+
+    def _meter(self, staged: StagedAttempt) -> Meter:
+        shared = self._area(staged).shared
+
+        def say(text: str) -> None:
+            # For an endpoint, each new text would be a write to the ledger.
+            if staged.invocation is None or staged.invocation.endpoint is None:
+                shared.set_waiting(staged.n, text)
+
+        return Meter(say, lambda: shared.waiting().get(staged.n, ""))
 
     def _prepared(self, staged: StagedAttempt) -> Prepared:
         used = staged.dependencies or NONE
@@ -290,8 +303,9 @@ class StagedAttempts:
         try:
             area = self._area(staged)
             changed = await area.preparation.settle(staged)
-            read = await area.output.read(staged, ended)
-            read = replace(read, warnings=(*changed, *read.warnings))
+            with self._meter(staged) as meter:
+                read = await area.output.read(staged, ended)
+            read = replace(read, warnings=(*changed, *read.warnings), transfers=meter.result())
             if staged.step is not None:
                 area.preparation.sharing.on_written(staged.step, staged.n, read.datasets)
             read = await area.preparation.finish(staged, ended, read)

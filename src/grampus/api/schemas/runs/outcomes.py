@@ -42,6 +42,13 @@ class ProcessAnswer(Answer):
     why_ended: str = Field(description="Why no later step could use its process; or empty.")
 
 
+class TransfersAnswer(Answer):
+    fetched: int = Field(description="Bytes that its worker fetched for it.")
+    fetch_time: int = Field(description="How long it waited for downloads, in ms.")
+    uploaded: int = Field(description="Bytes that its worker sent to the servers or the bucket.")
+    upload_time: int = Field(description="The ms from its process's end until those were stored.")
+
+
 def metric_answer(metric: MetricSummary) -> MetricAnswer:
     values = metric.last, metric.least, metric.greatest
     last, least, greatest = (value if math.isfinite(value) else None for value in values)
@@ -64,4 +71,5 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
         "startup": outcome.startup or None,
         "cold_reason": outcome.cold_reason,
         "process": outcome.process and ProcessAnswer.of(outcome.process),
+        "transfers": outcome.transfers and TransfersAnswer.of(outcome.transfers),
     }

@@ -7,7 +7,13 @@ from typing import Any, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, Time
-from grampus.api.schemas.runs.outcomes import FilesAnswer, MetricAnswer, ProcessAnswer, UsageAnswer
+from grampus.api.schemas.runs.outcomes import (
+    FilesAnswer,
+    MetricAnswer,
+    ProcessAnswer,
+    TransfersAnswer,
+    UsageAnswer,
+)
 from grampus.domain.run import AttemptState, TaskState
 
 #: Maximum size in bytes of a JSON result that is returned in `value`.
@@ -72,6 +78,7 @@ class AttemptAnswer(Answer):
     startup: int | None = Field(description="The ms until its function was called, if 250 or more.")
     cold_reason: str = Field(description="With `startup`: why it had to import its module.")
     process: ProcessAnswer | None = Field(description="With `reuse: run`, after its end.")
+    transfers: TransfersAnswer | None = Field(description="After its end; null if nothing moved.")
 
 
 class ElementCountsAnswer(Answer):
