@@ -28,6 +28,7 @@ from grampus.tasks.notebook.working_copy.sender import CROWDED, NOT_SAVED
 from grampus.tasks.notebook.working_copy.store import PerThread
 from grampus.tasks.notebook.working_copy.task_copy import task_copy
 from grampus.workbench.interpreter_files import InterpreterFiles
+from grampus.worker.staging.unused_copies import NotebookCopies
 from tests.integration.working_copy_race import race
 
 NOTEBOOK = '{"nbformat": 4, "cells": [], "metadata": {"by": "%s"}}'
@@ -493,6 +494,21 @@ def test_a_task_replaces_saves_of_runs_but_not_of_people(notes, tmp_path, monkey
         "p/of_run": "task", "p/of_person": "page", "p/of_person.conflict-run": "task",
         "p/more": "other", "p/huge": "0",
     }  # fmt: skip
+
+
+def test_only_copies_that_can_be_restored_give_way_to_tasks(notes, tmp_path):
+    put(notes, {"p/a": "0"})
+    own = {"git": "p/.git/HEAD", "env": "p/.env", "unsent": "p/a", "venv": "p/.venv/pyvenv.cfg"}
+    for person, path in (own | dict.fromkeys(("plain", "late"), "p/__pycache__/a")).items():
+        with person_copy(tmp_path, person, notes.sync) as copy:
+            copy.include("p/n.ipynb")
+            write(sync(copy).root, {path: "1"})
+    idle = asyncio.run(NotebookCopies(tmp_path).list_idle())
+    assert [each.key.name for each in idle] == ["late", "plain"]
+    write(copy.root, {"p/new": "written after the listing"})
+    for each in idle:
+        asyncio.run(each.drop())
+    assert {each.path.name for each in cleanup.list_copies(tmp_path)} == {*own, "late"}
 
 
 def test_unused_copies_are_removed_unless_they_have_something_of_their_own(notes, tmp_path):

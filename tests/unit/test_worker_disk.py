@@ -1,6 +1,7 @@
 """Idle copies of every kind give way to what a task needs, and nothing else does."""
 
 import asyncio
+import fcntl
 import os
 import random
 import zipfile
@@ -15,20 +16,23 @@ from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.model import Manifest, ModelFile, ModelFormat
 from grampus.ids import content_hash
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
+from grampus.tasks.notebook.working_copy.journal import release_lock, take_lock
 from grampus.worker.datasets.copies import Copies, CopyRecord
 from grampus.worker.disk.idle import Idle
 from grampus.worker.disk.owner import RECENT_MS, Disk
+from grampus.worker.staging import model_files
 from grampus.worker.staging.blob_cleanup import BlobCleanup
 from grampus.worker.staging.bundles import Archive, Bundles
 from grampus.worker.staging.checks.sharing import EVER
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.model_files import ModelFolders
 from grampus.worker.staging.preparation import describe_vain_wait
+from grampus.worker.staging.unused_copies import NotebookCopies
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 from tests.unit.test_worker_datasets import Machine, Transfer, data, files_in, in_loop
 
-SIZE = 300_000
+SIZE = 5 << 16  # Whole blocks of the disk.
 DATA = bytes(SIZE)
 
 
@@ -87,7 +91,16 @@ async def work_folder(folder, transfer):
     return partial(folders._idle.pop, path), give_back
 
 
-STORES = {each.__name__: each for each in (blob, dataset, bundle, work_folder)}
+async def notebook(folder, transfer):
+    place, locks = folder / "workflows/w/0", []
+    place.mkdir(parents=True)
+    (place / "data").write_bytes(DATA)
+    transfer.disk.stores.append(NotebookCopies(folder).list_idle)
+    take = partial(take_lock, place / "sync/use", fcntl.LOCK_SH, 0)
+    return lambda: locks.append(take()), lambda: release_lock(locks.pop())
+
+
+STORES = {each.__name__: each for each in (blob, dataset, bundle, work_folder, notebook)}
 STORES |= {x.strip("_"): partial(kept_folder, x) for x in ("environments", "_models", "_images")}
 
 
@@ -217,6 +230,41 @@ async def test_a_model_is_stored_once(tmp_path, is_also_an_input):
     teams = [ModelFolders(tmp_path / x, SystemClock(), transfer.path, int, transfer) for x in "ab"]
     await asyncio.gather(*(each.make(content_hash(manifest), transfer.fetch) for each in teams))
     assert [count_copies(tmp_path / x) for x in ("a", "b", "blobs")] == [1, 1, is_also_an_input]
+
+
+@pytest.mark.parametrize("files", [1, 6])
+@pytest.mark.parametrize("room", [5, 6, 7, 9, 12])
+@in_loop
+async def test_a_model_needs_room_for_itself_and_one_part(tmp_path, monkeypatch, files, room):
+    parts = [bytes([n]) * SIZE for n in range(6)]
+    hashes = tuple(map(content_hash, parts))
+    listed = tuple(ModelFile(str(n), 6 * SIZE // files, hashes[n::files]) for n in range(files))
+    manifest = Manifest(ModelFormat.ONNX, listed, "0").content()
+    transfer = Transfer(tmp_path / "blobs", {content_hash(x): x for x in (manifest, *parts)})
+    transfer.enable_eviction(BlobCleanup(transfer.blobs, SystemClock()))
+
+    def free():
+        return (room - sum(path.stat().st_size // SIZE for path in tmp_path.rglob("*"))) * SIZE
+
+    def append(*args, real=model_files._Writer.append):
+        real(*args)
+        assert free() >= 0
+
+    transfer.blobs.space = lambda: (free(), 0)
+    monkeypatch.setattr(model_files, "has_room", lambda _, size: size <= free())
+    monkeypatch.setattr(model_files, "PART_BYTES", SIZE)
+    monkeypatch.setattr(model_files._Writer, "append", append)
+    models = ModelFolders(tmp_path / "models", SystemClock(), transfer.path, int, transfer)
+    making = models.make(content_hash(manifest), transfer.fetch)
+    if room < 7:
+        with pytest.raises(DiskFull) as refusal:
+            await making
+        assert (refusal.value.size, len(transfer.fetched)) == (7 * SIZE, 1)
+        assert await describe_vain_wait(refusal.value, transfer.disk)
+    else:
+        await making
+        found = sorted((models.acquire(content_hash(manifest)).path / "files").iterdir())
+        assert b"".join(path.read_bytes() for path in found) == b"".join(parts)
 
 
 @pytest.mark.parametrize("is_tight", [False, True])

@@ -20,6 +20,7 @@ from grampus.worker.cache.task_cache import TaskCache
 from grampus.worker.core.inputs import Prepared
 from grampus.worker.core.journal_state import Launched
 from grampus.worker.offer import Offer
+from grampus.worker.process.isolation.walls import MOUNTS
 from grampus.worker.staging import blob_transfer
 from grampus.worker.staging.airflow_homes import AirflowHomes
 from grampus.worker.staging.booked.process import BookedProcesses
@@ -35,11 +36,19 @@ RUN = "a" * 12
 class Process:
     """A process of a worker, with real stores."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, isolation=""):
         self.folder, self.answers = folder, []
         self.blobs = LocalBlobStore(folder / "blobs")
         calls = WorkerCalls(
-            AsyncMock(), asyncio.create_task, self.answers.append, int, str, Mock(), bool, bool, str
+            AsyncMock(),
+            asyncio.create_task,
+            self.answers.append,
+            int,
+            str,
+            Mock(),
+            bool,
+            bool,
+            lambda: isolation,
         )
         self.workspace = Workspace(
             folder, name="w", folder_id="w", cluster="c", offer=Offer(), blobs=self.blobs,
@@ -48,7 +57,7 @@ class Process:
         )  # fmt: skip
         self.staged = self.workspace.staged
 
-    def prepare(self, n):
+    def prepare(self, n, team=""):
         """Begins an attempt that has every need."""
         with zipfile.ZipFile(packed := io.BytesIO(), "w") as file:
             file.writestr(zipfile.ZipInfo("file"), "text")
@@ -62,7 +71,9 @@ class Process:
             cache=Mock(entries=(), salt=b""), checkpoints=f"{RUN}/t", gpus=("GPU-1",),
             datasets=(GivenDataset("shop", 0, None, ""),),
         )  # fmt: skip
-        self.staged.prepare(record := Launched(n, 1, RUN, "t", n, True, archive), invocation)
+        self.staged.prepare(
+            record := Launched(n, 1, RUN, "t", n, True, archive, team=team), invocation
+        )
         return record
 
     async def answer(self):
@@ -151,3 +162,23 @@ async def test_the_next_process_holds_what_a_launched_attempt_uses_until_its_end
     assert second.held() == {"needs", *lasting_kinds}
     second.staged.drop(1)
     await until(lambda: not second.held())
+
+
+@in_loop
+async def test_all_that_one_team_has_left_gives_way_and_what_another_uses_stays(tmp_path):
+    process = Process(tmp_path, MOUNTS)
+    for n, team in enumerate(("idle", "busy"), 1):
+        process.prepare(n, team)
+        assert isinstance(await process.answer(), Prepared)
+    idle, busy = (process.workspace.areas.open(team) for team in ("idle", "busy"))
+    (notebook := idle.copies / "workflows/w/0/file").parent.mkdir(parents=True)
+    notebook.write_text("text")
+    process.staged.drop(1)
+    process.blobs.space = lambda: (0, 0)
+    assert await process.workspace.transfer.disk.make_room_after(OSError())
+
+    def code_and_model(area):
+        return sorted(x.name for x in area.team.given.rglob("*") if x.name in ("file", "m"))
+
+    assert (code_and_model(idle), code_and_model(busy)) == ([], ["file", "m"])
+    assert not notebook.exists()

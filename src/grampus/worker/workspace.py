@@ -50,7 +50,7 @@ from grampus.worker.staging.ssh.launchers import with_ssh
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts, split_stem
 from grampus.worker.staging.task_home import with_installer_cache, with_task_home
-from grampus.worker.staging.unused_copies import remove_unused_copies
+from grampus.worker.staging.unused_copies import NotebookCopies, remove_unused_copies
 from grampus.worker.staging.waiting_results import WaitingResults
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
@@ -198,7 +198,11 @@ class Workspace:
         )
         bundles = Bundles(given / "bundles")
         work_folders = WorkFolders(own / "copies", os.urandom(8).hex(), history)
-        transfer.disk.stores += bundles.list_idle, work_folders.list_idle
+        transfer.disk.stores += (
+            bundles.list_idle,
+            work_folders.list_idle,
+            NotebookCopies(copies).list_idle,
+        )
         stores = Stores(
             folder=self._folder,
             settings=settings,

@@ -1,7 +1,7 @@
 """Makes room on a worker's disk, from the idle copies of all its stores and teams.
 
-A store only lists what can be had again, so a result that awaits its upload, a notebook's working
-copy, checkpoints and Airflow's homes are never evicted.
+A store only lists what can be had again, so a result that awaits its upload, a working copy with
+unsaved files, checkpoints and Airflow's homes are never evicted.
 """
 
 from __future__ import annotations

@@ -57,8 +57,7 @@ class BlobCleanup:
         finally:
             self._joining -= Counter(parts)
         for hash in parts:
-            if self._blobs.size(hash) > _SMALL_BYTES:
-                await self._drop(hash, math.inf)
+            await self._drop(hash, math.inf)
 
     async def list_idle(self) -> list[Idle]:
         blobs, brief, now = self._blobs, set(self._brief), self._clock.now() / 1000

@@ -16,6 +16,7 @@ import math
 import os
 import shutil
 import time
+from collections import defaultdict, deque
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import Path, PurePosixPath
@@ -28,12 +29,14 @@ from grampus.clock import Clock
 from grampus.domain.model import (
     MAX_FILES,
     MAX_MODEL_BYTES,
+    PART_BYTES,
     Manifest,
     ModelFormat,
     read_manifest,
 )
 from grampus.errors import GrampusError
 from grampus.protocol import ModelFiles
+from grampus.storage.blob_store import DiskFull
 from grampus.storage.damage_notes import record_damage
 from grampus.system.disk_space import has_room
 from grampus.worker.disk.idle import Idle
@@ -52,6 +55,8 @@ MAX_PATH_LENGTH = 512
 MANIFEST, FILES = "manifest.json", "files"
 #: Name of the file with the hashes of all files: one of several parts has none in the manifest.
 _HASHES = "hashes.json"
+#: About this many bytes of a model are on the disk twice, as blobs and in its folder.
+_BATCH_BYTES = 8 * PART_BYTES
 _PIECE = 1 << 20
 _CHANGED = "the file {} of the model was changed: it does not have its hash"
 
@@ -71,6 +76,14 @@ class ModelFolder(NamedTuple):
     seal: SealedFolder
     #: When its bytes were last hashed, in monotonic time.
     hashed_at: float
+
+
+class _Part(NamedTuple):
+    #: Of its file.
+    path: str
+    hash: str
+    #: An upper limit, in bytes.
+    size: int
 
 
 class ModelFolders:
@@ -160,14 +173,56 @@ class ModelFolders:
     async def _make(self, hash: str, fetch: FetchBlob) -> None:
         await fetch(hash)
         manifest = await asyncio.to_thread(_read, Path(self._blob_path(hash)), hash)
-        parts = list(dict.fromkeys(part for file in manifest.files for part in file.parts))
+        old = self._kept.take_old()
+        self._forget_removed()
+        for path in old:
+            await asyncio.to_thread(remove, str(path))
+        folder = self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}"
+        seal, writer = SealedFolder(str(folder), "", MARK_FILES), _Writer(folder, self._blob_path)
+        try:
+            await asyncio.to_thread(writer.begin, manifest, hash)
+            await self._fill(writer, manifest, fetch)
+            size = await asyncio.to_thread(writer.complete, manifest)
+            await asyncio.to_thread(seal.check)
+            self._kept.add(hash, folder, size)
+        except BaseException:
+            await asyncio.to_thread(remove, str(folder))
+            raise
+        claim = self._kept.claim(hash)
+        self._checked[hash] = ModelFolder(folder, manifest, claim, seal, time.monotonic())
+
+    async def _fill(self, writer: _Writer, manifest: Manifest, fetch: FetchBlob) -> None:
+        """Copies a few parts at a time and removes their blobs, so a model only has to fit once."""
+        left = deque(
+            _Part(file.path, part, min(file.size, PART_BYTES))
+            for file in manifest.files
+            for part in file.parts
+        )
         cleanup = None if self._transfer is None else self._transfer.cleanup
-        async with nullcontext() if cleanup is None else cleanup.joining([hash, *parts]):
-            await transfer_each(fetch, parts)
-            if self._transfer is not None and not has_room(self._kept.folder, manifest.size):
-                await self._transfer.disk.make_room(manifest.size)
-                self._transfer.blobs.require_room(manifest.size)
-            await self._add(hash, manifest)
+        # A worker that shares its server's store has all the blobs already.
+        in_transit = 0 if cleanup is None else max((part.size for part in left), default=0)
+        while left:
+            room = await self._make_room(manifest.size + in_transit, writer.written)
+            batch = [left.popleft()]
+            while left and left[0].size <= room:
+                room -= left[0].size
+                batch.append(left.popleft())
+            hashes = list(dict.fromkeys(part.hash for part in batch))
+            async with nullcontext() if cleanup is None else cleanup.joining(hashes):
+                await transfer_each(fetch, hashes)
+                await asyncio.to_thread(writer.append, batch)
+
+    async def _make_room(self, needed: int, written: int) -> int:
+        """Returns the room for further parts in the next batch. Raises DiskFull."""
+        if self._transfer is None:
+            return _BATCH_BYTES
+        if not has_room(self._kept.folder, needed - written):  # It may be on another disk.
+            await self._transfer.disk.make_room(needed - written)
+            try:
+                self._transfer.blobs.require_room(needed - written)
+            except DiskFull:
+                raise DiskFull(needed) from None  # The next try starts over.
+        return min(self._transfer.disk.spare_bytes() - (needed - written), _BATCH_BYTES)
 
     def _forget_removed(self) -> None:
         for gone in [each for each in self._checked if each not in self._kept]:
@@ -180,47 +235,50 @@ class ModelFolders:
 
         return self._kept.list_idle(on_evicted)
 
-    async def _add(self, hash: str, manifest: Manifest) -> None:
-        old = self._kept.take_old()
-        self._forget_removed()
-        for path in old:
-            await asyncio.to_thread(remove, str(path))
-        folder = self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}"
-        seal = SealedFolder(str(folder), "", MARK_FILES)
-        try:
-            size = await asyncio.to_thread(self._join, manifest, hash, folder)
-            await asyncio.to_thread(seal.check)
-            self._kept.add(hash, folder, size)
-        except BaseException:
-            await asyncio.to_thread(remove, str(folder))
-            raise
-        claim = self._kept.claim(hash)
-        self._checked[hash] = ModelFolder(folder, manifest, claim, seal, time.monotonic())
 
-    def _join(self, manifest: Manifest, hash: str, folder: Path) -> int:
-        """Writes the folder of a version, and returns its size in bytes."""
-        files = folder / FILES
-        files.mkdir(mode=0o700, parents=True)
-        _copy(self._blob_path(hash), folder / MANIFEST)
-        hashes: dict[str, str] = {}
+class _Writer:
+    """Writes the folder of a version. Its methods block, and raise BadModel and OSError."""
+
+    def __init__(self, folder: Path, blob_path: Callable[[str], str]) -> None:
+        self._folder, self._files, self._blob_path = folder, folder / FILES, blob_path
+        self._digests = defaultdict[str, "hashlib._Hash"](hashlib.sha256)
+        self.written = 0
+
+    def begin(self, manifest: Manifest, hash: str) -> None:
+        self._files.mkdir(mode=0o700, parents=True)
+        shutil.copyfile(self._blob_path(hash), self._folder / MANIFEST)
+        os.chmod(self._folder / MANIFEST, 0o400)
         for file in manifest.files:
-            target = files / file.path
-            target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            if len(file.parts) == 1:
-                _copy(self._blob_path(file.parts[0]), target)
-                hashes[file.path] = _hash(target)
-                is_right = hashes[file.path] == file.parts[0]
-            else:
-                parts = [(Path(self._blob_path(part)), part) for part in file.parts]
-                hashes[file.path], is_right = _concatenate(parts, target)
-            if not is_right:
-                raise BadModel(_CHANGED.format(file.path))
-            if target.stat().st_size != file.size:
+            (self._files / file.path).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            (self._files / file.path).touch()
+
+    def append(self, parts: list[_Part]) -> None:
+        for part in parts:
+            with (
+                open(self._blob_path(part.hash), "rb") as blob,
+                open(self._files / part.path, "r+b") as target,
+            ):
+                whole, is_first = self._digests[part.path], not target.seek(0, os.SEEK_END)
+                own = whole if is_first else hashlib.sha256()
+                while piece := blob.read(_PIECE):
+                    whole.update(piece)
+                    if not is_first:
+                        own.update(piece)
+                    self.written += target.write(piece)
+            if own.hexdigest() != part.hash:
+                raise BadModel(_CHANGED.format(part.path))
+
+    def complete(self, manifest: Manifest) -> int:
+        """Makes the files read-only, and returns the size of the folder in bytes."""
+        for file in manifest.files:
+            if (self._files / file.path).stat().st_size != file.size:
                 raise BadModel(f"the file {file.path} of the model has not {file.size} bytes")
-        (folder / _HASHES).write_bytes(msgspec.json.encode(hashes))
-        for parent, _, _ in os.walk(files):
+            os.chmod(self._files / file.path, 0o400)
+        hashes = {file.path: self._digests[file.path].hexdigest() for file in manifest.files}
+        (self._folder / _HASHES).write_bytes(msgspec.json.encode(hashes))
+        for parent, _, _ in os.walk(self._files):
             os.chmod(parent, 0o500)
-        return size_of(folder)
+        return size_of(self._folder)
 
 
 def model_variables(model: ModelFiles, folder: Path, manifest: Manifest) -> dict[str, str]:
@@ -234,28 +292,6 @@ def model_variables(model: ModelFiles, folder: Path, manifest: Manifest) -> dict
     if manifest.entry and manifest.format not in (ModelFormat.CALLABLE, ModelFormat.HUGGINGFACE):
         variables["GRAMPUS_MODEL_FILE"] = str(folder / FILES / manifest.entry)
     return variables
-
-
-def _copy(blob: str, target: Path) -> None:
-    shutil.copyfile(blob, target)
-    os.chmod(target, 0o400)
-
-
-def _concatenate(parts: list[tuple[Path, str]], target: Path) -> tuple[str, bool]:
-    """Joins blobs, each given with its hash. Returns the hash of the whole file, and whether all
-    blobs have theirs."""
-    whole, is_right = hashlib.sha256(), True
-    with target.open("wb") as out:
-        for blob, hash in parts:
-            digest = hashlib.sha256()
-            with blob.open("rb") as data:
-                while piece := data.read(_PIECE):
-                    digest.update(piece)
-                    whole.update(piece)
-                    out.write(piece)
-            is_right = is_right and digest.hexdigest() == hash
-    os.chmod(target, 0o400)
-    return whole.hexdigest(), is_right
 
 
 def _hash(path: Path) -> str:

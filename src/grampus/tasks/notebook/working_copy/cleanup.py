@@ -45,6 +45,26 @@ def list_copies(copies: Path) -> list[CopyInfo]:
     ]
 
 
+def list_unused(copies: Path) -> list[tuple[Path, int]]:
+    """Returns the copies that nobody has open, each with the time of its last use."""
+    found = []
+    for _, place in _places(copies):
+        with suppress(OSError):
+            if not _is_in_use(place):
+                found.append((place, _used(place)))
+    return found
+
+
+def replaceable_size(place: Path) -> int:
+    """Returns the size of a copy, or 0 if the worker couldn't restore all of it. That includes an
+    environment that a person has made by hand."""
+    with suppress(OSError):
+        has_environment = _is_personal(place) and any((place / FILES).rglob("pyvenv.cfg"))
+        if not has_environment and not _only_here(place):
+            return _size(place)
+    return 0
+
+
 def remove_copy(place: Path, *, only_if_unneeded: bool = False) -> bool:
     """Removes a copy. Returns False if it is kept because it has something of its own. Raises
     Refused while it is in use, and OSError."""
