@@ -54,6 +54,8 @@ def _shown_fields(task: Task) -> Iterator[Templated]:
     computed = task.action.computed if isinstance(task.action, Python) else ()
     left_out = {"when", "map", *(f"python.args.{name}" for name in computed)}
     for part in templated_fields(task):
+        if part.field.startswith(("reads.", "writes.")):
+            continue  # The leader renders partitions, by other rules.
         is_setting = part.field == "cwd" or part.field.startswith("env.")
         if part.value is not None and part.field not in left_out:
             if not is_setting or is_template(part.value):

@@ -402,7 +402,7 @@ class StateLoader:
                 if paused and not graph.is_looking(index):
                     continue
                 if graph.has_datasets and (
-                    turns.blockers(run, graph, index)
+                    turns.holds_back(run, graph, index)
                     or lacks_period(self._db, find_graph, run, graph, index)
                 ):
                     continue

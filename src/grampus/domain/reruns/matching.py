@@ -14,6 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.cache.keys import definition_of
+from grampus.domain.datasets.options import partition_templates
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.workflow import RESULT_CALL, Python, StartWorkflow, Task
 
@@ -138,6 +139,8 @@ def _call_of(task: Task, earlier_names: Mapping[str, str]) -> _Call:
     given = text(sorted(arguments.items()), task.map)
     if task.batch is not None:  # With another size, a batch has other elements.
         given += text(task.batch)
+    if selectors := partition_templates(task):
+        given += text(selectors)
     return _Call(
         function_of(task), given, text(body, sorted(task.env.items()), task.cwd, task.when)
     )

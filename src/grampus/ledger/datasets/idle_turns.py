@@ -7,7 +7,8 @@ from grampus.ledger.datasets.commands import ExpireTurns
 from grampus.ledger.datasets.turns import ACTIVE_USERS, READY_TASKS, give_way, update_queues
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
-from grampus.ledger.runs.dataset_flow.turns import Turns
+from grampus.ledger.runs.dataset_flow.turns import Turns, held_by
+from grampus.ledger.runs.dataset_rows import read_writer, trial_of
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.subject import Subject
 from grampus.storage.sqlite import Database
@@ -15,9 +16,8 @@ from grampus.storage.sqlite import Database
 #: How long a run without a `timeout` keeps a turn that it doesn't use while others wait, in ms.
 MAX_IDLE_MS = 24 * 3_600_000
 _IDLE = """
-SELECT h.run FROM dataset_hold h CROSS JOIN run r ON r.id = h.run
-LEFT JOIN dataset_writer w ON w.name = h.name AND w.trial = h.trial WHERE r.expires IS NULL
-GROUP BY h.run HAVING max(h.at) <= ? AND count(w.name) = 0
+SELECT h.run FROM dataset_hold h CROSS JOIN run r ON r.id = h.run WHERE r.expires IS NULL
+GROUP BY h.run HAVING max(h.at) <= ?
 """
 #: The atomic holders whose sub-runs of a workflow are all in its queue.
 _QUEUED_SUB_RUNS = """
@@ -36,7 +36,7 @@ _WHY = (
 
 def _find_overdue(db: Database, find_graph: FindGraph, now: int) -> dict[str, str]:
     """Returns the runs that have to give way, each with the reason."""
-    idle = {run for (run,) in db.query(_IDLE, (now - MAX_IDLE_MS,))}
+    idle = {run for (run,) in db.query(_IDLE, (now - MAX_IDLE_MS,)) if not _is_in_use(db, run)}
     queued = set(db.query(_QUEUED_SUB_RUNS))
     turns, found = Turns(db, find_graph), dict[str, str]()
     for (run,) in db.query(ACTIVE_USERS) if idle or queued else ():
@@ -50,6 +50,10 @@ def _find_overdue(db: Database, find_graph: FindGraph, now: int) -> dict[str, st
                 elif (holder, workflow) in queued:
                     found[holder] = f"its sub-run was queued behind run {run}, which waited for it"
     return found
+
+
+def _is_in_use(db: Database, holder: str) -> bool:
+    return any(read_writer(db, name, trial_of(db, holder)) for name in held_by(db, holder))
 
 
 def next_turn_expiry(queries: RunQueries, now: int) -> ExpireTurns | None:

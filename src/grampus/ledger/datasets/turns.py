@@ -1,17 +1,18 @@
 """Begins and ends the turns of runs at datasets, in the transaction that causes it.
 
 A writer whose turn hasn't come stays READY, but `TurnAwaited` takes it out of the scheduler's
-queue, and another `TaskReady` puts it back.
+queue, and another `TaskReady` puts it back. So does one that has a rival for its partitions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TypeGuard
+from collections.abc import Collection, Iterable, Iterator
+from typing import Any, TypeGuard
 
 from grampus.domain.flow.calls import DRIVER
+from grampus.domain.flow.elements import task_index
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, PARTITION_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import read_history
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, emit_ready, read_run, table_of
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
@@ -19,8 +20,9 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_conflict, read_drafts
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.turns import Hold, Turns, held_by, other_holders
-from grampus.ledger.runs.dataset_rows import trial_of
+from grampus.ledger.runs.dataset_rows import has_claims, trial_of
 from grampus.ledger.runs.events import (
     AttemptFinished,
     AttemptStarted,
@@ -52,6 +54,9 @@ WHERE run = ?1 AND state IN ('READY', 'RETRYING') ORDER BY idx
 _UNFINISHED = """
 SELECT idx FROM task_run WHERE run = ? AND state IN ('WAITING', 'READY', 'RETRYING', 'RUNNING')
 """
+_HOLDERS = "SELECT run FROM dataset_hold"
+#: A row without a run says that there are claims, so that other workflows need no second query.
+_HOLDERS_AND_CLAIMS = f"{_HOLDERS} UNION ALL SELECT '' WHERE EXISTS (SELECT 1 FROM partition_claim)"
 _LIVE = "SELECT task FROM attempt INDEXED BY attempt_live WHERE ended IS NULL AND run = ?"
 ACTIVE_USERS = """
 SELECT r.id FROM run r CROSS JOIN dataset_run d ON d.run = r.id
@@ -75,7 +80,15 @@ def pass_turns(tx: RunTransaction, events: list[object]) -> None:
             changed |= _keep_for_retry(tx, event)
         elif isinstance(event, RunStarted):
             changed |= _take_for_drafts(tx, event)
-    if not (rows := tx.db.query("SELECT run FROM dataset_hold")):
+    rows = tx.db.query(_HOLDERS if tx.version < PARTITION_VERSION else _HOLDERS_AND_CLAIMS)
+    ready = [(event.run, event.index) for event in observed if isinstance(event, TaskReady)]
+    uses_claims = ("",) in rows or any(_read(tx, run)[1].partly_written(i) for run, i in ready)
+    affected: Collection[tuple[str, int]] = ()
+    if uses_claims:
+        from grampus.ledger.datasets.claims import update_claims
+
+        affected = update_claims(tx, observed)
+    elif not rows:
         return
     holders, at = {run for (run,) in rows}, observed[-1].at
     for event in observed:
@@ -91,11 +104,14 @@ def pass_turns(tx: RunTransaction, events: list[object]) -> None:
         changed |= _release_finished(tx, holder)
         while found := _who_gives_way(tx, holder):
             changed |= give_way(tx, *found)
+    if uses_claims:
+        changed |= _take_while_waiting(tx, at, [*affected, *ready])
     turns = Turns(tx.db, tx.find_graph)
-    for event in observed:
-        if isinstance(event, TaskReady):
-            if turns.blockers(event.run, _read(tx, event.run)[1], event.index):
-                tx.emit(TurnAwaited, at=at, keep=False, run=event.run, indexes=(event.index,))
+    for run, index in ready:
+        if turns.holds_back(run, _read(tx, run)[1], index):
+            tx.emit(TurnAwaited, at=at, keep=False, run=run, indexes=(index,))
+    for run, index in affected:
+        _update_queue(tx, at, turns, run, only=index)
     update_queues(tx, at, changed)
 
 
@@ -111,6 +127,12 @@ def give_way(tx: RunTransaction, run: str, why: str) -> set[str]:
 
 def update_queues(tx: RunTransaction, at: int, changed: set[str]) -> None:
     """Call it with the datasets at which a turn has begun or ended."""
+    if changed and has_claims(tx.db):
+        from grampus.ledger.datasets.claims import needing_all
+
+        sql = "SELECT DISTINCT name FROM partition_claim WHERE state = 'held' ORDER BY name"
+        for (name,) in tx.db.query(sql):
+            changed = changed | _take_while_waiting(tx, at, needing_all(tx, name))
     turns = Turns(tx.db, tx.find_graph)
     for (run,) in tx.db.query(ACTIVE_USERS) if changed else ():
         own = (each.writes for each in _read(tx, run)[1].usages.values())
@@ -145,14 +167,42 @@ def _written_by(tx: RunTransaction, event: AttemptFinished) -> list[str]:
 def _keep_for_retry(tx: RunTransaction, event: AttemptFinished) -> set[str]:
     """A run's only writer needs no turn until an attempt fails, so most runs never take one."""
     db, run, index = tx.db, event.run, event.index
-    if not (names := _written_by(tx, event)):
+    if not _written_by(tx, event):
         return set()
     state = db.value(f"SELECT state FROM {table_of(index)} WHERE run = ? AND idx = ?", (run, index))
     if state not in (TaskState.READY, TaskState.RETRYING):
         return set()
-    held = held_by(db, run)
+    held, names = held_by(db, run), _read(tx, run)[1].wholly_written(index)
     free = [name for name in names if name not in held and not other_holders(db, run, name)]
     return _hold(tx, event.at, [Hold(name, run) for name in free])
+
+
+def _take_while_waiting(tx: RunTransaction, at: int, tasks: Iterable[tuple[str, int]]) -> set[str]:
+    """A writer that needs a whole dataset takes its turn while it waits for writers of partitions,
+    so that no later one can overtake it."""
+    db, changed, seen = tx.db, set[str](), set[tuple[str, int]]()
+    for run, index in tasks:
+        if (run, task_index(index)) in seen or not _read_ready(tx, run, index):
+            continue
+        seen.add((run, task_index(index)))
+        (row, graph), turns = _read(tx, run), Turns(db, tx.find_graph)
+        rival = find_rival(db, run, graph, index)
+        if rival is None or rival.cause != "drain" or row.state == RunState.PAUSED:
+            continue
+        if read_ordering(db, graph, run) and not turns.blockers(run, graph, index):
+            lacking = sorted(set(graph.wholly_written(index)) - held_by(db, run))
+            own = [Hold(name, run) for name in lacking]
+            changed |= _hold(tx, at, [*turns.taken_by(run, graph, index), *own])
+    return changed
+
+
+def _read_ready(tx: RunTransaction, run: str, index: int) -> list[Any]:
+    """Returns the row of `READY_TASKS` for one task or element, if it has one."""
+    return tx.db.query(
+        f"SELECT idx, state, attempt, due, reason FROM {table_of(index)}"
+        " WHERE run = ? AND idx = ? AND state IN ('READY', 'RETRYING')",
+        (run, index),
+    )
 
 
 def _take_for_drafts(tx: RunTransaction, event: RunStarted) -> set[str]:
@@ -244,11 +294,14 @@ def _is_work(tx: RunTransaction, row: RunRow, graph: Graph, index: int) -> bool:
     return not graph.is_looking(index)
 
 
-def _update_queue(tx: RunTransaction, at: int, turns: Turns, run: str) -> None:
+def _update_queue(
+    tx: RunTransaction, at: int, turns: Turns, run: str, only: int | None = None
+) -> None:
     """Holds back the writers that have to wait, and queues the other tasks with datasets."""
     (row, graph), held = _read(tx, run), []
-    for index, state, attempt, due, reason in tx.db.query(READY_TASKS, (run,)):
-        if turns.blockers(run, graph, index):
+    ready = tx.db.query(READY_TASKS, (run,)) if only is None else _read_ready(tx, run, only)
+    for index, state, attempt, due, reason in ready:
+        if turns.holds_back(run, graph, index):
             held.append(index)
         elif graph.datasets_of(index):
             emit_ready(

@@ -8,10 +8,13 @@ from typing import NamedTuple
 from grampus.domain.access.visible import Visible
 from grampus.domain.flow.elements import task_index
 from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, DATASET_VERSION
+from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.turns import Hold, Turns
-from grampus.ledger.runs.dataset_rows import read_writer, trial_of
+from grampus.ledger.runs.dataset_rows import has_claims, read_writer, trial_of
+from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: A run and its sub-runs, as far as they are unfinished.
@@ -25,6 +28,10 @@ WHERE r.ended IS NULL
 _READY = """
 SELECT idx FROM task_run WHERE run = ?1 AND state IN ('READY', 'RETRYING')
 UNION ALL SELECT idx FROM element WHERE run = ?1 AND state IN ('READY', 'RETRYING')
+"""
+_HELD = """
+SELECT name, part, line FROM partition_claim
+WHERE run = ? AND idx = ? AND trial = ? AND +state = 'held'
 """
 
 
@@ -45,7 +52,7 @@ def find_cycle(
         sql = "SELECT 1 FROM dataset_writer"
         if queries.has_version(DATASET_FLOW_VERSION):
             sql += " UNION ALL SELECT 1 FROM dataset_hold"
-        if not queries.database.one(f"{sql} LIMIT 1"):
+        if not queries.database.one(f"{sql} LIMIT 1") and not has_claims(queries.database):
             return ""
         paths = {waiter: f"{waiter.run}/{waiter.task}"}
         todo = [waiter]
@@ -86,15 +93,18 @@ def _blockers(
             ):
                 step = f"{whose}, which waits for its turn at dataset {hold.name}, which"
                 for other in awaited:
-                    if _prolongs(queries, other, hold):
+                    if _prolongs(queries, other, hold) or _delays(queries, other, hold):
                         yield other, step, hold.name
+            for other in awaited:
+                if partition := _awaited_partition(queries, run, other):
+                    yield other, f"{whose}, which waits to write {partition}, which", partition
             ready = {
                 name: graph.label(index)
                 for (index,) in db.query(_READY, (run,))
                 for name in graph.task(index).writes
             }
             for name, label in ready.items():
-                if (held := read_writer(db, name, trial)) is None:
+                if (held := read_writer(db, name, trial, partitions=())) is None:
                     continue
                 holding = queries.graph(held.workflow, held.workflow_version)
                 assert holding is not None
@@ -103,11 +113,38 @@ def _blockers(
                 yield Waiter(held.run, holding.label(held.idx)), step, name
 
 
+def _awaited_partition(queries: RunQueries, run: str, holder: Waiter) -> str:
+    """Returns a partition that `holder` is writing and that a ready task of `run` needs, or ""."""
+    db = queries.database
+    graph, theirs = _graph_of(queries, run), _graph_of(queries, holder.run)
+    if graph is None or theirs is None or not has_claims(db):
+        return ""
+    held = db.query(_HELD, (holder.run, theirs.find(holder.task), trial_of(db, run)))
+    atomic = find_atomic(db, run)
+    for (index,) in db.query(_READY, (run,)) if held else ():
+        named = {x: set(read_selectors(db, run, index, x)) for x in graph.partly_written(index)}
+        for name, partition, line in held:
+            needs_all = name not in named or (atomic is not None and atomic.line != line)
+            if name in graph.task(index).writes and (needs_all or partition in named[name]):
+                return f"{name}/{partition}"
+    return ""
+
+
+def _delays(queries: RunQueries, waiter: Waiter, hold: Hold) -> bool:
+    """Returns True if the run whose turn it is waits for a partition of the waiting task."""
+    family = queries.database.query(_FAMILY, (hold.run,))
+    awaited = (_awaited_partition(queries, run, waiter) for run, *_ in family)
+    return any(each.startswith(f"{hold.name}/") for each in awaited)
+
+
+def _graph_of(queries: RunQueries, run: str) -> Graph | None:
+    definition = queries.database.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
+    return None if definition is None else queries.graph(*definition)
+
+
 def _prolongs(queries: RunQueries, waiter: Waiter, hold: Hold) -> bool:
     """Returns True if a turn lasts at least as long as the waiting task."""
-    db = queries.database
-    definition = db.one("SELECT workflow, version FROM run WHERE id = ?", (waiter.run,))
-    graph = definition and queries.graph(*definition)
+    db, graph = queries.database, _graph_of(queries, waiter.run)
     if not graph or (index := graph.find(waiter.task)) is None:
         return False
     for level in read_levels(db, queries.graph, waiter.run, index):

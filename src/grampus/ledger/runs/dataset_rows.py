@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from grampus.domain.airflow.tasks import limit_claims
@@ -9,6 +10,7 @@ from grampus.domain.datasets.claims import writer_claims
 from grampus.domain.datasets.versions import Content
 from grampus.domain.flow.elements import task_index
 from grampus.domain.workflow import PoolClaim
+from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
@@ -24,6 +26,12 @@ WROTE_DRAFT = 0
 DRAFT_SIGN = "+"
 #: How long the ledger remembers that a blob was released, in ms.
 KEEP_RELEASED_MS = 3_600_000
+#: An attempt that has ended keeps its rows until the command is over.
+_HELD = """
+SELECT part, session, n FROM partition_claim c INDEXED BY partition_claim_held
+CROSS JOIN attempt a USING (session, n)
+WHERE name = ? AND trial = ? AND c.state = 'held' AND a.ended IS NULL
+"""
 
 
 class VersionKey(NamedTuple):
@@ -119,13 +127,27 @@ def read_blobs(db: Database, key: VersionKey) -> list[str]:
     return [hash for (hash,) in rows]
 
 
-def read_writer(db: Database, name: str, trial: str) -> Writer | None:
-    row = db.one(
-        "SELECT a.run, a.task, r.workflow, r.version, s.name, a.started, a.token"
-        " FROM dataset_writer w JOIN attempt a ON a.session = w.session AND a.n = w.n"
+def has_claims(db: Database) -> bool:
+    """Returns True if any unfinished task names partitions that it writes."""
+    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return bool(version >= PARTITION_VERSION and db.one("SELECT 1 FROM partition_claim LIMIT 1"))
+
+
+def read_writer(
+    db: Database, name: str, trial: str, partitions: Collection[str] | None = None
+) -> Writer | None:
+    """Returns an attempt that holds the whole dataset or one of `partitions`; by default, any."""
+    sql = "SELECT session, n FROM dataset_writer WHERE name = ? AND trial = ?"
+    attempt = db.one(sql, (name, trial))
+    if attempt is None and has_claims(db):
+        wanted = None if partitions is None else set(partitions)
+        held = db.query(_HELD, (name, trial))
+        attempt = next((key for part, *key in held if wanted is None or part in wanted), None)
+    row = attempt and db.one(
+        "SELECT a.run, a.task, r.workflow, r.version, s.name, a.started, a.token FROM attempt a"
         " JOIN run r ON r.id = a.run JOIN session s ON s.id = a.session"
-        " WHERE w.name = ? AND w.trial = ?",
-        (name, trial),
+        " WHERE a.session = ? AND a.n = ?",
+        tuple(attempt),
     )
     return None if row is None else Writer(*row)
 
@@ -148,9 +170,9 @@ def read_given(db: Database, run: str, index: int, name: str) -> VersionKey | No
 
 def scheduler_claims(db: Database, graph: Graph, run: str, index: int) -> tuple[PoolClaim, ...]:
     """Returns what an attempt holds besides its places in pools, and what the scheduler counts like
-    them: the limits of an Airflow DAG, and the datasets that it writes."""
-    if graph.has_datasets and (task := graph.task(index)).writes:
-        return writer_claims(task, trial_of(db, run))
+    them: the limits of an Airflow DAG, and the datasets that it writes whole."""
+    if graph.has_datasets and graph.task(index).writes:
+        return writer_claims(graph.wholly_written(index), trial_of(db, run))
     if (wait := read_wait(db, graph, run, index)) and wait.phase == "trigger":
         own = limit_claims(graph.workflow.name, run, graph.task(index))
         return own if "limits" in wait.holds else ()

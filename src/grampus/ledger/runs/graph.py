@@ -9,6 +9,7 @@ from functools import cached_property
 
 from grampus.domain.airflow.tasks import limit_claims, mapped_group_of, run_claim
 from grampus.domain.datasets.latest import latest_of, with_plain_names
+from grampus.domain.datasets.options import has_read_options, has_write_options, partly_written
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.flow.dataset_order import Usage, find_ancestors
@@ -49,6 +50,8 @@ _DATA_DEFINITIONS = 9
 _DATASET_DEFINITIONS = 11
 #: Earlier workers take `NAME@latest` in such a module for the name of another dataset.
 _LATEST_DEFINITIONS = 12
+#: Earlier workers can't read partitions or other options of datasets in such a module.
+_OPTION_DEFINITIONS = 13
 
 
 class Graph:
@@ -224,6 +227,17 @@ class Graph:
             if task.reads or task.writes
         }
 
+    @cached_property
+    def _partly_written(self) -> dict[int, list[str]]:
+        return {index: partly_written(self.tasks[index]) for index in self.usages}
+
+    def partly_written(self, index: int) -> list[str]:
+        """Returns the datasets of which a task or element writes only the partitions it names."""
+        return self._partly_written.get(task_index(index), [])
+
+    def wholly_written(self, index: int) -> list[str]:
+        return sorted(self.task(index).writes.keys() - self.partly_written(index))
+
     def latest_of(self, index: int) -> set[str]:
         """Returns the datasets that a task or element names as `NAME@latest`."""
         return latest_of(self.workflow.tasks[task_index(index)])
@@ -324,8 +338,14 @@ class Graph:
                 known = max(
                     known, _LATEST_DEFINITIONS if self._has_latest else _DATASET_DEFINITIONS
                 )
+                if self._has_dataset_options:
+                    known = max(known, _OPTION_DEFINITIONS)
             self._definitions[index] = known
         return known
+
+    @cached_property
+    def _has_dataset_options(self) -> bool:
+        return any(has_read_options(task) or has_write_options(task) for task in self.tasks)
 
     def inputs_of(self, index: int) -> tuple[int, ...]:
         """Returns the tasks whose outputs a task uses."""

@@ -65,6 +65,16 @@ class FlowStatus(Struct, frozen=True, kw_only=True):
     ending: int | None = None
 
 
+class RivalStatus(Struct, frozen=True):
+    """The task that keeps a writer from its partitions. See `dataset_flow.rivals.Rival`."""
+
+    cause: str
+    dataset: str
+    partition: str
+    #: As `RUN/TASK`.
+    task: str
+
+
 class TaskStatus(Struct, frozen=True, kw_only=True):
     """The status of one task of the run."""
 
@@ -124,6 +134,7 @@ class TaskStatus(Struct, frozen=True, kw_only=True):
     parking: tuple[Parked, str] | None = None
     #: For a writer: the datasets that other runs keep, each with that run.
     turns: tuple[tuple[str, str], ...] = ()
+    rival: RivalStatus | None = None
 
 
 class Occupant(Struct, frozen=True):

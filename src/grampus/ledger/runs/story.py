@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.datasets.options import partition_templates
 from grampus.domain.definition.polling import describe_wait
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
@@ -206,6 +207,8 @@ def _text(
                 return f"{event.task} prepares its question"
             if event.work == "wait":
                 return f"{event.task} waits {describe_wait(task)}"
+            if task.when is None and partition_templates(task):
+                return f"{event.task} goes on as soon as its partitions are named"
             if task.when is None:
                 return f"{event.task} goes on as soon as its params are computed"
             return f"{event.task} may go on if its condition holds"

@@ -26,6 +26,7 @@ _COUNT = re.compile(r"\{\{\d+(,\d*)?\}\}")
 _MINUS = re.compile(r"\{\{-\S")
 _DATE_CHECKS: dict[str, Callable[[object], object]] = {
     "shift": date_filters.read_shift,
+    "trailing": date_filters.read_trailing,
     "floor": date_filters.check_unit,
     "strftime": date_filters.check_format,
 }

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from grampus.domain.flow.elements import task_index
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph, read_ordering
+from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
@@ -70,6 +71,10 @@ class Turns:
         if key not in self._blockers:
             self._blockers[key] = self._read_blockers(run, graph, index)
         return self._blockers[key]
+
+    def holds_back(self, run: str, graph: Graph, index: int) -> bool:
+        """Returns True if a ready task has to stay out of the scheduler's queue."""
+        return bool(self.blockers(run, graph, index) or find_rival(self._db, run, graph, index))
 
     def _read_blockers(self, run: str, graph: Graph, index: int) -> list[Hold]:
         if read_ordering(self._db, graph, run) is None:

@@ -12,7 +12,12 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.ledger.apply_versions import DATASET_VERSION, SERVICE_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import (
+    DATASET_VERSION,
+    PARTITION_VERSION,
+    SERVICE_VERSION,
+    TRIAL_VERSION,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of workflows with metrics of their own. Each has up to 18 lines in every answer.
@@ -123,8 +128,10 @@ def read_held_datasets(queries: RunQueries) -> set[str]:
     """Returns the datasets whose real data a task is writing."""
     if not queries.has_version(DATASET_VERSION):
         return set()
-    rows = queries.database.query("SELECT name FROM dataset_writer WHERE trial = ''")
-    return {name for (name,) in rows}
+    sql = "SELECT name FROM dataset_writer WHERE trial = ''"
+    if queries.has_version(PARTITION_VERSION):
+        sql += " UNION SELECT name FROM partition_claim WHERE trial = '' AND state = 'held'"
+    return {name for (name,) in queries.database.query(sql)}
 
 
 def _read_groups(

@@ -24,6 +24,7 @@ from grampus.domain.workflow import Approve, Wait
 from grampus.ledger.runs.airflow_rows import read_element
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims, waiting_reason
 from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
+from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
@@ -37,6 +38,7 @@ from grampus.ledger.runs.run_status import (
     Health,
     LastAttempt,
     Occupant,
+    RivalStatus,
     RunStatus,
     TaskStatus,
     Upstream,
@@ -155,7 +157,7 @@ def _with_waiting_elements(
         yield row
         index, task = row[0], graph.task(row[0])
         claims = task.claims + scheduler_claims(db, graph, run, index)
-        may_wait = claims or task.poll or task.airflow or graph.needs_of(index)
+        may_wait = claims or task.writes or task.poll or task.airflow or graph.needs_of(index)
         is_grouped = index in graph.group_upstream
         if index in graph.maps and (
             may_wait or is_grouped or isinstance(task.action, Wait) or _is_idle(db, run, index)
@@ -165,6 +167,17 @@ def _with_waiting_elements(
                 " AND state IN ('WAITING', 'READY', 'RETRYING') ORDER BY idx LIMIT 1",
                 (run, element_index(index, 0), element_index(index + 1, 0)),
             )
+
+
+def _read_rival(
+    db: Database, graphs: GraphCache, graph: Graph, run: str, index: int
+) -> RivalStatus | None:
+    if (rival := find_rival(db, run, graph, index)) is None:
+        return None
+    theirs = graphs.get(db, *db.one("SELECT workflow, version FROM run WHERE id = ?", (rival.run,)))
+    assert theirs is not None
+    task = f"{rival.run}/{theirs.label(rival.idx)}"
+    return RivalStatus(rival.cause, rival.dataset, rival.partition, task)
 
 
 def _is_idle(db: Database, run: str, index: int) -> bool:
@@ -252,6 +265,7 @@ def _read_task(
         call=_describe_call(db, view.id, index) if graph.is_dynamic else "",
         parking=read_parking(db, view.id) if graph.is_dynamic and index == DRIVER else None,
         turns=tuple(Turns(db, partial(graphs.get, db)).blockers(view.id, graph, index)),
+        rival=_read_rival(db, graphs, graph, view.id, index),
         is_uncalled=graph.is_dynamic and index in graph.maps and state == TaskState.WAITING,
     )  # fmt: skip
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from grampus.domain.flow.elements import task_index
+from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.bookings.commands import Placed, StartBooked
 from grampus.ledger.runs.commands import StartAttempts
 from grampus.scheduler.core.inputs import ReadyTask
@@ -18,11 +19,14 @@ def start_commands(
     now: int, epoch: int, placed: Sequence[tuple[WorkerCapacity, ReadyTask]]
 ) -> tuple[StartAttempts | StartBooked, ...]:
     """The members of a gang are in `placed` in the order of their ranks."""
-    plain: dict[tuple[int, str], list[tuple[int, int]]] = {}
+    plain: dict[tuple[int, str, int | None], list[tuple[int, int]]] = {}
     booked: dict[tuple[str, int, int], list[Placed]] = {}
     for worker, task in placed:
         if task.needs is None:
-            plain.setdefault((worker.session, task.run), []).append((task.index, task.attempt))
+            # Only the ledger knows who shares a partition, and it refuses a command as a whole.
+            is_alone = task.datasets and task.definitions >= PARTITION_VERSION
+            together = worker.session, task.run, task.index if is_alone else None
+            plain.setdefault(together, []).append((task.index, task.attempt))
             continue
         index = task_index(task.index) if task.needs.nodes > 1 else task.index
         offer = worker.bookings.offer
@@ -30,7 +34,7 @@ def start_commands(
         booked.setdefault((task.run, index, task.attempt), []).append(member)
     starts: list[StartAttempts | StartBooked] = [
         StartAttempts(now, epoch, session, run, tasks[i : i + MAX_STARTS_PER_COMMAND])
-        for (session, run), tasks in plain.items()
+        for (session, run, _), tasks in plain.items()
         for i in range(0, len(tasks), MAX_STARTS_PER_COMMAND)
     ]
     for key, members in booked.items():

@@ -27,7 +27,7 @@ from grampus.scheduler.core.waiting_reasons.endpoints import answers, starts_aga
 from grampus.scheduler.core.waiting_reasons.other_dags import waiting_in_all_slots
 from grampus.scheduler.core.waiting_reasons.other_worker import explain_elements
 from grampus.scheduler.core.waiting_reasons.placement import explain_placement, is_retrying
-from grampus.scheduler.core.waiting_reasons.pools import waits_for_turn
+from grampus.scheduler.core.waiting_reasons.pools import waits_for_rival, waits_for_turn
 from grampus.scheduler.core.waiting_reasons.teams import explain_next_element
 from grampus.scheduler.core.waiting_reasons.workers import MAX_NAMES, cannot_start, plural
 
@@ -223,6 +223,8 @@ def _explain_open_task(
             )
         elif task.state != TaskState.WAITING and task.turns:
             yield from (waits_for_turn(*turn) for turn in task.turns[:MAX_NAMES])
+        elif task.state != TaskState.WAITING and task.rival:
+            yield waits_for_rival(task.rival)
         elif task.state != TaskState.WAITING:
             yield from explain_placement(scheduler, status, task, now, count)
 

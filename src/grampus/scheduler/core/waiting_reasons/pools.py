@@ -6,7 +6,7 @@ from grampus.domain.airflow.tasks import describe_limit, run_limit_of
 from grampus.domain.datasets.claims import dataset_of
 from grampus.domain.workflow import PoolClaim
 from grampus.ledger.runs.reason_codes import Reason
-from grampus.ledger.runs.run_status import RunStatus, TaskStatus
+from grampus.ledger.runs.run_status import RivalStatus, RunStatus, TaskStatus
 from grampus.ledger.runs.story import listed
 from grampus.scheduler.core.placement.pools import Pools
 from grampus.scheduler.core.ready_queue import ReadyQueue
@@ -30,6 +30,18 @@ def waits_for_turn(dataset: str, run: str) -> Reason:
         " ended, or until its own end if it is atomic"
     )
     return Reason(code="pool-full", text=text, names=(run,))
+
+
+def waits_for_rival(rival: RivalStatus) -> Reason:
+    whole = f"all of dataset {rival.dataset}"
+    what = f"partition {rival.dataset}/{rival.partition}" if rival.partition else whole
+    text = {
+        "drain": f"needs {whole}, and {rival.task} is still writing {what}",
+        "held": f"a partition has one writer at a time, and {rival.task} is writing {what}",
+        "kept": f"{rival.task} keeps {what} until it is retried",
+        "earlier": f"{rival.task} was called first, and writes {what}",
+    }[rival.cause]
+    return Reason(code="pool-full", text=text, names=(rival.task,))
 
 
 def _kept_for_others(

@@ -31,7 +31,9 @@ from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.selection import choose, is_about_order
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_formats import has_new_format
 from grampus.ledger.runs.dataset_rows import (
@@ -58,12 +60,19 @@ def check_starts(
 ) -> Refusal | None:
     """Refuses attempts that start together, unless each can have its datasets now."""
     names, turns = list[str](), Turns(tx.db, tx.find_graph)
+    partitions: list[tuple[str, str]] = []
     for index in indexes:
-        names += sorted(graph.task(index).writes)
+        names += graph.wholly_written(index)
+        for name in graph.partly_written(index):
+            partitions += [(name, each) for each in read_selectors(tx.db, run, index, name)]
         if lacks_period(tx.db, tx.find_graph, run, graph, index):
             return Refusal("not-due", f"the dates that run {run} follows aren't known yet")
         if holds := turns.blockers(run, graph, index):
             return Refusal("no-place", f"it is another run's turn at dataset {holds[0].name}")
+        if rival := find_rival(tx.db, run, graph, index):
+            return Refusal("no-place", f"dataset {rival.dataset} has another writer")
+    if len(set(partitions)) < len(partitions) or any(name in names for name, _ in partitions):
+        return Refusal("no-place", "two of these tasks write one partition")
     trial = trial_of(tx.db, run) if names else ""
     for name in names:
         if names.count(name) > 1 or read_writer(tx.db, name, trial) is not None:
@@ -80,8 +89,9 @@ def give_versions(
         return
     trial, line = trial_of(db, run), line_of(db, run)
     round = db.value("SELECT round FROM run WHERE id = ?", (run,))
-    for name in sorted(task.writes):
+    for name in graph.wholly_written(index):
         db.execute("INSERT INTO dataset_writer VALUES (?, ?, ?, ?)", (name, trial, *attempt))
+    for name in sorted(task.writes):
         if round > 1 and tx.version >= RELOAD_VERSION:
             _withdraw_order_warning(tx, run, index, name)
         key = _select(tx, run, graph, index, latest_key(db, name, line))
@@ -192,7 +202,7 @@ def why_no_commit(
 
     A live attempt holds its datasets. But a lost one has released them, so that another writer may
     have come in between."""
-    db, trial = tx.db, trial_of(tx.db, run)
+    db = tx.db
     for name in sorted(graph.task(index).writes):
         use = db.one(
             f"SELECT trial, version FROM dataset_use WHERE {_CURRENT}"
@@ -203,15 +213,35 @@ def why_no_commit(
             return f"its worker did not report what it has written to dataset {name}"
         if tx.version >= PARTITION_VERSION and (why := why_bad_offer(db, report, run, index, name)):
             return why
-        sql = "SELECT session, n FROM dataset_writer WHERE name = ? AND trial = ?"
-        holder = db.one(sql, (name, trial))
-        if holder == (report.session, report.n):
-            continue
-        if Turns(db, tx.find_graph).blockers(run, graph, index):
-            return f"it is another run's turn at dataset {name}"
-        if holder is not None or latest_key(db, name, line_of(db, run)) != VersionKey(name, *use):
-            return f"dataset {name} has had another writer since"
+        if not _is_holder(tx, report, run, graph, index, name):
+            if why := _why_too_late(tx, run, graph, index, VersionKey(name, *use[:2])):
+                return why
     return ""
+
+
+def _is_holder(
+    tx: RunTransaction, report: ReportAttempt, run: str, graph: Graph, index: int, name: str
+) -> bool:
+    if name in graph.partly_written(index):
+        sql = "SELECT session, n FROM partition_claim WHERE run = ? AND idx = ? AND +state = 'held'"
+        holder = tx.db.one(f"{sql} LIMIT 1", (run, index))
+    else:
+        sql = "SELECT session, n FROM dataset_writer WHERE name = ? AND trial = ?"
+        holder = tx.db.one(sql, (name, trial_of(tx.db, run)))
+    return bool(holder == (report.session, report.n))
+
+
+def _why_too_late(tx: RunTransaction, run: str, graph: Graph, index: int, base: VersionKey) -> str:
+    """A lost attempt's success counts only if what it had is free and unchanged."""
+    db, name = tx.db, base.name
+    if Turns(db, tx.find_graph).blockers(run, graph, index):
+        return f"it is another run's turn at dataset {name}"
+    has_changed = latest_key(db, name, line_of(db, run)) != base
+    if name in graph.partly_written(index):
+        is_taken = find_rival(db, run, graph, index) is not None
+    else:
+        is_taken = read_writer(db, name, trial_of(db, run)) is not None
+    return f"dataset {name} has had another writer since" if is_taken or has_changed else ""
 
 
 def check_report(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
+from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
+from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, PARTITION_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
@@ -112,6 +112,8 @@ def copy_left(tx: RunTransaction, source: tuple[str, int], run: str, index: int)
         return
     if tx.version >= RELOAD_VERSION:
         tx.db.execute(_COPY_SKIPS, (run, index, *source))
+    if tx.version >= PARTITION_VERSION:
+        _copy_selectors(tx, source, run, index)
     sql = "SELECT name, version FROM dataset_seen WHERE run = ? AND idx = ? ORDER BY name"
     for name, version in tx.db.query(sql, source):
         record_seen(tx, read_levels(tx.db, tx.find_graph, run, index), name, version)
@@ -124,6 +126,18 @@ def copy_left(tx: RunTransaction, source: tuple[str, int], run: str, index: int)
         line, base_line = (x if is_draft(x) else x and own for x in (trial, base_trial))
         row = name, line, version, base_line, base, top
         _leave(tx, read_levels(tx.db, tx.find_graph, run, index), row, draft)
+
+
+def _copy_selectors(tx: RunTransaction, source: tuple[str, int], run: str, index: int) -> None:
+    earlier, there = source
+    sql = (
+        "INSERT OR REPLACE INTO task_selectors SELECT ?1, ?2 + idx - ?4, selectors"
+        " FROM task_selectors WHERE run = ?3 AND idx >= ?4 AND idx < ?5 ORDER BY idx"
+    )
+    tx.db.execute(sql, (run, index, earlier, there, there + 1))
+    if index < FIRST_ELEMENT:
+        elements = element_index(there, 0), element_index(there + 1, 0)
+        tx.db.execute(sql, (run, element_index(index, 0), earlier, *elements))
 
 
 def forget_left(tx: RunTransaction, run: str, indexes: Iterable[int]) -> None:
