@@ -6,7 +6,7 @@ import pytest
 
 from grampus import task, workflow
 from grampus.cli.submit import definition
-from grampus.domain.datasets.options import uses_of, with_normal_folders
+from grampus.domain.datasets.options import DatasetUse, uses_of, with_normal_folders
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import DatasetRead, Shell, Task
 from grampus.errors import UsageError
@@ -25,7 +25,7 @@ def test_only_a_read_only_dataset_needs_a_new_worker():
         reader({"folder": "./in/"}) == reader({"folder": "in", "read_only": False}) == reader("in")
     )
     shared = reader({"folder": Path("in/x/.."), "read_only": True})
-    assert list(uses_of(shared)) == [("reads", "shop", "in", True)]
+    assert list(uses_of(shared)) == [DatasetUse("reads", "shop", "in", True)]
     assert (needed_definitions(reader("in")), needed_definitions(shared)) == (12, 13)
 
 

@@ -412,9 +412,12 @@ def task(
     `reads`: datasets to read, each with its folder in the working directory, such as
         {"shop": "data"}. The task gets a private copy of what the writers before it left, or of
         the newest version with "shop@latest". To share one copy that no reader can change, write
-        {"shop": {"folder": "data", "read_only": True}}. Default: none.
+        {"shop": {"folder": "data", "read_only": True}}. To fetch only some folders, name them, as
+        in "sales/day={{ tick.date }}" or "sales/day=2027-01-*". Default: none.
     `writes`: datasets to change, with their folders. Writers take turns. A success adds a version,
-        and a failed attempt changes nothing in the folder. Default: none.
+        and a failed attempt changes nothing in the folder. Writers of different partitions, such as
+        "sales/day={{ item }}", run in parallel. To start from an empty folder, write
+        {"folder": "data", "replace": True}. Default: none.
     `description`: defaults to the first line of the docstring.
     """
     given = {key: value for key, value in locals().items() if key != "function"}

@@ -28,6 +28,7 @@ MAX_INPUTS = 1_000
 MAX_INLINE_ARGUMENTS = 64 * 1024
 #: Still larger ones have to be passed as futures.
 MAX_ARGUMENTS = 1024**3
+MAX_CALL_ITEM_BYTES = 16 * 1024
 #: How long a server holds a request while it waits for an outcome.
 WAIT_S = 10
 #: How many drivers a worker runs for each level of nesting, so parents can't block their children.
@@ -71,6 +72,8 @@ class NewCall(Struct, frozen=True, array_like=True):
     delay: Annotated[int, Meta(ge=0, le=MAX_DELAY_MS)] = 0
     #: Which arguments the function uses afterward. Servers before apply version 10 ignore it.
     later_uses: Annotated[bytes, Meta(max_length=MAX_ENCODED_BYTES)] = b""
+    #: The first argument as JSON, if it names the call's partitions.
+    item: Annotated[bytes, Meta(max_length=MAX_CALL_ITEM_BYTES)] = b""
 
 
 class Changes(Struct, frozen=True, array_like=True):

@@ -36,6 +36,8 @@ def check_map(task: Task) -> Iterator[Fault]:
     if task.batch is not None:
         yield from _check_batch(task, task.batch)
     for part in templated_fields(task):
+        if task.dynamic == "called" and part.field.startswith(("reads.", "writes.")):
+            continue  # There, `item` is the call's first argument.
         is_before = part.field in ("map", "when")
         if (is_before or task.map is None) and _uses_item(part.value):
             text = (

@@ -19,7 +19,12 @@ from grampus.domain.flow.calls import (
 from grampus.domain.flow.elements import MAX_ELEMENTS, element_index
 from grampus.domain.flow.parking import Parked
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
-from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION, PARKING_VERSION
+from grampus.ledger.apply_versions import (
+    DYNAMIC_VERSION,
+    LATER_USES_VERSION,
+    PARKING_VERSION,
+    PARTITION_VERSION,
+)
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.calls.places import decide_parking
 from grampus.ledger.calls.queries import is_live_driver
@@ -104,6 +109,9 @@ def _insert(
     if new.later_uses and tx.version >= LATER_USES_VERSION:
         sql = "UPDATE call SET later_uses = ? WHERE run = ? AND number = ?"
         tx.db.execute(sql, (new.later_uses, command.run, number))
+    if new.item and element is not None and tx.version >= PARTITION_VERSION:
+        sql = "INSERT OR REPLACE INTO call_item VALUES (?, ?, ?)"
+        tx.db.execute(sql, (command.run, element, new.item))
     if new.blob is not None:
         add_blob_refs(tx, command.run, "calls", [new.blob])
 

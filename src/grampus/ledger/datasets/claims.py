@@ -88,8 +88,8 @@ class _Claims:
             self._give_up(self._db.query(sql, (event.run,)))
         if not isinstance(event, TaskReady | AttemptStarted | AttemptFinished | TaskFinished):
             return
-        row = read_run(self._tx, event.run)
-        assert row is not None
+        if (row := read_run(self._tx, event.run)) is None:
+            return
         graph, task = self._tx.graph(row.workflow, row.version), (event.run, event.index)
         if not graph.has_datasets:
             return

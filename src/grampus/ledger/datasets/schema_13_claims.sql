@@ -17,3 +17,8 @@ CREATE TABLE partition_claim (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX partition_claim_by_part ON partition_claim (name, trial, part, state);
 CREATE INDEX partition_claim_held ON partition_claim (name, trial, line) WHERE state = 'held';
+
+-- `NewCall.item`, if the call has one.
+CREATE TABLE call_item (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, item BLOB NOT NULL, PRIMARY KEY (run, idx)
+) STRICT;

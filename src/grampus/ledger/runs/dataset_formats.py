@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from grampus.domain.datasets.formats import (
     FIRST_FORMAT,
@@ -11,7 +11,7 @@ from grampus.domain.datasets.formats import (
     NEWEST_FORMAT,
 )
 from grampus.domain.datasets.records import is_records
-from grampus.ledger.apply_versions import COMPRESSION_VERSION
+from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.storage.sqlite import Database
 
 
@@ -30,3 +30,13 @@ def has_new_format(db: Database, names: Iterable[str]) -> bool:
     )
     marks = FIRST_FORMAT_MARK, NEW_FORMAT_HASH
     return any(db.one(sql, (name, *marks)) for name in names if not is_records(name))
+
+
+def needed_by_datasets(db: Database, names: Collection[str]) -> int:
+    """Returns the apply version that a worker has to know for these datasets, or 0."""
+    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    sql = "SELECT 1 FROM partitioned_version WHERE name = ? LIMIT 1"
+    if version >= PARTITION_VERSION and any(db.one(sql, (name,)) for name in names):
+        return PARTITION_VERSION
+    is_compressed = version >= COMPRESSION_VERSION and has_new_format(db, names)
+    return COMPRESSION_VERSION if is_compressed else 0

@@ -10,14 +10,13 @@ from grampus.domain.training.job_files import max_kept
 from grampus.domain.workflow import Python, Task
 from grampus.ledger.apply_versions import (
     COLUMN_VERSION,
-    COMPRESSION_VERSION,
     DEFERRAL_VERSION,
     LARGE_VALUE_VERSION,
     PARKING_VERSION,
     SPLIT_VERSION,
 )
 from grampus.ledger.runs.airflow_waits import read_wait
-from grampus.ledger.runs.dataset_formats import has_new_format
+from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -44,9 +43,8 @@ def definitions_for(
     """Like `Graph.definitions_of`, but also considers the task's inputs in this run. `unfinished`
     is an upstream task whose result isn't in the ledger yet."""
     needed = graph.definitions_of(index)
-    if graph.has_datasets and _version(db) >= COMPRESSION_VERSION:
-        if has_new_format(db, graph.datasets_of(index)):
-            return max(needed, COMPRESSION_VERSION)
+    if graph.has_datasets and (stored := needed_by_datasets(db, graph.datasets_of(index))):
+        return max(needed, stored)
     if read_wait(db, graph, run, index):
         return max(needed, DEFERRAL_VERSION)
     if graph.is_dynamic and _is_new_driver(graph.task(index)) and _version(db) >= PARKING_VERSION:

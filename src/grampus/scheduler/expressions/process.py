@@ -115,8 +115,6 @@ class PartitionQuestion(Struct, frozen=True, tag="partitions"):
     def answer(self) -> object:
         from grampus.domain.flow.partitions import name_partitions
 
-        if self.task.map is not None:
-            signal.setitimer(signal.ITIMER_PROF, _MAP_CPU_LIMIT_S)
         return name_partitions(self.task, self.scope)
 
 
@@ -144,7 +142,8 @@ def main() -> None:
     decoder, encoder = msgspec.json.Decoder(Question), msgspec.json.Encoder()
     for line in sys.stdin.buffer:
         asked = decoder.decode(line)
-        signal.setitimer(signal.ITIMER_PROF, CPU_LIMIT_S)
+        is_map = isinstance(asked, PartitionQuestion) and asked.task.map is not None
+        signal.setitimer(signal.ITIMER_PROF, _MAP_CPU_LIMIT_S if is_map else CPU_LIMIT_S)
         answer: object
         try:
             answer = asked.answer()

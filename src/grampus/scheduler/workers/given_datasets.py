@@ -8,13 +8,15 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.joining import describe_joining
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
-from grampus.ledger.apply_versions import COMPRESSION_VERSION
+from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
-from grampus.ledger.runs.dataset_formats import choose_format, has_new_format
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_formats import choose_format, needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     is_draft,
@@ -26,6 +28,7 @@ from grampus.ledger.runs.dataset_rows import (
     why_read_only,
 )
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import read_depth, read_given_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import Assign
 
@@ -40,7 +43,7 @@ def read_datasets(
     first to `new_blobs`."""
     db = queries.database
     task, trial, room = graph.task(index), trial_of(db, run), MAX_INLINE_BYTES
-    found = []
+    found, uses = [], {use.dataset: use for use in uses_of(task)}
     for name in graph.datasets_of(index):
         if name in task.writes and (why := why_read_only(db, run, name)):
             return (), why
@@ -52,6 +55,8 @@ def read_datasets(
                 return (), f"its version of {name} has just expired. Retry it to read the latest"
             if read_recording(queries, owner_of(name)) is None:
                 return (), describe_no_records(name)
+            key = VersionKey(name, "", 0)
+        if key is None and uses[name].allows_missing:
             key = VersionKey(name, "", 0)
         if key is None or (key.version and content is None):
             return (), (
@@ -66,7 +71,17 @@ def read_datasets(
                 content = replace(content, data=None)
         # Workers only use the number for advice, and nobody can go back to a draft.
         base = latest_key(db, name, trial).version if is_draft(key.trial) else 0
-        found.append(GivenDataset(name, base or key.version, content, trial))
+        selectors = read_selectors(db, run, index, name) if uses[name].partitions else ()
+        depth = read_depth(db, key)
+        given = GivenDataset(name, base or key.version, content, trial, selectors, depth=depth or 0)
+        if selectors or depth is not None or uses[name].allows_missing:
+            from grampus.scheduler.workers.given_partitions import with_partitions
+
+            stored = read_given_partitions(db, run, graph, index, name)
+            if isinstance(selected := with_partitions(given, uses[name], stored, new_blobs), str):
+                return (), selected
+            given = selected
+        found.append(given)
     return tuple(found), ""
 
 
@@ -83,8 +98,9 @@ def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int])
     """`workers` has the apply version of each session. An earlier one can have been chosen for a
     task that was already waiting when its dataset got the new format."""
     is_active, refusal = queries.has_version(COMPRESSION_VERSION), assign.invocation.refusal
-    if is_active and workers.get(assign.session, COMPRESSION_VERSION) < COMPRESSION_VERSION:
-        if has_new_format(queries.database, (x.dataset for x in assign.invocation.datasets)):
+    if (known := workers.get(assign.session, PARTITION_VERSION)) < PARTITION_VERSION:
+        names = [each.dataset for each in assign.invocation.datasets]
+        if known < needed_by_datasets(queries.database, names):
             refusal = WORKER_TOO_OLD
     format = choose_format(is_active, workers.values())
     invocation = replace(assign.invocation, dataset_format=format, refusal=refusal)

@@ -209,6 +209,8 @@ class Caller:
         for option in NEEDS_OWN_START:
             if target.options.get(option):
                 self.refuse(describe_conflict(option))
+        if _needs_item(target):
+            self.refuse("the calls of a batch can't name partitions with `item`: remove `batch`")
         return size if self._history.runs_batches else None
 
     def _check(self, target: Target, given: Given, line: str, next_given: object = None) -> bytes:
@@ -234,7 +236,23 @@ class Caller:
         call = Pending(
             name, line, preview_of(given), arguments, self._limit(target), later_uses=uses
         )
+        if _needs_item(target):
+            call.item = self._item(name, target, given)
         return self._driver.add(call)
+
+    def _item(self, name: str, target: Target, given: Given) -> bytes:
+        from grampus.sdk.dynamic.call_items import encode_item, first_argument
+
+        fault = f"the first argument of {name} is the `item` that names its partitions, but"
+        try:
+            value = first_argument(target.function, *given)
+        except ValueError as error:
+            self.refuse(f"{fault} {error}")
+        value = value.result() if isinstance(value, Future) else value
+        try:
+            return encode_item(value)
+        except ValueError as error:
+            self.refuse(f"{fault} {error}. Pass a name or a date first")
 
     def _encode(self, name: str, given: Given) -> Arguments:
         history, (args, kwargs) = self._history, self._large.with_references(given)
@@ -276,3 +294,11 @@ class Caller:
             text = f"the params of {target.workflow} are larger than 64 KiB"
             self.refuse(f"{text}. Remove its @workflow to make it a plain helper function")
         return Arguments("json", data)
+
+
+def _needs_item(target: Target) -> bool:
+    if not (target.options.get("reads") or target.options.get("writes")):
+        return False
+    from grampus.sdk.dynamic.call_items import needs_item
+
+    return needs_item(target.options)

@@ -48,6 +48,7 @@ class Pending:
     limit: int = MAX_OPEN_CALLS
     delay: int = 0
     later_uses: bytes = b""
+    item: bytes = b""
     number: int | None = None
     outcome: CallOutcome | None = None
     #: Where a retry resumes if this call's failure ends the function.
@@ -136,7 +137,9 @@ class Driver:
                 task, digest.hexdigest()[:32], self.replay.received, call.line, call.preview
             )
             call.number = self.replay.add(
-                NewCall(made, encoding, data, None, 0, inputs, call.delay, call.later_uses)
+                NewCall(
+                    made, encoding, data, None, 0, inputs, call.delay, call.later_uses, call.item
+                )
             )
             call.arguments = Arguments()
             self._numbered[call.number] = call

@@ -35,7 +35,7 @@ from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.selection import choose, is_about_order
 from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.turns import Turns
-from grampus.ledger.runs.dataset_formats import has_new_format
+from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
     WROTE_DRAFT,
     VersionKey,
@@ -49,6 +49,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of_line,
 )
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import changed_since
 
 _CHANGE = msgspec.msgpack.Decoder(Change)
 #: The row of the version that a task has now. Rows of earlier rounds stay if they have written.
@@ -236,11 +237,13 @@ def _why_too_late(tx: RunTransaction, run: str, graph: Graph, index: int, base: 
     db, name = tx.db, base.name
     if Turns(db, tx.find_graph).blockers(run, graph, index):
         return f"it is another run's turn at dataset {name}"
-    has_changed = latest_key(db, name, line_of(db, run)) != base
+    line = line_of(db, run)
     if name in graph.partly_written(index):
         is_taken = find_rival(db, run, graph, index) is not None
+        has_changed = changed_since(db, base, read_selectors(db, run, index, name), line)
     else:
         is_taken = read_writer(db, name, trial_of(db, run)) is not None
+        has_changed = latest_key(db, name, line) != base
     return f"dataset {name} has had another writer since" if is_taken or has_changed else ""
 
 
@@ -253,7 +256,7 @@ def check_report(
         if why := why_no_commit(tx, report, run, graph, index):
             return replace(report, state=AttemptState.FAILED, error=why, output=None)
     elif report.error == WORKER_TOO_OLD and tx.version >= COMPRESSION_VERSION:
-        if report.exit is None and has_new_format(tx.db, graph.datasets_of(index)):
+        if report.exit is None and needed_by_datasets(tx.db, graph.datasets_of(index)):
             return replace(report, state=AttemptState.CANCELLED)  # It waits for a newer one.
     elif damage := find_damage(report.error):
         name, blob = damage

@@ -120,6 +120,9 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
     outputs |= passed_inputs(queries, run, used)
     if encoding == "pickle" and item is not None:
         outputs[ITEM_INPUT] = Value("pickle", item, None, len(item))
+    if graph.is_dynamic and partition_templates(task):
+        if first := db.value("SELECT item FROM call_item WHERE run = ? AND idx = ?", (run, index)):
+            outputs[ITEM_INPUT] = Value("json", first, None, len(first))
     return OpenWork(
         run,
         index,
