@@ -10,6 +10,7 @@ import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.datasets.versions import GivenDataset
+from grampus.domain.definition.requirements import model_key
 from grampus.domain.model import Manifest, ModelFile, ModelFormat
 from grampus.domain.run import Value
 from grampus.domain.workflow import Shell, Task
@@ -182,3 +183,5 @@ async def test_all_that_one_team_has_left_gives_way_and_what_another_uses_stays(
 
     assert (code_and_model(idle), code_and_model(busy)) == ([], ["file", "m"])
     assert not notebook.exists()
+    manifest = process.staged.get(2).invocation.model.manifest
+    assert process.workspace.areas.states() == {f"{model_key(manifest)}/busy": "ready"}

@@ -173,8 +173,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     trouble: str = ""
     #: Numbers of attempts that did not end after KILL. They still use their slots.
     stuck: tuple[int, ...] = ()
-    #: Environments by `domain.definition.requirements.environment_key`; None from an earlier
-    #: release.
+    #: Environments by `domain.definition.requirements.environment_key`, and models by
+    #: `model_key`; None from an earlier release.
     environments: dict[str, EnvironmentState] | None = None
     #: What attempts that have not started yet wait for, by the number of the attempt: an
     #: environment, or the files of a model. Also why the output of an ended one is not stored.

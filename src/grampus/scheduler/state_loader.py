@@ -10,6 +10,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.definition.requirements import model_key
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.parking import Parked
 from grampus.domain.flow.rules import starts_attempt
@@ -59,6 +60,11 @@ _COPIES = """
 SELECT d.name, s.id FROM dataset d
 JOIN dataset_version v ON v.name = d.name AND v.trial = '' AND v.version = d.numbered
 JOIN session s ON s.name = v.worker AND s.ended IS NULL WHERE d.trial = '' ORDER BY d.name
+"""
+_MANIFEST = "SELECT manifest FROM model_version WHERE model = ? AND version = ?"
+_APPLIED_MODELS = """
+SELECT m.task, v.manifest FROM run_model m
+JOIN model_version v ON v.model = m.model AND v.version = m.version WHERE m.run = ?
 """
 _LIVE = """
 SELECT a.session, a.n, a.run, a.task, a.attempt, a.slots, a.token, a.lease, r.workflow, r.version,
@@ -165,8 +171,7 @@ class StateLoader:
                 is_new = each.revision > self._loaded_revision
                 if is_new and (graph := self._graphs.get(self._db, each.workflow, each.version)):
                     failed = self._failures_of(each.run, graph) if type(each) is RunRetried else ()
-                    home = self.homes.of_run(each.run, graph)
-                    result.append(RunPlan(each.run, each.workflow, graph.tasks, failed, home))
+                    result.append(self._plan(each.run, each.workflow, graph, failed))
             elif type(each) is StateLoaded:
                 self._loaded_revision = each.revision
             result.append(each)
@@ -183,10 +188,20 @@ class StateLoader:
             " WHERE state IN ('RUNNING', 'PAUSED', 'CANCELLING') ORDER BY seq"
         )
         return tuple(
-            RunPlan(run, workflow, graph.tasks, home=self.homes.of_run(run, graph))
+            self._plan(run, workflow, graph)
             for run, workflow, version in rows
             if (graph := self._graphs.get(self._db, workflow, version))
         )
+
+    def _plan(
+        self, run: str, workflow: str, graph: Graph, failures: tuple[tuple[int, str], ...] = ()
+    ) -> RunPlan:
+        manifests = dict(self._db.query(_APPLIED_MODELS, (run,))) if graph.models else {}
+        for index in graph.endpoints:
+            if (served := graph.tasks[index].served) is not None:
+                manifests[index] = self._db.value(_MANIFEST, (served.model, served.version))
+        models = {index: model_key(hash) for index, hash in manifests.items() if hash}
+        return RunPlan(run, workflow, graph.tasks, failures, self.homes.of_run(run, graph), models)
 
     def _failures_of(self, run: str, graph: Graph) -> tuple[tuple[int, str], ...]:
         return tuple(

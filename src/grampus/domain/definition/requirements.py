@@ -226,6 +226,11 @@ def team_environment(team: str, key: str) -> str:
     return f"{key}/{team}" if team and key else key
 
 
+def model_key(manifest: str) -> str:
+    """Returns the name under which a worker reports a model's files among its environments."""
+    return f"model-{manifest[:16]}"
+
+
 def environment_key(requires: Iterable[str]) -> str:
     """Returns a short name for the environment with these canonical lines."""
     return hashlib.sha256("\n".join(requires).encode()).hexdigest()[:16]

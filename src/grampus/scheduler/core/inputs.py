@@ -213,6 +213,8 @@ class ReadyTask(Struct, frozen=True):
     needs_isolation: bool = False
     #: The part of `excess_priority` that still orders the tasks of its owner.
     own_priority: int = 0
+    #: The `model_key` of the model that it serves or applies, or "".
+    model: str = ""
 
     @property
     def books(self) -> bool:
@@ -329,6 +331,8 @@ class RunPlan(Struct, frozen=True):
     #: Where its tasks have failed in earlier rounds: index and worker, the latest last.
     failures: tuple[tuple[int, str], ...] = ()
     home: HomeFound | None = None
+    #: `ReadyTask.model`, by the index of each task that has one.
+    models: dict[int, str] = {}
 
 
 class Blame(Struct, frozen=True, array_like=True):

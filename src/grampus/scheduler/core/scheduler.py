@@ -382,7 +382,7 @@ class Scheduler:
         for plan in loaded.plans:
             self.homes.add_run(plan)
         for task in loaded.ready:
-            self.queue.put(now, self.homes.mark(task))
+            self.queue.put(now, self._with_plan(task))
         self.cancelling = {run: run in loaded.hard for run in loaded.cancelling}
         self.paused = dict.fromkeys(loaded.paused)
         for run, expires in loaded.timeouts:
@@ -453,7 +453,13 @@ class Scheduler:
             task.index,
             task.attempt,
         ) not in self.proposed_starts:
-            self.queue.put(now, self.teams.mark(self.homes.mark(task)))
+            self.queue.put(now, self.teams.mark(self._with_plan(task)))
+
+    def _with_plan(self, task: ReadyTask) -> ReadyTask:
+        """Adds what only the plan of its run knows: its model and its home."""
+        if (plan := self.avoidance.plans.get(task.run)) is not None and plan.models:
+            task = replace(task, model=plan.models.get(task_index(task.index), ""))
+        return self.homes.mark(task)
 
     def _on_attempt_started(self, event: AttemptStarted) -> None:
         self.queue.remove(event.run, event.index, event.attempt)
@@ -506,7 +512,7 @@ class Scheduler:
                 self.booked.on_finished(worker, attempt, event.at)
             worker.release(attempt)
             worker.on_attempt_finished(n, event.at)
-            if attempt.endpoint is None and not self._is_ended(attempt):
+            if not self._is_ended(attempt):
                 self.avoidance.on_finished(worker, attempt, event, self._uptime)
         attempts = self.live_by_run[attempt.run]
         del attempts[(session, n)]

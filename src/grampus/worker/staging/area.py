@@ -185,7 +185,7 @@ class Areas:
         return {
             team_environment(team, key): state
             for team, area in self._areas.items()
-            for key, state in area.shared.states().items()
+            for key, state in (area.shared.states() | area.shared.model_states()).items()
         }
 
     def waiting(self) -> dict[int, str]:

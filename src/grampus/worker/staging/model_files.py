@@ -108,6 +108,10 @@ class ModelFolders:
     def __contains__(self, hash: str) -> bool:
         return hash in self._checked and hash in self._kept
 
+    def manifests(self) -> list[str]:
+        """Returns the hashes of all versions on the disk, checked or not."""
+        return self._kept.names()
+
     def is_ready(self, hash: str, since: float) -> bool:
         """Returns True if a version was hashed at or after this monotonic time, and isn't known to
         have changed. `hash` is that of its manifest."""

@@ -78,10 +78,8 @@ class BookedWalk:
         if not room.roomy:
             return []
         rank = partial(self._rank_now, line, task)
-        endpoint = task.endpoint
-        if endpoint is not None:
-            found = pick_worker((each for each in room.roomy if rank(each) is not None), endpoint)
-            return [] if found is None else [found]
+        if task.endpoint is not None:
+            return _pick_for_endpoint(task, room.roomy, rank)
         return self._best(line, "now", room.roomy, rank, frozenset())
 
     def prefer_holder(
@@ -111,6 +109,9 @@ class BookedWalk:
     ) -> list[WorkerCapacity]:
         """As `find`, for a task that keeps away from some workers."""
         roomy, rank = self._index.of(line).roomy, partial(self._rank_now, line, task)
+        if task.endpoint is not None:
+            allowed = [each for each in roomy if each not in preference.barred]
+            return _pick_for_endpoint(task, allowed, rank)
         probes = [each for each in preference.probes if each in roomy and rank(each) is not None]
         best = self._best(line, "now", roomy, rank, preference.avoided)
         return first_cohort([*probes[:1], *best], line.needs) or self._best(
@@ -249,7 +250,11 @@ class BookedWalk:
             if not self._has_slots(line, worker, self._awaited[worker]):
                 return None
             cost, packing = self._environment_cost(line, worker), self._packing(line, task, worker)
-            return None if cost is None or packing is None else (cost, *packing)
+            if cost is None or packing is None:
+                return None
+            # Like a dataset, a model outweighs the load, but never the packing of GPUs.
+            at = len(packing) if line.needs.gpu else 1
+            return cost, *packing[:at], worker.environments.lacks_model(task.model), *packing[at:]
 
         if not line.workers.environment:
             return False
@@ -377,3 +382,12 @@ class BookedWalk:
         share = worker.bookings.share_of(task)._replace(gpus=gpus)
         self.holds.add(worker, Hold(task, share, why, is_lent))
         self._touched.append(worker)
+
+
+def _pick_for_endpoint(
+    task: ReadyTask, workers: Collection[WorkerCapacity], rank: Rank
+) -> list[WorkerCapacity]:
+    assert task.endpoint is not None
+    able = (each for each in workers if rank(each) is not None)
+    found = pick_worker(able, task.endpoint, task.model)
+    return [] if found is None else [found]

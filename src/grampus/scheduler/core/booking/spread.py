@@ -10,13 +10,15 @@ from grampus.ledger.runs.events import EndpointNeeds
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 
 
-def pick_worker(workers: Iterable[WorkerCapacity], needs: EndpointNeeds) -> WorkerCapacity | None:
+def pick_worker(
+    workers: Iterable[WorkerCapacity], needs: EndpointNeeds, model: str = ""
+) -> WorkerCapacity | None:
     """Returns the worker that the endpoint prefers, or else the one with the smallest load.
 
     Of workers with a similar load, it prefers the one that the endpoint leans to, then fewer
-    replicas of the same service, then older replicas, then fewer endpoints. The age matters during
-    an update, which replaces the oldest replicas next. Otherwise the new replicas would gather on
-    one worker."""
+    replicas of the same service, then older replicas, then one that has `model`, then fewer
+    endpoints. The age matters during an update, which replaces the oldest replicas next. Otherwise
+    the new replicas would gather on one worker."""
     loads = {worker: worker.bookings.load_percent for worker in workers}
     if not loads:
         return None
@@ -29,11 +31,12 @@ def pick_worker(workers: Iterable[WorkerCapacity], needs: EndpointNeeds) -> Work
             return home
     limit = min(loads.values()) + SIMILAR_LOAD_PERCENT
 
-    def order(worker: WorkerCapacity) -> tuple[bool, int, int, int, float, int]:
+    def order(worker: WorkerCapacity) -> tuple[bool, int, int, bool, int, float, int]:
         room, service = worker.bookings, needs.service
         return (
             worker.name != needs.leans_to,
-            room.replicas[service], room.newest_replica(service), room.used.endpoints,
+            room.replicas[service], room.newest_replica(service),
+            worker.environments.lacks_model(model), room.used.endpoints,
             loads[worker], worker.session,
         )  # fmt: skip
 

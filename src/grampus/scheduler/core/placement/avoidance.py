@@ -94,15 +94,18 @@ class Avoidance:
     def on_finished(
         self, worker: WorkerCapacity, attempt: LiveAttempt, event: AttemptFinished, now: int
     ) -> None:
-        """Call it for each attempt that has ended by itself, except those of endpoints."""
-        if event.state == AttemptState.SUCCEEDED or event.not_yet is True:
+        """Call it for each attempt that has ended by itself."""
+        run, index = attempt.key
+        if event.state == AttemptState.CANCELLED and is_small_disk(event.error):
+            self._too_small.setdefault(run, {}).setdefault(index, set()).add(worker.name)
+        elif attempt.endpoint is not None:
+            # Its run may last for years, and disks change.
+            self._too_small.pop(run, None)
+        elif event.state == AttemptState.SUCCEEDED or event.not_yet is True:
             failed_on = self._failed_on.get(attempt.run)
             has_failed = bool(failed_on and failed_on.pop(attempt.index, None))
             if self.streaks.tallies and (scope := self._scope_of(attempt)):
                 self.streaks.on_success(worker, scope, has_failed)
-        elif event.state == AttemptState.CANCELLED and is_small_disk(event.error):
-            run, index = attempt.key
-            self._too_small.setdefault(run, {}).setdefault(index, set()).add(worker.name)
         elif event.state in (AttemptState.FAILED, AttemptState.TIMED_OUT):
             self._on_failure(worker, attempt, event.error, now)
 
@@ -168,7 +171,7 @@ class Avoidance:
         """Returns True if an attempt whose data doesn't fit on its worker should be returned rather
         than fail. A task only comes back to that worker if no other one can run it."""
         small = self.too_small_for(*attempt.key)
-        if attempt.endpoint is not None or worker.name in small:
+        if worker.name in small:
             return False
         others = (x for x in self._workers.values() if x is not worker and x.name not in small)
         return any(each.group == worker.group for each in others)

@@ -107,6 +107,9 @@ def request_environment(
         able = [worker for worker in others if worker.slots >= task.slots]
         if not able:
             break
+        if task.model:
+            holders = (each for each in able if not each.environments.lacks_model(task.model))
+            able = [each for each in holders if each.idle_slots >= task.slots] or able
         worker = min(able, key=lambda worker: worker.busy_slots / worker.slots)
         others.remove(worker)
         worker.environments.request(key, now)

@@ -59,13 +59,14 @@ class Teams:
         """Returns the work with its owner, and with the priority that its quota allows."""
         is_isolated = work.run in self.isolated
         if isinstance(work, ReadyTask) and (
-            work.environment or work.needs_isolation or is_isolated
+            work.environment or work.model or work.needs_isolation or is_isolated
         ):
             is_required = (
                 is_isolated and self.requires_isolation and work.group not in self._reserved
             )
             environment = self.environment_of(work.run, work.environment)
-            work = replace(work, environment=environment, needs_isolation=is_required)
+            model = self.environment_of(work.run, work.model)
+            work = replace(work, environment=environment, model=model, needs_isolation=is_required)
         owner = self.owners.get(work.run, "")
         if not owner and not work.owner:
             return work

@@ -58,6 +58,10 @@ class WorkerEnvironments:
         """Returns True if tasks with this environment can start."""
         return self._is_old or (self._states or {}).get(self._name(key)) == "ready"
 
+    def lacks_model(self, key: str) -> bool:
+        """Returns True if a task with this `ReadyTask.model` would have to fetch it."""
+        return bool(key) and self._name(key) not in (self._states or {})
+
     def has_failed(self, key: str) -> bool:
         """Returns True if tasks would fail at once, because the installation has just failed."""
         return (self._states or {}).get(self._name(key)) == "failed"

@@ -20,7 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.clock import Clock
-from grampus.domain.definition.requirements import environment_key, merged
+from grampus.domain.definition.requirements import environment_key, merged, model_key
 from grampus.domain.huggingface import with_audio_library
 from grampus.domain.model import Manifest
 from grampus.domain.training.images import image_key
@@ -368,6 +368,10 @@ class SharedFolders:
         installed = map(environment_key, self._installed.lists())
         states = self.environments.states() | dict.fromkeys(installed, "ready") | named
         return states | dict.fromkeys(islice(self._requested, MAX_REPORTED), "making")
+
+    def model_states(self) -> dict[str, EnvironmentState]:
+        """Returns the models on the disk, so that the leader can send their work here."""
+        return {model_key(hash): "ready" for hash in self._models.manifests()[-MAX_REPORTED:]}
 
     def _has(self, name: str, asked: _Asked) -> bool:
         """Returns True if what a request has asked for still exists."""
