@@ -26,7 +26,6 @@ from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays, transfer_each
-from grampus.worker.staging.datasets.committing import DatasetCommitter
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -184,6 +183,8 @@ class OutputReader:
                 read, stream.returned_paths, self._transfer.blobs, upload, stream.stored_paths
             )
         if staged.datasets and ended.cause == "exit" and ended.exit == 0 and not read.broken:
+            from grampus.worker.staging.datasets.committing import DatasetCommitter
+
             assert self._datasets is not None
             upload = partial(self._upload, staged)
             committer = DatasetCommitter(

@@ -15,7 +15,6 @@ from grampus.protocol import Invocation
 from grampus.tasks.launch import plan
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import Launched
-from grampus.worker.datasets import unsaved_writes
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.airflow_homes import has_home
 from grampus.worker.staging.booked.checkpoint_sync import (
@@ -85,6 +84,8 @@ class Datasets(Need):
         held, fetch = stores.tracking.held_folder(staged.stem), partial(self.fetch, deadline)
         await stores.datasets.lend(staged, staged.source or None, held, fetch, on_progress)
         if staged.checkpoints and (writes := write_folders(plan(self.invocation.spec).task)):
+            from grampus.worker.datasets import unsaved_writes
+
             path, origin = stores.checkpoints.path, self.invocation.checkpoint_origin
             folders = path(staged.checkpoints), path(origin) if origin else None
             if await asyncio.to_thread(unsaved_writes.begin, *folders, staged.stem):
@@ -100,6 +101,8 @@ class Datasets(Need):
     async def finish(self, ended: Ended, read: ResultRead) -> ResultRead:
         staged, is_saved = self.staged, bool(read.datasets or read.partitioned)
         if staged.checkpoints and staged.datasets is not None:
+            from grampus.worker.datasets import unsaved_writes
+
             path = self.stores.checkpoints.path(staged.checkpoints)
             await _unless_it_hangs(
                 partial(unsaved_writes.end, path, staged.stem, staged.datasets, is_saved=is_saved)
