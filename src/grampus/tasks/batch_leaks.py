@@ -33,6 +33,7 @@ def watching_leaks(
         files.turn += 1
         if files.turn <= 2:  # The first element may set a global that was None, such as a model.
             variables.add_new()
+        environment.remember()
         try:
             return call(item)
         finally:
@@ -63,16 +64,16 @@ class _Environment:
     def __init__(self) -> None:
         # Comparing `os.environ` itself would take longer than a tiny element.
         self._now: dict[bytes, bytes] = getattr(os.environ, "_data", {})
-        self._before, self._module_count = dict(self._now), len(sys.modules)
         self.changed = ""
+        self.remember()
+
+    def remember(self) -> None:
+        self._before, self._module_count = self._now.copy(), len(sys.modules)
 
     def compare(self, *, is_first: bool) -> None:
-        if self._now != self._before:
-            if not is_first and len(sys.modules) == self._module_count:
-                name, _ = min(self._now.items() ^ self._before.items())
-                self.changed = os.fsdecode(name)
-            self._before = dict(self._now)
-        self._module_count = len(sys.modules)
+        if not is_first and self._now != self._before and len(sys.modules) == self._module_count:
+            name, _ = min(self._now.items() ^ self._before.items())
+            self.changed = os.fsdecode(name)
 
 
 class _Globals:
