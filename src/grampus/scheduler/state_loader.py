@@ -19,6 +19,7 @@ from grampus.ledger.apply_versions import (
     DYNAMIC_VERSION,
     HEALTH_VERSION,
     LEASE_VERSION,
+    RATE_VERSION,
 )
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims
@@ -156,6 +157,7 @@ class StateLoader:
                 + self._cleanup_limits(),
                 hard=self._hard(),
                 pools=self._pools(),
+                rates=self._rates(),
                 plans=self._plans(),
                 failures=self._failures(ready, live),
                 copies=self._copies(),
@@ -253,6 +255,11 @@ class StateLoader:
     def _version(self) -> int:
         version: int = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
         return version
+
+    def _rates(self) -> tuple[tuple[str, str, int], ...]:
+        if self._version() < RATE_VERSION:
+            return ()
+        return tuple(self._db.query("SELECT name, rate, started FROM pool WHERE rate != ''"))
 
     def _pools(self) -> tuple[tuple[str, int], ...]:
         if not self._has_flows():

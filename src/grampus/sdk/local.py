@@ -24,7 +24,7 @@ import msgspec
 
 from grampus.clock import SystemClock
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
-from grampus.domain.definition.retry_rule import Failure, covers
+from grampus.domain.definition.retry_rule import Failure, asked_delay, covers
 from grampus.domain.definition.until import until_time
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.flow.workflow_calls import warnings_for
@@ -283,9 +283,12 @@ class _Worker:
                 if isinstance(error, SystemExit) and error.code in (None, 0):
                     return None
                 interval = poll_interval(task)
+                asked = asked_delay(task.retry, _failure_of(task, error).exception)
                 if interval and _is_not_yet(error) and time.monotonic() < given_up:
                     self.seen[name] = str(error)
-                    time.sleep(interval / 1000 if self.delays else min(interval / 1000, 1))
+                    time.sleep(
+                        (max(interval, asked) if self.delays else min(interval, 1000)) / 1000
+                    )
                     continue
                 if number > task.retry.max or not covers(task.retry, _failure_of(task, error)):
                     if isinstance(error, SystemExit):
@@ -295,7 +298,7 @@ class _Worker:
                 wait = min(
                     task.retry.delay * task.retry.factor ** (number - 1), task.retry.max_delay
                 )
-                time.sleep(wait / 1000)
+                time.sleep(max(wait, asked) / 1000)
             number += 1
 
     def _run_attempt(self, task: Task, name: str, number: int, item: Mapping[str, Any]) -> Any:

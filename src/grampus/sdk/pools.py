@@ -26,14 +26,14 @@ class Pools:
         self._transport = transport
         self._api = Documents(transport)
 
-    def set(self, name: str, places: int) -> PoolInfo:
+    def set(self, name: str, places: int, *, rate: str | None = None) -> PoolInfo:
         """Creates a pool, or changes its number of places.
 
-        Shrinking a pool doesn't stop running tasks. With 0 places, no new tasks start.
+        Shrinking a pool doesn't stop running tasks. With 0 places, no new tasks start. A `rate`
+        such as "60/1m" spaces their starts evenly. It stays until you set it to "none".
         """
-        response = self._transport.request(
-            "PUT", f"{API}{POOLS}/{segment(name)}", body={"places": places}
-        )
+        body = {"places": places} if rate is None else {"places": places, "rate": rate}
+        response = self._transport.request("PUT", f"{API}{POOLS}/{segment(name)}", body=body)
         return msgspec.json.decode(response.content, type=PoolInfo)
 
     def list(self) -> builtins.list[PoolInfo]:

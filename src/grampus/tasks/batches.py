@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from grampus.domain.definition.retry_rule import Failure, covers
+from grampus.domain.definition.retry_rule import Failure, asked_delay, covers
 from grampus.domain.flow.batches import ElementFailure, explain_short_timeout, retry_waits
 from grampus.domain.run import ELEMENT_FAILED
 from grampus.domain.workflow import Retry
@@ -45,18 +45,21 @@ def run_batch(
     pending, waits = list(range(len(items))), retry_waits(task.retry)
     for retries in range(task.retry.max + 1):
         is_last, due, pending = retries == task.retry.max, pending, []
+        asked_ms = 0
         with _counting_retries(retries):
             for at, error in _run_round(call, items, sorted(due), results):
                 sys.stderr.write(as_utf8(f"element {first + at} failed:\n{user_traceback(error)}"))
                 if not is_last and _is_retried(task.retry, error):
                     pending.append(at)
+                    asked_ms = max(asked_ms, asked_delay(task.retry, class_names(error)))
                     continue
                 errors[first + at] = error
                 if len(errors) > task.max_failed:
                     raise _failure_of(errors) from errors[min(errors)]
         if not pending:
             break
-        time.sleep(next(waits) * (1 - task.retry.jitter * random.SystemRandom().random()) / 1000)
+        wait_ms = next(waits) * (1 - task.retry.jitter * random.SystemRandom().random())
+        time.sleep(max(wait_ms, asked_ms) / 1000)
     if errors:
         hint("failed", "element")
     _check_paths(spec, folder, first, results)

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from datetime import timedelta
+
 
 class TaskFailure(Exception):
     """The attempt has failed for a known reason, which is the text of this exception."""
@@ -34,13 +39,33 @@ class NotYet(Exception):
                 raise NotYet(f"{len(found)} of 4 parts")
             return found
 
-    The message is shown while the task waits.
+    The message is shown while the task waits. With `delay`, the next try comes no sooner than
+    that, up to the `max_delay` of `retry`. This also works in a task with `retry` instead of
+    `poll`, where it uses up a try:
+
+        if response.status_code == 429:
+            raise NotYet("too many requests", delay="90s")
     """
+
+    delay_ms: int | None = None
+
+    def __init__(self, *args: object, delay: float | str | timedelta | None = None) -> None:
+        """`delay` can be seconds, a duration, or the value of a `Retry-After` header."""
+        super().__init__(*args)
+        if delay is not None:
+            from grampus.tasks.retry_after import parse_delay
+
+            self.delay_ms = parse_delay(delay)
 
 
 def class_names(error: BaseException) -> tuple[str, ...]:
     """Returns the names of the class of `error` and of its bases, up to `Exception`."""
-    return tuple(c.__name__ for c in type(error).__mro__ if c not in (object, BaseException))
+    names = tuple(c.__name__ for c in type(error).__mro__ if c not in (object, BaseException))
+    if isinstance(error, NotYet) and error.delay_ms:
+        from grampus.domain.definition.retry_rule import delay_name
+
+        return (*names, delay_name(error.delay_ms))
+    return names
 
 
 def one_line(error: BaseException) -> str:

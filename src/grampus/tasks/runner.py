@@ -94,6 +94,9 @@ def main(
     except NotYet as error:
         if poll_interval(spec.task) is None and spec.task.airflow is None:
             text = f"{one_line(error)}: only a task with `poll` checks again"
+            if error.delay_ms is not None:
+                advice = "" if spec.task.retry.max else ": to try again, add `retry` or `poll`"
+                text = one_line(error) + advice
             _failed(output, text, class_names(error), f"{text}\n")
         else:
             # Nothing is printed, because each of thousands of attempts would leave a log file.

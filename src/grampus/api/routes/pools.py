@@ -18,7 +18,7 @@ from grampus.api.schemas.pools import PoolAnswer, PoolHolder, PoolList, PoolRequ
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ids import is_name
-from grampus.ledger.pools.commands import DeletePool, SetPool
+from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
 from grampus.ledger.pools.queries import PoolView, list_pools
 
 router = new_router("/api/v1", wait_until_current, tags=["pools"])
@@ -67,7 +67,7 @@ async def get_pool(backend: TheBackend, rights: TheRights, name: Name) -> PoolAn
 @router.put(
     "/pools/{name}",
     operation_id="setPool",
-    summary="Create a pool, or change how many places it has",
+    summary="Create a pool, or change its places or its rate",
     description="Attempts that run go on, also when there are more of them than places.",
     responses=responses(*WRITES, "conflict", "version-mismatch"),
 )
@@ -78,8 +78,13 @@ async def put_pool(
         allowed = "letters, digits and _, not a digit first, at most 64"
         raise InvalidInput([Problem("not a valid name of a pool", field="name", found=repr(name),
                                     allowed=allowed)])  # fmt: skip
-    command = SetPool(backend.clock.now(), name, asked.places, author)
-    await propose_newer(backend, command, _newer)
+    fields = backend.clock.now(), name, asked.places, author
+    if asked.rate is None:
+        await propose_newer(backend, SetPool(*fields), _newer)
+    else:
+        await propose_newer(
+            backend, SetPoolRate(*fields, asked.rate), lambda _: "rates need a newer version"
+        )
     return await _find(backend, name)
 
 

@@ -29,9 +29,17 @@ def set_(
             metavar="PLACES", min=0, help="How many tasks can use it at once. 0 blocks them all."
         ),
     ],
+    rate: Annotated[
+        str | None,
+        typer.Option(
+            metavar="N/PERIOD",
+            help="A rate limit: start at most N attempts per period, evenly spaced. It stays until"
+            " you set it to `none`.",
+        ),
+    ] = None,
     output: Output = Format.text,
 ) -> None:
-    """Create a pool or change its size.
+    """Create a pool or change its size or rate limit.
 
     Each attempt of a task with `pool: NAME` takes a place, on any worker. If you shrink a pool,
     running tasks continue.
@@ -39,14 +47,15 @@ def set_(
     \b
     Examples:
       grampus pool set warehouse 3
+      grampus pool set crm 5 --rate 60/1m
       grampus pool set warehouse 0    nothing more starts: for a maintenance
     """
     with connect() as client:
-        pool = client.pools.set(name, places)
+        pool = client.pools.set(name, places, rate=rate)
     if output is Format.json:
         print_json(pool)
         return
-    note(f"pool {name} has {count_text(places, 'place')}")
+    note(f"pool {name} has {count_text(places, 'place')}{_with_rate(pool)}")
     if pool.used > places:
         note(
             f"{pool.used} are in use: these attempts continue, and no others start until they"
@@ -68,10 +77,19 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
         note("there is no pool; to create one with three places: grampus pool set NAME 3")
         return
     rows = [
-        (each.name, f"{each.used} of {each.places}", f"{each.waiting:,}", _holders(each))
+        (
+            each.name,
+            f"{each.used} of {each.places}{_with_rate(each)}",
+            f"{each.waiting:,}",
+            _holders(each),
+        )
         for each in found
     ]
     print_table(("NAME", "IN USE", "WAITING", "BY"), rows)
+
+
+def _with_rate(pool: PoolInfo) -> str:
+    return f", at a rate of {pool.rate}" if pool.rate else ""
 
 
 def _holders(pool: PoolInfo) -> str:
@@ -91,7 +109,9 @@ def show(connect: Connect, name: Name, output: Output = Format.text) -> None:
         print_json(pool)
         return
     now = SystemClock().now()
-    print(f"{pool.name}: {pool.used} of {count_text(pool.places, 'place')} in use")
+    print(
+        f"{pool.name}: {pool.used} of {count_text(pool.places, 'place')} in use{_with_rate(pool)}"
+    )
     print(f"waiting:   {count_text(pool.waiting, 'task')}")
     print(f"used by:   {', '.join(pool.workflows) or 'no workflow'}")
     print_line(f"changed:   {ago(pool.changed, now)} by {pool.author}")

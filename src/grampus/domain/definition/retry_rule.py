@@ -5,6 +5,7 @@ Released apply versions use this rule, so its results must not change.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import NamedTuple
 
@@ -13,6 +14,7 @@ from grampus.domain.workflow import Retry
 
 #: Another attempt would fail in the same way.
 FINAL = (SECRET_IN_RESULT, OUTPUT_NOT_KEPT)
+_DELAY = re.compile("delay:([0-9]{1,15})")
 
 
 class Failure(NamedTuple):
@@ -40,3 +42,14 @@ def covers(retry: Retry, failure: Failure, final: Collection[str] = FINAL) -> bo
         name in retry.on_exception or name.rpartition(".")[2] in retry.on_exception
         for name in failure.exception
     )
+
+
+def delay_name(delay_ms: int) -> str:
+    """An attempt asks for a delay by adding this to the names of its exception."""
+    return f"delay:{delay_ms}"
+
+
+def asked_delay(retry: Retry, exception: Collection[str]) -> int:
+    """Returns the ms of a `delay_name`, up to `max_delay`, or 0."""
+    delays = (int(found[1]) for name in exception if (found := _DELAY.fullmatch(name)))
+    return min(next(delays, 0), max(retry.delay, retry.max_delay))

@@ -51,6 +51,8 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     is_whole: bool | UnsetType = UNSET
     #: For a rollback, which needs SOURCE_HISTORY_VERSION: the version that each member brings back.
     restores: tuple[int, ...] | UnsetType = UNSET
+    #: By pool. Unset if none has a rate, as it must be below RATE_VERSION.
+    rates: dict[str, str] | UnsetType = UNSET
 
 
 class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deploy"):

@@ -92,6 +92,7 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     found = list(settings.set_pools(handlers, tx, deployment))
     members = _publish(handlers, tx, at, deployment)
     dates.finish(handlers, at, members)
+    found += settings.set_rates(handlers, tx, deployment)
     found += settings.set_rules(handlers, tx, at, deployment)
     refusals = [each.reason for each in found if isinstance(each, Refusal)]
     others = [each for each in found if isinstance(each, Changed)]

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from grampus.domain.scalars.rate import NO_RATE
 from grampus.ledger.alerts.commands import RemoveAlertRule
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Changed, Deployment
-from grampus.ledger.pools.commands import DeletePool, SetPool
+from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
+from grampus.ledger.runs.apply.pool_places import read_rate
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Handlers
 
@@ -26,16 +28,34 @@ AND NOT EXISTS (SELECT 1 FROM source_rule o WHERE o.rule = r.id AND o.source != 
 def set_pools(
     handlers: Handlers, tx: RunTransaction, deployment: Deployment
 ) -> Iterator[Changed | Refusal]:
+    """A rate excludes tasks with `batch`. So an old one goes here, before the workflows change,
+    and `set_rates` adds a new one after them."""
     for pool in deployment.pools:
         before = tx.db.value("SELECT places FROM pool WHERE name = ?", (pool.name,))
-        if before == pool.places:
+        old_rate, rate = read_rate(tx, pool.name), (deployment.rates or {}).get(pool.name, "")
+        if old_rate and not rate:
+            handlers[SetPoolRate](tx, SetPoolRate(pool.at, pool.name, pool.places, pool.by, ""))
+        if (before, old_rate) == (pool.places, rate):
             yield Changed("pool", pool.name, "same")
         elif isinstance(answer := handlers[SetPool](tx, pool), Refusal):
             yield answer
         elif before is None:
-            yield Changed("pool", pool.name, "new", f"places: {pool.places}")
+            note = f"places: {pool.places}" + (f", rate: {rate}" if rate else "")
+            yield Changed("pool", pool.name, "new", note)
         else:
-            yield Changed("pool", pool.name, "changed", f"places: {pool.places} ({before} before)")
+            notes = [f"places: {pool.places} ({before} before)"] if before != pool.places else []
+            if rate != old_rate:
+                notes.append(f"rate: {rate or NO_RATE} ({old_rate or NO_RATE} before)")
+            yield Changed("pool", pool.name, "changed", ", ".join(notes))
+
+
+def set_rates(handlers: Handlers, tx: RunTransaction, deployment: Deployment) -> Iterator[Refusal]:
+    for pool in deployment.pools:
+        rate = (deployment.rates or {}).get(pool.name)
+        if rate and rate != read_rate(tx, pool.name):
+            command = SetPoolRate(pool.at, pool.name, pool.places, pool.by, rate)
+            if isinstance(answer := handlers[SetPoolRate](tx, command), Refusal):
+                yield answer
 
 
 def prune_pools(

@@ -26,4 +26,17 @@ class DeletePool(
     by: str
 
 
-PoolCommand = SetPool | DeletePool
+class SetPoolRate(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-pool-rate"
+):
+    """Like `SetPool`, and also sets the rate. Needs apply version 13."""
+
+    at: int
+    name: str
+    places: int
+    by: str
+    #: A `Rate` as text, or "" for none.
+    rate: str
+
+
+PoolCommand = SetPool | DeletePool | SetPoolRate

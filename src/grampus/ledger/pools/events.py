@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec import UNSET, UnsetType
+
 from grampus.ledger.runs.events import Event
 
 
@@ -11,3 +13,5 @@ class PoolChanged(Event, frozen=True, tag="pool.changed", kw_only=True):
     pool: str
     places: int | None
     by: str
+    #: Its new rate, or "" for none. Unset if that stays.
+    rate: str | UnsetType = UNSET

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import MISSING_POOLS_VERSION, POOL_VERSION
-from grampus.ledger.pools.commands import DeletePool, SetPool
+from grampus.ledger.apply_versions import MISSING_POOLS_VERSION, POOL_VERSION, RATE_VERSION
+from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
 from grampus.ledger.pools.events import PoolChanged
+from grampus.ledger.runs.apply.pool_places import describe_batch, read_rate
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import stored_version
 from grampus.ledger.runs.apply.workflows.workflows import check_needed_version
@@ -37,6 +38,10 @@ UNION SELECT u.workflow FROM pool_version u JOIN run r ON r.workflow = u.workflo
     AND r.state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING') AND r.version = u.version
 WHERE u.pool = ?1 ORDER BY 1
 """
+_BATCHED = """
+SELECT u.workflow, u.batched FROM pool_version u JOIN workflow w ON w.name = u.workflow
+WHERE u.pool = ? AND w.version = u.version AND w.deleted = 0 AND u.batched != '' ORDER BY 1
+"""
 
 
 def set_pool(tx: RunTransaction, command: SetPool) -> bool | Refusal:
@@ -51,6 +56,18 @@ def set_pool(tx: RunTransaction, command: SetPool) -> bool | Refusal:
     )
     _emit(tx, command, command.places)
     return is_new
+
+
+def set_pool_rate(tx: RunTransaction, command: SetPoolRate) -> bool | Refusal:
+    at, name, places, by = command.at, command.name, command.places, command.by
+    if command.rate and (user := tx.db.one(_BATCHED, (name,))):
+        workflow, task = user
+        return Refusal("conflict", f"task {task} of {workflow}: {describe_batch(name)}")
+    if isinstance(answer := set_pool(tx, SetPool(at, name, places, by)), Refusal):
+        return answer
+    tx.db.execute("UPDATE pool SET rate = ? WHERE name = ?", (command.rate, name))
+    tx.emit(PoolChanged, at=at, keep=False, pool=name, places=places, by=by, rate=command.rate)
+    return answer
 
 
 def delete_pool(tx: RunTransaction, command: DeletePool) -> str | Refusal:
@@ -81,6 +98,10 @@ def check_pools(
     pools = dict.fromkeys(claim.pool for task in workflow.tasks for claim in task.claims)
     if refusal := _refuse_unknown(tx, workflow, pools):
         return refusal
+    batched = {claim.pool: x.name for x in workflow.tasks if x.batch for claim in x.claims}
+    for pool, task in batched.items():
+        if read_rate(tx, pool):
+            return Refusal("conflict", f"tasks.{task}.batch: {describe_batch(pool)}")
     answer = handler(tx, command)
     if pools and not isinstance(answer, Refusal):
         if isinstance(command, SubmitTrial):
@@ -91,6 +112,9 @@ def check_pools(
             "INSERT OR IGNORE INTO pool_version (pool, workflow, version) VALUES (?, ?, ?)",
             [(pool, workflow.name, version) for pool in pools],
         )
+        for pool, task in batched.items():
+            sql = "UPDATE pool_version SET batched = ? WHERE (pool, workflow, version) = (?, ?, ?)"
+            tx.db.execute(sql, (task, pool, workflow.name, version))
     return answer
 
 
@@ -124,3 +148,4 @@ POOLS = Subject(
     commands={SetPool: set_pool, DeletePool: delete_pool},
     wraps=[around(check_pools, ApplyWorkflow2, SubmitTrial), after(forget_trials, Retain)],
 )
+RATES = Subject(RATE_VERSION, commands={SetPoolRate: set_pool_rate})

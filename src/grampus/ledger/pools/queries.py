@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.ledger.apply_versions import POOL_VERSION
+from grampus.ledger.apply_versions import POOL_VERSION, RATE_VERSION
 from grampus.ledger.runs.airflow_waits import pool_claims
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -61,6 +61,7 @@ class PoolView(Struct, frozen=True):
     workflows: tuple[str, ...]
     changed: int
     author: str
+    rate: str | None = None
 
 
 def list_pools(queries: RunQueries, now: int, visible: Visible = ALL_NAMES) -> list[PoolView]:
@@ -73,6 +74,9 @@ def list_pools(queries: RunQueries, now: int, visible: Visible = ALL_NAMES) -> l
         pools = list(db.query("SELECT name, places, used, changed, author FROM pool ORDER BY name"))
         if not pools:
             return []
+        rates = {}
+        if queries.has_version(RATE_VERSION):
+            rates = dict(db.query("SELECT name, rate FROM pool WHERE rate != ''"))
         free = {name: places - used for name, places, used, _, _ in pools}
         waiting = Counter(_read_waiting(queries, now, free))
         holders: dict[str, list[HolderView]] = {}
@@ -90,7 +94,7 @@ def list_pools(queries: RunQueries, now: int, visible: Visible = ALL_NAMES) -> l
     return [
         PoolView(
             name, places, used, waiting[name], tuple(holders.get(name, ())),
-            tuple(workflows.get(name, ())), changed, author,
+            tuple(workflows.get(name, ())), changed, author, rates.get(name),
         )
         for name, places, used, changed, author in pools
     ]  # fmt: skip

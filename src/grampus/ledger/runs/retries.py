@@ -7,10 +7,15 @@ because all servers have to make the same decision.
 from __future__ import annotations
 
 from grampus.domain.definition.polling import looking_limit, poll_interval
-from grampus.domain.definition.retry_rule import Failure, covers
+from grampus.domain.definition.retry_rule import Failure, asked_delay, covers
 from grampus.domain.run import ELEMENT_FAILED, OUTPUT_NOT_KEPT, SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Retry, Task
-from grampus.ledger.apply_versions import BATCH_VERSION, KEPT_OUTPUT_VERSION, SECRET_VERSION
+from grampus.ledger.apply_versions import (
+    BATCH_VERSION,
+    KEPT_OUTPUT_VERSION,
+    RATE_VERSION,
+    SECRET_VERSION,
+)
 from grampus.ledger.runs.commands import ReportAttempt
 
 #: The exceptions that are never retried, and the apply version from which that holds.
@@ -26,6 +31,11 @@ def may_retry(retry: Retry, command: ReportAttempt, version: int) -> bool:
     failure = Failure(command.exit, command.exception, command.state == AttemptState.TIMED_OUT)
     final = [name for name, since in _FINAL_SINCE.items() if version >= since]
     return covers(retry, failure, final)
+
+
+def least_delay(task: Task, command: ReportAttempt, version: int) -> int:
+    """Returns the ms that a failed attempt has asked to wait."""
+    return asked_delay(task.retry, command.exception) if version >= RATE_VERSION else 0
 
 
 def longest_delay(retry: Retry) -> int:

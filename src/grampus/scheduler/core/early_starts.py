@@ -37,7 +37,7 @@ def start_early(
     whose report makes them ready, and its slots count as free; None if a decision of the leader
     does.
 
-    The other tasks, and all with bookings or an environment, are placed after the commit.
+    The other tasks, and all with bookings, a rate or an environment, are placed after the commit.
     The answers to the starts are handled like those to the commands of `Scheduler.step`."""
     before = None if ended is None else scheduler.workers.get(ended.session)
     if ended is not None and before is None:
@@ -65,7 +65,7 @@ def start_early(
                 continue  # Its team isn't known yet.
             task = scheduler.teams.mark(task)
         line = task.line
-        if isinstance(line, BookedLine) or task.environment:
+        if isinstance(line, BookedLine) or task.environment or pools.has_rate(task.claims):
             continue
         if task.secrets and scheduler.secrets_locked:
             continue

@@ -368,6 +368,8 @@ class StateLoaded(Struct, frozen=True):
     #: Datasets, each with a session that has a copy.
     copies: tuple[tuple[str, int], ...] = ()
     blames: tuple[Blame, ...] = ()
+    #: Pools with their rates, and the wall time of their last start or 0.
+    rates: tuple[tuple[str, str, int], ...] = ()
 
 
 class RunLoaded(Struct, frozen=True):

@@ -162,6 +162,8 @@ class Scheduler:
         """Handles inputs, and leaves all decisions to the next `step`."""
         self._uptime = uptime
         self._wall_offset = now - uptime
+        if self.pools.advance(uptime):
+            self.booked.walk_again()
         for event in inputs:
             self._handle_input(now, event)
 
@@ -343,6 +345,8 @@ class Scheduler:
                     worker.bookings.measured = event.cpu, event.memory
             case PoolChanged():
                 self.pools.set_places(event.pool, event.places)
+                if isinstance(event.rate, str):
+                    self.pools.set_rate(event.pool, event.rate)
                 self.booked.walk_again()
             case OwnerLoaded():
                 self.teams.owners[event.run] = event.owner
@@ -372,6 +376,8 @@ class Scheduler:
     def _load_state(self, now: int, loaded: StateLoaded) -> None:
         self.revision = loaded.revision
         self.pools.load(loaded.pools)
+        for pool, rate, started in loaded.rates:
+            self.pools.set_rate(pool, rate, started - self._wall_offset if started else None)
         for dataset, holder in loaded.copies:
             self.queue.inputs.on_datasets([dataset], holder)
         for session in loaded.sessions:
@@ -694,7 +700,7 @@ class Scheduler:
             expiry = max(expiry, now + EXPIRE_RETRY_MS)
         since_boot: tuple[int | None, ...] = self.leases.next_due(), self._next_sync.next_due()
         if not self.stopping:
-            since_boot += (self.booked.next_due(), self.avoidance.next_due)
+            since_boot += (self.booked.next_due(), self.avoidance.next_due, self.pools.next_due())
         dues = [due + self._wall_offset for due in since_boot if due is not None]
         dues += [due for due in (self.queue.next_due(), expiry) if due is not None]
         return min(dues, default=None)

@@ -25,6 +25,7 @@ class PoolInfo(Struct, frozen=True, kw_only=True):
     `waiting`: how many tasks could start, and wait for a place.
     `holders`: the tasks that have places, the oldest first; at most 100.
     `workflows`: names of the workflows whose newest version uses the pool.
+    `rate`: how many attempts may start in a period, such as "60/1m".
     """
 
     name: str
@@ -35,3 +36,4 @@ class PoolInfo(Struct, frozen=True, kw_only=True):
     workflows: list[str] = []
     changed: datetime
     author: str = ""
+    rate: str | None = None

@@ -106,7 +106,7 @@ def deploy(
         raise with_outcome(error, NOTHING) from None
     options = {
         "source": file.name, "checkout": checkout, "alerts": file.alerts,
-        "pools": [{"name": name, "places": places} for name, places in file.pools.items()],
+        "pools": _pools_of(file),
         "prune": prune, "take_over": take_over, "confirmed": confirmed, "after": source.number,
         "older": is_ancestor(project.root, checkout.commit, source.commit),
     }  # fmt: skip
@@ -133,8 +133,15 @@ def deploy(
 def compare(transport: Transport, loaded: Sequence[Loaded], file: ProjectFile) -> Deployment:
     """Returns how these workflows differ from their newest versions. `file` has the pools that they
     may use before the cluster has them."""
-    pools = [{"name": name, "places": places} for name, places in file.pools.items()]
+    pools = _pools_of(file)
     return _send(transport, loaded, [""] * len(loaded), {"pools": pools}, True, (), file)
+
+
+def _pools_of(file: ProjectFile) -> list[dict[str, object]]:
+    return [
+        {"name": name, **(given if isinstance(given, dict) else {"places": given})}
+        for name, given in file.pools.items()
+    ]
 
 
 def _send(

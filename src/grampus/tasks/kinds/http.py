@@ -16,13 +16,16 @@ from typing import Any
 import httpx
 from msgspec import Struct
 
+from grampus.domain.definition.retry_rule import delay_name
 from grampus.domain.run import IN_MEMORY_LIMIT
+from grampus.domain.scalars.duration import format_duration
 from grampus.domain.templates.template import render
 from grampus.domain.workflow import Http
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.http.answer import decode_body, decompress, excerpt, has_text
 from grampus.tasks.http.request import Request, build_request, follow_redirect
 from grampus.tasks.http.route import authorities, proxy_for
+from grampus.tasks.retry_after import parse_retry_after
 
 #: Seconds to establish a connection. The whole request is limited by the timeout of the task.
 CONNECT_TIMEOUT = 30.0
@@ -177,10 +180,13 @@ def _result(action: Http, request: Request, answer: _Answer) -> dict[str, Any]:
     if answer.status not in action.expect and (action.expect or not 200 <= answer.status < 300):
         expected = ", ".join(str(code) for code in action.expect) or "200 to 299"
         shown = excerpt(answer.content, kind, EXCERPT_CHARS)
-        raise TaskFailure(
-            f"{request.name}: status {answer.status}, expected {expected}: {shown}",
-            ("UnexpectedStatus", "HTTPStatusError", "HTTPError", "Exception"),
-        )
+        names = ["UnexpectedStatus", "HTTPStatusError", "HTTPError", "Exception"]
+        headers = answer.headers
+        if delay := parse_retry_after(headers.get("retry-after", ""), headers.get("date", "")):
+            names.append(delay_name(delay))
+            shown += f" (Retry-After: {format_duration(delay)})"
+        text = f"{request.name}: status {answer.status}, expected {expected}: {shown}"
+        raise TaskFailure(text, tuple(names))
     # These responses have no body, whatever their Content-Type is.
     body: Any = ""
     if request.method != "HEAD" and answer.status not in (204, 304):

@@ -56,7 +56,7 @@ from grampus.domain.definition.origin import Checkout
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Overloaded, Problem, Refused
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
-from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION
+from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION, RATE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.queries import read_source
@@ -146,6 +146,8 @@ async def _deploy(
         await require_version(backend, ANCESTRY_VERSION, "a deployment with `ancestors`")
     if asked.whole:
         await require_version(backend, ANCESTRY_VERSION, "a deployment with `whole`")
+    if rates := {each.name: each.rate for each in asked.pools if each.rate}:
+        await require_version(backend, RATE_VERSION, "a pool with a rate")
     problems, caller, at = Problems(), uploads.rights.caller, backend.clock.now()
     workflows, members = await read_members(backend, uploads, items, author, problems)
     if not members:
@@ -160,7 +162,7 @@ async def _deploy(
         after=asked.after, older=asked.older, prune=asked.prune, take_over=asked.take_over,
         confirmed=asked.confirmed, by=author, barred=caller.barred,
         ancestors=msgspec.UNSET if asked.ancestors is None else tuple(asked.ancestors),
-        is_whole=asked.whole or msgspec.UNSET,
+        is_whole=asked.whole or msgspec.UNSET, rates=rates or msgspec.UNSET,
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip

@@ -28,7 +28,7 @@ from grampus.ledger.runs.apply.late_success import take_late_success, why_again
 from grampus.ledger.runs.apply.leases import NO_LEADER, has_growing_lease, is_lost_without_leader
 from grampus.ledger.runs.apply.looks import delete_last_look, end_look, says_not_yet
 from grampus.ledger.runs.apply.maps import is_halted
-from grampus.ledger.runs.apply.pool_places import release_places, take_places
+from grampus.ledger.runs.apply.pool_places import record_start, release_places, take_places
 from grampus.ledger.runs.apply.progress import end_task
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.partial_rows import (
@@ -46,7 +46,7 @@ from grampus.ledger.runs.commands import Refusal, ReportAttempt, StartAttempts
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import AttemptFinished, AttemptRunning, AttemptStarted
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.retries import longest_wait, may_retry, retry_delay
+from grampus.ledger.runs.retries import least_delay, longest_wait, may_retry, retry_delay
 
 #: Maximum number of attempts that are assigned to a worker, as a multiple of its slots. Attempts
 #: without a free slot wait at the worker in order, so that they start without another round trip.
@@ -234,6 +234,8 @@ def start_attempt(
             " started = coalesce(started, ?) WHERE run = ? AND idx = ?",
             (attempt, command.at, command.run, index),
         )
+    if task.claims:
+        record_start(tx, command.at, command.run, task)
     if graph.has_datasets:
         datasets.give_versions(tx, command.at, command.run, graph, index, (command.session, n))
     claims = task.pools + scheduler_claims(tx.db, graph, command.run, index)
@@ -487,7 +489,9 @@ def _try_again_or_fail(
         again = False
     if again and charged and not stopping:
         salt = zlib.crc32(f"{row.id}/{index}/{attempt}".encode())
-        due = at + retry_delay(task.retry, failures, salt)
+        due = at + max(
+            retry_delay(task.retry, failures, salt), least_delay(task, command, tx.version)
+        )
         make_ready(
             tx, at, row, graph, index, TaskState.RUNNING, attempt=attempt + 1, due=due,
             state=TaskState.RETRYING,

@@ -24,6 +24,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.flow_commands import ExpireLooks
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.retries import least_delay
 
 _EXIT_TEXT = f"exit code {NOT_YET_EXIT}"
 #: `look.seen` after a look that reported nothing. Before the first look it is "".
@@ -79,7 +80,9 @@ def end_look(
             (seen or _NOTHING_SAID, row.id, index),
         )
         # The last look takes place when the time limit is reached.
-        due = min(at + next_look(graph.task(index), command.exception), look.due)
+        task = graph.task(index)
+        delay = max(next_look(task, command.exception), least_delay(task, command, tx.version))
+        due = min(at + delay, look.due)
         if graph.is_airflow and (wanted := read_ending(tx.db, row.id, index, attempt).due):
             due = min(max(at, wanted), look.due)
         make_ready(

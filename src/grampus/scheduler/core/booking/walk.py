@@ -198,6 +198,9 @@ class Walk:
                 if self._avoidance.step_aside(self._queue, task, preference):
                     return True
                 workers = Candidates([w for w in workers.workers if w not in preference.barred])
+        if worker is not None and task.slots and self._pools.has_rate(task.claims):
+            # Attempts that queue on a worker could start together later.
+            worker = worker if worker.idle_slots >= task.slots else None
         if worker is not None and not lacking:
             worker.reserve(task)
             self._start(task, [(worker, task)])
@@ -264,6 +267,7 @@ class Walk:
             if self._teams.shares is not None:
                 self._teams.shares.add(member, worker.group)
         self._pools.take(task.claims)
+        self._pools.count_start(task.claims)
         self._placed += members
 
     def _lacking(self, task: ReadyTask) -> list[PoolClaim]:

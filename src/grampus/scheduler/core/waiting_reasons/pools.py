@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.airflow.tasks import describe_limit, run_limit_of
 from grampus.domain.datasets.claims import dataset_of
+from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import PoolClaim
 from grampus.ledger.runs.reason_codes import Reason
 from grampus.ledger.runs.run_status import RivalStatus, RunStatus, TaskStatus
@@ -108,6 +109,11 @@ def _lacks_places(pools: Pools, status: RunStatus, claim: PoolClaim) -> Reason |
         return Reason(code="pool-full", text=text, names=(name,))
     if pools.has_room(claim):
         return None
+    if name in pools.rates and used + claim.places <= places:
+        rate = pools.rates[name]
+        gap = format_duration(rate.gap_ms)
+        text = f"pool {name} has a rate of {rate}: one task starts every {gap}"
+        return Reason(code="pool-full", text=text, names=(name,))
     holders = [f"{o.run}/{o.task}" for o in status.occupants if name in o.pools]
     by = listed(holders, MAX_NAMES) if holders else ""  # A start may not be committed yet.
     text = f"pool {name} is full: {used} of {plural(places, 'place')}{f', with {by}' if by else ''}"

@@ -10,6 +10,7 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
+from grampus.domain.scalars.rate import NO_RATE, parse_rate
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.errors import InvalidInput, Problem
@@ -37,7 +38,8 @@ class ProjectFile(Struct, frozen=True):
     workflows: tuple[str, ...] = (".",)
     #: Patterns of paths that are neither searched nor sent to workers.
     exclude: tuple[str, ...] = ()
-    pools: dict[str, int] = {}
+    #: The places of each, or its `places` and `rate`.
+    pools: dict[str, int | dict[str, Any]] = {}
     #: Each rule as the API takes it. The server checks the values.
     alerts: tuple[dict[str, Any], ...] = ()
     places: Locations = {}
@@ -123,10 +125,8 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     if not isinstance(pools := fields.get("pools", {}), dict):
         yield Problem("has to list names with their places, such as `warehouse: 3`", field="pools")
     else:
-        for pool, places in pools.items():
-            if type(places) is not int or places < 0:
-                text = "has to be the number of places"
-                yield Problem(text, field=f"pools.{pool}", found=repr(places))
+        for pool, settings in pools.items():
+            yield from _check_pool(f"pools.{pool}", settings)
     rules = fields.get("alerts", [])
     if not isinstance(rules, list) or not all(isinstance(each, dict) for each in rules):
         yield Problem("has to list rules, such as `- {on: failed, to: team}`", field="alerts")
@@ -142,3 +142,18 @@ def _unknown(fields: dict[str, Any], known: tuple[str, ...], path: str) -> Itera
         if name not in known:
             text = f"unknown field{did_you_mean(name, known)}"
             yield Problem(text, field=f"{path}{name}", allowed=", ".join(known))
+
+
+def _check_pool(field: str, given: object) -> Iterator[Problem]:
+    settings = given if isinstance(given, dict) else {"places": given}
+    places = settings.get("places")
+    if type(places) is not int or places < 0 or settings.keys() - {"places", "rate"}:
+        allowed = "such as 5, or {places: 5, rate: 60/1m}" if isinstance(given, dict) else None
+        yield Problem(
+            "has to be the number of places", field=field, found=repr(given), allowed=allowed
+        )
+    elif settings.get("rate", NO_RATE) != NO_RATE:
+        try:
+            parse_rate(str(settings["rate"]))
+        except ValueError as error:
+            yield Problem(str(error), field=f"{field}.rate")
