@@ -287,6 +287,10 @@ def _has_strict_conditions(task: Task) -> bool:
     )
 
 
+def _lacks_port(workflow: Workflow) -> bool:
+    return any(task.endpoint and not task.endpoint.port for task in workflow.tasks)
+
+
 def _has_steps(workflow: Workflow) -> bool:
     return workflow.service is not None and workflow.service.update is not None
 
@@ -446,6 +450,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     ),
     _task("secrets=cells", "secrets in notebooks", _has_cell_secrets, 8),
     _task("connections", "connections in notebooks", lambda task: bool(task.connections), 8),
+    Feature(13, "Endpoint.port", "services without a port", _lacks_port),
     Feature(8, "Endpoint.prefers", "preferred workers", _prefers_worker),
     Feature(11, "Endpoint.leans_to", "workers that break a tie", _leans_to_worker),
     *(

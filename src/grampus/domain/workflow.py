@@ -331,6 +331,8 @@ class Endpoint(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     prefers: str = ""
     #: Name of the worker that wins among those with a similar load.
     leans_to: str = ""
+    #: Without a port, it gets no requests, and is ready once it has run for `health.every`.
+    port: bool = True
 
 
 class Resources(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

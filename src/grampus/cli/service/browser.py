@@ -13,6 +13,7 @@ from grampus.cli.console.service_links import (
 )
 from grampus.cli.options import Connect
 from grampus.cli.service.options import Name
+from grampus.errors import UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -171,6 +172,8 @@ def _find_gateways(
                 problems.append(error)
                 continue
         info = msgspec.json.decode(answer.content, type=ServiceInfo)
+        if info.url is None and not info.url_problem:
+            raise UsageError(f"{name} has no port. For its output: grampus service logs {name}")
         if info.url is None or info.url_problem:
             text = f"{name} cannot be reached at {address.url}: {info.url_problem}"
             problems.append(ServerUnreachable(text))

@@ -166,6 +166,8 @@ def _check_task(task: Task, service: Service) -> Iterator[Problem]:
     endpoint = task.endpoint or Endpoint()
     if endpoint.restart != "always":
         yield Problem("a service always restarts", field="endpoint.restart")
+    if not endpoint.port:
+        yield from _check_without_port(task, endpoint, service)
     path = endpoint.health.http
     if path is not None and not _PATH.match(path):
         allowed = "a path such as /healthz, below the path of the service"
@@ -174,6 +176,28 @@ def _check_task(task: Task, service: Service) -> Iterator[Problem]:
     if endpoint.ready_within is not None:
         limits = (1_000, MAX_DURATION_MS)
         yield from _check_duration("update.ready_within", endpoint.ready_within, *limits)
+
+
+def _check_without_port(task: Task, endpoint: Endpoint, service: Service) -> Iterator[Problem]:
+    about_requests = {
+        "model": task.served is not None,
+        "health.http": endpoint.health.http is not None,
+        "strip_path": endpoint.strip_path,
+        "repeat": endpoint.repeat,
+        "replicas.max": service.scaling is not None,
+        "update.steps": service.update is not None,
+        "update.gates.workflow": service.gate is not None,
+        "concurrency": service.concurrency is not None,
+        "drain": service.drain is not None,
+        "record": service.record is not None,
+    }
+    for field, is_given in about_requests.items():
+        if is_given:
+            text = "needs requests, and a service with `port: false` gets none: remove one of them"
+            yield Problem(text, field=field)
+    if endpoint.ready_within is not None and endpoint.health.every >= endpoint.ready_within:
+        text = "is how long a replica runs until it is ready: keep it below `update.ready_within`"
+        yield Problem(text, field="health.every")
 
 
 def _check_duration(field: str, value: int, low: int, high: int) -> Iterator[Problem]:

@@ -97,6 +97,7 @@ def service(
     mounts: Sequence[str] | str | None = None,
     update: Mapping[str, Any] | None = None,
     exclusive: bool | None = None,
+    port: bool | None = None,
     strip_path: bool | None = None,
     repeat: bool | None = None,
     concurrency: int | None = None,
@@ -128,6 +129,7 @@ def service(
     mounts: Sequence[str] | str | None = None,
     update: Mapping[str, Any] | None = None,
     exclusive: bool | None = None,
+    port: bool | None = None,
     strip_path: bool | None = None,
     repeat: bool | None = None,
     concurrency: int | None = None,
@@ -171,6 +173,7 @@ def service(
         one. With {"workflow": "evaluate"}, that workflow has to succeed first. For a model,
         {"answers": False} ignores refused requests and empty outputs.
     `exclusive`: never runs two replicas at once. An update stops the old one first.
+    `port`: False for a program that serves no requests, such as a queue's consumer.
     `strip_path`: removes GRAMPUS_PATH from requests, for programs without a base path option.
     `repeat`: lets the gateway resend any request whose response was lost, not just a GET.
     `concurrency`: the most requests that a replica gets at once. The others wait at the gateway.

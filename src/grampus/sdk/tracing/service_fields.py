@@ -55,6 +55,7 @@ SERVICE: dict[str, Convert] = {
     "health": _KEEP,
     "update": _KEEP,
     "exclusive": boolean,
+    "port": _KEEP,
     "strip_path": boolean,
     "repeat": boolean,
     "concurrency": integer,
@@ -96,7 +97,6 @@ NOT_FOR_SERVICES = {
     "stall": "a service has no `stall`: `health` says how it is checked",
     "after": "a service waits for no task",
     "lease": "a service has no `lease`: if its worker is lost, another replica takes its place",
-    "port": "the worker chooses the port: the program has to listen at $PORT",
     **dict.fromkeys(("http", "sql", "sleep"), "a service is a program: use `shell` or `python`"),
 }
 _ELSEWHERE = "is for services: declare one with `service: NAME` in a YAML document of its own"
@@ -129,7 +129,11 @@ def make_service(
         health.setdefault("http", MODEL_HEALTH)
     update, steps = read_update(reader, done.get("update", {}))
     exclusive = done.get("exclusive", False)
+    if not isinstance(port := done.get("port", True), bool):
+        advice = "the program has to listen at $PORT. If it needs none, write `port: false`"
+        reader.add_problem("port", f"the worker chooses the port: {advice}")
     endpoint = Endpoint(
+        port=port is not False,
         health=HealthCheck(**health),
         strip_path=done.get("strip_path", False),
         # Most models have no effects.

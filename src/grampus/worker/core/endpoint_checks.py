@@ -38,7 +38,8 @@ class EndpointChecks:
     def on_started(self, attempt: Attempt, health: HealthState) -> None:
         """Begins to check an endpoint that runs."""
         health.checked = attempt.ticks
-        self._step.add(CheckEndpoint(attempt.n, health.record, MIN_CHECK_INTERVAL_MS))
+        after = MIN_CHECK_INTERVAL_MS if health.record.listens else health.record.every
+        self._step.add(CheckEndpoint(attempt.n, health.record, after))
 
     def on_checked(self, checked: EndpointChecked) -> None:
         attempt = self._attempts.live.get(checked.n)

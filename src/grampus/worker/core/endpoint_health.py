@@ -108,7 +108,10 @@ class HealthState:
         time = format_duration(limit)
         if self.has_answered:
             return f"it has not responded for {time} (unhealthy_for): {self.problem}"
-        return f"it did not respond within {time} of its start (ready_within): {self.problem}"
+        text = f"it did not respond within {time} of its start (ready_within): {self.problem}"
+        if self.record.http is None and self.problem.endswith("the port in PORT"):
+            text += ". If it needs no port, add `port: false`"
+        return text
 
 
 def last_change(n: int, state: HealthState) -> HealthChanged:

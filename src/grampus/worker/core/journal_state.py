@@ -56,6 +56,8 @@ class EndpointRecord(Struct, frozen=True, array_like=True):
     spark: SparkAccess | None = None
     #: Its working directory; "" before that is chosen, and in the journals of earlier releases.
     folder: str = ""
+    #: False if it is healthy for as long as it runs.
+    listens: bool = True
 
 
 class BookedRecord(Struct, frozen=True, array_like=True):

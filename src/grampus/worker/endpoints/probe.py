@@ -42,6 +42,8 @@ class CannotCheck(Exception):
 async def probe(endpoint: EndpointRecord, listener: Listener, *, explain: bool = True) -> str:
     """Returns why the endpoint does not answer, or "". With `explain` it also finds out whether the
     program listens on other ports, which takes some ms. Raises ForeignListener and CannotCheck."""
+    if not endpoint.listens:
+        return ""
     try:
         with socket.socket() as sock:
             sock.setblocking(False)

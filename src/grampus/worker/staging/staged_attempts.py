@@ -494,4 +494,5 @@ def _endpoint_record(endpoint: Endpoint, invocation: Invocation) -> EndpointReco
         endpoint.unhealthy_for,
         context.secret,
         spark=spark_access(invocation),
+        listens=endpoint.port,
     )

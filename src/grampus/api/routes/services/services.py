@@ -88,13 +88,14 @@ def _url(state: TheState, request: Request, name: str) -> tuple[str | None, str]
 
 def _fields(state: TheState, request: Request, view: ServiceView) -> dict[str, Any]:
     """Returns the fields of a ServiceAnswer."""
-    url, problem = _url(state, request, view.name)
+    url, problem = _url(state, request, view.name) if view.has_port else (None, "")
     fields = {name: getattr(view, name) for name in view.__struct_fields__ if name in _SAME}
     back = view.rolled_back
+    is_served = view.has_port and bool(view.ready)
     return {
         **fields, "applied_at": time_text(view.applied_at), "workers": list(view.workers),
         "url": url, "url_problem": problem, "members": list(map(_replica, view.members)),
-        "url_pending": bool(view.ready) and is_starting(state.backend.gateway(), view.name),
+        "url_pending": is_served and is_starting(state.backend.gateway(), view.name),
         "update": None if view.update is None else _update(view.update),
         "rolled_back": None if back is None else RolledBackAnswer.of(back),
     }  # fmt: skip

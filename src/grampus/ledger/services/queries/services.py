@@ -191,6 +191,8 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
         assert graph is not None
         endpoint = graph.tasks[0].endpoint
         assert endpoint is not None
+        if not endpoint.port:
+            continue
         service = graph.workflow.service
         is_replica = service is not None
         # A replica stays when only the settings of its service change.
@@ -334,7 +336,13 @@ def _service(
         alias_rejected=rejections.get(name, ""), rolled_back=rolled_back,
         scaling="" if scaled is None else describe_scaling(scaled), errors=errors or "",
         probation=0 if probation is None else probation.previous,
+        has_port=_has_port(queries, name, live or version),
     )  # fmt: skip
+
+
+def _has_port(queries: RunQueries, name: str, version: int) -> bool:
+    graph = queries.graph(name, version)
+    return graph is None or all(task.endpoint.port for task in graph.tasks if task.endpoint)
 
 
 def _show_leaving(row: tuple[Any, ...], leaving: dict[str, int]) -> tuple[Any, ...]:

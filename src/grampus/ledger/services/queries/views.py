@@ -179,6 +179,7 @@ class ServiceView(Struct, frozen=True):
     errors: str = ""
     #: If `live` is on probation: the version to which the service would return. Otherwise 0.
     probation: int = 0
+    has_port: bool = True
 
 
 class ScaledService(Struct, frozen=True):

@@ -143,6 +143,8 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
     top |= {name: fields for name, fields in found.items() if fields}
     flags = ("exclusive", service), ("strip_path", endpoint)
     top |= {name: True for name, value in flags if getattr(value, name)}
+    if not endpoint.port:
+        top["port"] = False
     if endpoint.repeat != is_model:
         top["repeat"] = endpoint.repeat
     apart = ("name", "action", "after", "python", "slots", "lease", "endpoint", "model")

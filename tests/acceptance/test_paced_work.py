@@ -1,0 +1,74 @@
+"""Rates, delays and services without a port, on a real node."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+
+from grampus.errors import InvalidInput
+from grampus.sdk.loading.yaml.file import read_yaml
+from tests.acceptance.node import Ground
+from tests.waiting import until
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    ground = Ground(tmp_path_factory.mktemp("paced"))
+    with ground.up():
+        ground.wait_for_version()
+        yield ground
+
+
+class TooMany(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(429)
+        self.send_header("Retry-After", "1800")
+        self.end_headers()
+
+
+def start(ground, text):
+    done = ground.cli("run", "start", str(ground.write("flow.yaml", text)))
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
+def test_a_task_that_waits_for_a_rate_says_so(ground):
+    assert "rate of 1/1h" in ground.cli("pool", "set", "crm", "5", "--rate", "1/h").stderr
+    run = start(ground, "workflow: paced\ntasks: {t: {shell: 'true', map: [1, 2], pool: crm}}")
+    with ground.client() as client:
+        until(lambda: "pool crm has a rate of 1/1h" in str(client.explain(run)))
+        with pytest.raises(InvalidInput, match="such as 60/1m"):
+            client.pools.set("crm", 1, rate="60")
+        assert client.pools.set("crm", 4).rate == "1/1h"
+        assert client.pools.set("crm", 4, rate="none").rate is None
+        assert client.wait(run, timeout=60).state == "SUCCEEDED"
+
+
+def test_http_and_python_tasks_wait_as_long_as_they_are_asked(ground):
+    ground.write("busy.py", "import grampus\ndef f():\n    raise grampus.NotYet('no', delay='30m')")
+    with HTTPServer(("127.0.0.1", 0), TooMany) as server, ground.client() as client:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        tasks = f"{{a: {{http: 'http://127.0.0.1:{server.server_port}'}}, b: {{python: 'busy:f'}}}}"
+        run = start(ground, f"workflow: asked\ndefaults: {{retry: 1}}\ntasks: {tasks}")
+        until(lambda: all(task.state == "RETRYING" for task in client.tasks(run)))
+        for task in client.tasks(run):
+            assert (task.due - task.attempts[0].started).total_seconds() >= 1800
+
+
+def test_a_service_without_a_port_is_updated_and_restarted(ground):
+    log, stop = ground.folder / "starts", ground.folder / "stop"
+    for version in "12":
+        script = f"echo {version} >> {log}; until rm {stop} 2>/dev/null; do sleep 0.2; done"
+        text = f"service: consumer\nshell: '{script}'\nport: false\nexclusive: true\n"
+        file = ground.write("consumer.yaml", text + "health: {every: 1s}")
+        done = ground.cli("service", "apply", str(file), "--wait")
+        assert (done.returncode, "http" in done.stderr) == (0, False), done.stderr
+    stop.touch()
+    until(lambda: log.read_text().split() == ["1", "2", "2"])
+    assert "has no port" in ground.cli("service", "open", "consumer").stderr
+
+
+@pytest.mark.parametrize("option", ["health: /up", "replicas: {max: 2}", "update: {steps: [100]}"])
+def test_options_about_requests_need_a_port(option):
+    _, problems = read_yaml(f"service: a\nshell: b\nport: false\n{option}", "f.yaml")
+    assert "needs requests" in str(problems)
