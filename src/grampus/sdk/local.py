@@ -23,6 +23,8 @@ from typing import Any, Protocol
 import msgspec
 
 from grampus.clock import SystemClock
+from grampus.domain.datasets.options import partition_templates
+from grampus.domain.datasets.selectors import Selectors
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
 from grampus.domain.definition.retry_rule import Failure, asked_delay, covers
 from grampus.domain.definition.until import until_time
@@ -237,15 +239,19 @@ class _Worker:
     later_uses: dict[str, bytes] = field(default_factory=dict)
     #: True in a sub-workflow.
     is_called: bool = False
+    #: By the name of a task or element.
+    selectors: dict[str, Selectors] = field(default_factory=dict)
 
     def run(self, task: Task) -> None:
         """Runs a task, or all elements of one with `map`. Raises the exception of the last attempt
         of a failure."""
         if task.map is None:
+            self.selectors |= self.decisions.name_partitions(task)
             self.local.outputs[task.name] = self._try(task, task.name, {})
             return
         results, failures, partials = list[Any](), list[Exception](), self.decisions.partials
         items = self.decisions.list_items(task, partial(self.differences.warn, task, "map"))
+        self.selectors |= self.decisions.name_partitions(task)
         made = partials[task.name] = list[Any]()
         stops = self.workflow.on_failure == "stop" and task.cleanup is None
         for number, item in enumerate(items):
@@ -379,8 +385,9 @@ class _Worker:
             stack.enter_context(ending_mlflow_runs(task))
             # The times of files come from a coarser clock than Python's.
             started_ns = os.stat(output).st_ctime_ns
+            selectors = self.selectors.get(name) or self.selectors.get(task.name, {})
             with (
-                own_folders(task, cwd, partial(self.differences.warn, task)),
+                own_folders(task, selectors, cwd, partial(self.differences.warn, task)),
                 self.differences.watching(task, host, self.functions.get(task.name)),
                 DEFAULT_LOGGING if is_function else nullcontext(),
             ):
@@ -440,9 +447,14 @@ class _Worker:
         # These are added at the end, because each attempt copies all outputs into its scope.
         calls = LocalRun({})
 
-        def run_call(task: Task, name: str, load_arguments: object, later_uses: bytes) -> Any:
+        def run_call(task: Task, name: str, load_arguments: Any, later_uses: bytes) -> Any:
             self.later_uses[task.name] = later_uses
             try:
+                if partition_templates(task):
+                    function = self.functions[task.name]
+                    self.selectors[name] = self.decisions.name_for_call(
+                        task, function, load_arguments
+                    )
                 calls.outputs[name] = self._try(task, name, {ITEM_INPUT: load_arguments})
             except Exception as error:
                 calls.on_end(name, TaskState.FAILED, "", error)

@@ -171,6 +171,7 @@ def submit(
       grampus submit --each lr=1e-3,3e-4 -- python train.py --lr {lr}
       grampus submit --nodes 4 --gpu 8 -- torchrun train.py --out {checkpoints}
       grampus submit --reads shop=data -- python train.py data/shop.duckdb
+      grampus submit --reads 'sales/day=2027-01-*=data' -- python train.py
       grampus submit --resume last
     """
     from grampus.cli.publishing import warn_of_groups

@@ -23,6 +23,7 @@ from grampus import ids
 from grampus.cli.submit.job_project import with_checkout
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.clock import SystemClock
+from grampus.domain.datasets.options import DATASET_OPTIONS
 from grampus.domain.scalars.size import parse_size
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.job_files import JOB_TASK, MAX_KEPT
@@ -73,12 +74,26 @@ def datasets(flag: str, pairs: Sequence[str]) -> dict[str, str]:
     found: dict[str, str] = {}
     for pair in pairs:
         name, _, folder = pair.partition("=")
+        if "/" in name:
+            name, folder = _partition_and_folder(flag, pair)
         if not name or not folder:
             example = f"{name if ids.is_name(name) else 'shop'}=data"
             raise UsageError(f"{flag} {pair}: write the dataset and its folder, such as {example}")
         if found.setdefault(name, folder) != folder:
             raise UsageError(f"{flag} gives {name} two folders: keep one")
     return found
+
+
+def _partition_and_folder(flag: str, pair: str) -> tuple[str, str]:
+    """The folder follows the last `=`."""
+    name, _, folder = pair.rpartition("=")
+    # `sales/day=2027-01-05` would otherwise put a partition `day` into the folder `2027-01-05`.
+    if "=" not in name.rpartition("/")[2] and not name.endswith("*") and folder[:2] != "./":
+        raise UsageError(
+            f"{flag} {pair}: add the dataset's folder, as in {pair}=data. If the folder is"
+            f" {folder}, write {name}=./{folder}"
+        )
+    return name, folder
 
 
 def reads(copied: Sequence[str], read_only: Sequence[str]) -> dict[str, object]:
@@ -105,7 +120,8 @@ def job_task(
         _check_program(command[0])
     task = {field: value for field, value in options.items() if value is not None}
     grid, texts = _grid(each), _variables(env)
-    used = {name for text in (*command, *texts.values()) for name in _PLACEHOLDER.findall(text)}
+    named = [key for option in DATASET_OPTIONS for key in task.get(option, ())]
+    used = {x for text in (*command, *texts.values(), *named) for x in _PLACEHOLDER.findall(text)}
     if earlier_grid is not None:
         if grid and grid != earlier_grid:
             raise UsageError("a resumed job keeps the values that it had: leave out --each")
@@ -120,6 +136,8 @@ def job_task(
         raise UsageError("--max-parallel needs --each")
     if any(f"{{{_CHECKPOINTS}}}" in text for text in texts.values()):
         raise UsageError("--env cannot use {checkpoints}: read GRAMPUS_CHECKPOINTS instead")
+    for option in task.keys() & DATASET_OPTIONS:
+        task[option] = {_with_items(key, grid): entry for key, entry in task[option].items()}
     for field, value in task.items():
         for name in _PLACEHOLDER.findall(str(value)):
             if name in grid or name == _CHECKPOINTS:
@@ -255,6 +273,14 @@ def _text(text: str, names: Collection[str]) -> str:
     return "".join(
         plain.replace("{", '{{ "{" }}') + (name and item_template(name)) for plain, name in parts
     )
+
+
+def _with_items(key: str, names: Collection[str]) -> str:
+    """Turns the placeholders in a partition's name into templates."""
+    dataset, slash, selector = key.partition("/")
+    for name in names:
+        selector = selector.replace(f"{{{name}}}", item_template(name))
+    return dataset + slash + selector
 
 
 def item_template(name: str) -> str:

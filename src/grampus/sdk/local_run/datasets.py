@@ -5,15 +5,19 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
-from grampus.domain.datasets.options import describe_read_only, uses_of
+from grampus.domain.datasets.options import DatasetUse, describe_read_only, uses_of
+from grampus.domain.datasets.selectors import Selectors
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import StartWorkflow, Task, Workflow
 from grampus.sdk.checkout.local_output import RECORDS, LocalRecord
+from grampus.sdk.local_run.partitions import LocalPartitions
 from grampus.sdk.local_run.project_reads import DATASET_FOLDERS
+from grampus.sdk.local_run.set_aside import SetAside
 from grampus.system.portable import relative_name
 
 
@@ -26,14 +30,35 @@ class _Stamp:
 
 
 @contextmanager
-def own_folders(task: Task, cwd: Path, warn: Callable[[str, str], None]) -> Iterator[None]:
+def own_folders(
+    task: Task, selectors: Selectors, cwd: Path, warn: Callable[[str, str], None]
+) -> Iterator[None]:
+    """Gives an attempt its folders as a worker would. `warn` gets a warning's kind and text."""
+    with ExitStack() as stack:
+        folders = {use: SetAside(cwd / use.folder) for use in uses_of(task)}
+        narrowed = [use for use in folders if use.partitions or use.replaces]
+        for use in sorted(folders, key=lambda use: folders[use].folder):
+            if use in narrowed or folders[use].place.exists():
+                stack.enter_context(folders[use].locked())
+        own = stack.enter_context(_watching(task, cwd, warn))
+        for use in narrowed:
+            names, on_loss = selectors.get(use.dataset, ()), partial(warn, f"lost {use.dataset}")
+            view = LocalPartitions(use, names, folders[use], own[use], on_loss)
+            stack.enter_context(view.writing() if use.is_write else view.reading())
+        yield
+
+
+@contextmanager
+def _watching(
+    task: Task, cwd: Path, warn: Callable[[str, str], None]
+) -> Iterator[dict[DatasetUse, set[str]]]:
     """Creates the folders that an attempt writes, and warns of changes that a worker would drop.
-    `warn` gets the kind and the text of a warning. Raises OSError if a read-only one changes."""
+    Yields the files that have your own content. Raises OSError if a read-only one changes."""
     before, own = {}, {}
     for use in uses_of(task):
         folder = cwd / use.folder
         DATASET_FOLDERS.get(set()).add(folder.resolve())
-        if use.is_write:
+        if use.is_write or use.allows_missing:
             folder.mkdir(parents=True, exist_ok=True)
         elif not folder.is_dir():
             text = (
@@ -46,7 +71,7 @@ def own_folders(task: Task, cwd: Path, warn: Callable[[str, str], None]) -> Iter
         own[use] = LocalRecord(folder).find_own(changed)
     has_failed, refusal = True, ""
     try:
-        yield
+        yield own
         has_failed = False
     except SystemExit as exit:
         has_failed = exit.code not in (None, 0)

@@ -6,6 +6,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import msgspec
+
+from grampus.domain.datasets.options import partition_templates, uses_of
+from grampus.domain.datasets.selectors import Selectors, depends_on_item, render_selectors
 from grampus.domain.flow.conditions import (
     Condition,
     Scope,
@@ -13,13 +17,16 @@ from grampus.domain.flow.conditions import (
     evaluate_list,
 )
 from grampus.domain.flow.elements import PARAM_INPUT
+from grampus.domain.flow.outline import OutlineReader
+from grampus.domain.flow.partitions import name_partitions
 from grampus.domain.flow.rules import runs_on_worker
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.schedules.window import Window
-from grampus.domain.templates.references import References
+from grampus.domain.templates.references import ITEM, References
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import StartWorkflow, Task, Workflow
+from grampus.sdk.dynamic.call_items import encode_item, first_argument
 from grampus.sdk.local_run.results import LocalParts
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.value import encode_plain, readable_part, without_view
@@ -80,6 +87,30 @@ class LocalDecisions:
             warn(found.reason)
         items = [parts.load(item) for item in found.items] if found.pickled else found.items
         return items if task.batch is None else [item for _, some in items for item in some]
+
+    def name_partitions(self, task: Task) -> dict[str, Selectors]:
+        """Returns the selectors by the name of the task, and of each element that has others.
+        Raises TaskFailure."""
+        if not (templates := partition_templates(task)):
+            return {}
+        found = name_partitions(task, self._scope(task, [task.map, templates], LocalParts()))
+        if found.error:
+            raise TaskFailure(f"{task.name}: {found.error}")
+        shared, *own = (msgspec.json.decode(row, type=Selectors) for row in found.rows)
+        return {task.name: shared} | {f"{task.name}.{n}": shared | x for n, x in enumerate(own)}
+
+    def name_for_call(
+        self, task: Task, function: Callable[..., Any], load_arguments: Callable[[], Any]
+    ) -> Selectors:
+        """Like `name_partitions`, for a call of a dynamic workflow."""
+        scope = self._scope(task, partition_templates(task), LocalParts()).values(OutlineReader())
+        try:
+            if any(map(depends_on_item, uses_of(task))):
+                item = encode_item(first_argument(function, *load_arguments()))
+                scope = {**scope, ITEM: msgspec.json.decode(item)}
+            return render_selectors(task, scope)
+        except ValueError as error:
+            raise TaskFailure(f"{task.name}: {error}") from None
 
     def _scope(self, task: Task, value: object, parts: LocalParts) -> Scope:
         """Returns the values that the expressions in `value` can use. Raises TaskFailure."""

@@ -1,0 +1,130 @@
+"""Shows a local attempt only the partitions that it names, and applies `replace` as workers do."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from grampus.datasets.named_folders import all_at, name_some, split_folder
+from grampus.datasets.partition_layout import Layout, Writer, list_tree, plan_layout
+from grampus.domain.datasets.options import DatasetUse
+from grampus.domain.datasets.partition_names import (
+    depth_of,
+    is_hidden,
+    name_of,
+    select,
+    takes_all,
+    with_parents,
+)
+from grampus.errors import TooLarge, UsageError
+from grampus.sdk.local_run.set_aside import SetAside, delete
+from grampus.tasks.failure import TaskFailure
+
+
+@dataclass
+class LocalPartitions:
+    """One dataset's folder during one attempt."""
+
+    use: DatasetUse
+    selectors: Sequence[str]
+    aside: SetAside
+    #: The files with the user's own content, which are never deleted.
+    own: Collection[str]
+    warn: Callable[[str], None]
+
+    def __post_init__(self) -> None:
+        self._folder, self._takes_all = self.aside.folder, takes_all(self.selectors)
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Raises TaskFailure if a partition is missing."""
+        if self._takes_all:
+            yield
+            return
+        self._folder.mkdir(parents=True, exist_ok=True)
+        missing = [x for x in self._unmatched() if not split_folder(self._folder, [x]).named]
+        if missing and not self.use.allows_missing:
+            raise TaskFailure(
+                f"local() reads the dataset {self.use.dataset} from {self._folder}, which has no"
+                f" {name_some(missing)}. To download it, run: grampus dataset get"
+                f" '{self.use.dataset}/{missing[0]}' {self._folder}. If the task can do without,"
+                " add `allow_missing: true`"
+            )
+        try:
+            self.aside.take(split_folder(self._folder, self.selectors).others)
+            yield
+        finally:
+            self.aside.bring_back()
+
+    def _unmatched(self) -> list[str]:
+        """These may still lie within a folder that another selector names."""
+        named = split_folder(self._folder, self.selectors).named
+        return select(self.selectors, map(name_of, named))[1]
+
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        """Raises TaskFailure for what a worker would refuse."""
+        writer = Writer(self.selectors, self.use.replaces, self._find_depth())
+        mine = [all_at(writer.depth)] if self._takes_all else self.selectors
+        named, others = split_folder(self._folder, mine)
+        hidden = [] if self._takes_all else others
+        try:
+            self.aside.take(named + others if writer.replaces else hidden)
+            has_succeeded = False
+            try:
+                yield
+                has_succeeded = True
+            except SystemExit as exit:
+                has_succeeded = exit.code in (None, 0)
+                raise
+            finally:
+                if has_succeeded:
+                    self._accept(writer, named)
+                else:
+                    self._reject(writer)
+        finally:
+            self.aside.bring_back()
+
+    def _find_depth(self) -> int:
+        if tuple(self.selectors) != ("*",):
+            return depth_of(self.selectors[0]) if self.selectors else 0
+        return self._plan(Writer(), []).depth
+
+    def _plan(self, writer: Writer, before: list[str]) -> Layout:
+        try:
+            return plan_layout(list_tree(self._folder), writer, set(map(name_of, before)))
+        except (UsageError, TooLarge) as error:
+            raise TaskFailure(f"the dataset {self.use.dataset} can't be saved: {error}") from None
+
+    def _accept(self, writer: Writer, before: list[str]) -> None:
+        replaced = before if writer.replaces else []
+        if self.selectors:
+            try:
+                layout = self._plan(writer, before)
+            except TaskFailure:
+                self._reject(writer)
+                raise
+            for text in layout.describe_losses(self.use.dataset):
+                self.warn(text)
+            if not writer.has_whole_dataset:
+                self._remove_all_but(list(layout.paths))
+            for name in layout.emptied:
+                (self._folder / layout.paths[name]).mkdir(parents=True, exist_ok=True)
+            replaced = [path for path in replaced if name_of(path) in layout.paths]
+        with_own = {parent for file in self.own for parent in with_parents(file)}
+        for path in replaced:
+            remove = self.aside.keep if path in with_own else delete
+            remove(self.aside.files, path)
+
+    def _reject(self, writer: Writer) -> None:
+        if writer.replaces or not self._takes_all:
+            self._remove_all_but([] if writer.replaces else self.selectors)
+
+    def _remove_all_but(self, names: Sequence[str]) -> None:
+        """All of it has appeared during the attempt, but you may have saved some of it yourself."""
+        for path in split_folder(self._folder, names).others:
+            is_empty = os.path.isdir(full := self._folder / path) and not os.listdir(full)
+            remove = delete if is_empty or is_hidden(full.name) else self.aside.keep
+            remove(self._folder, path)

@@ -1,0 +1,156 @@
+"""`local()` and `submit` treat partitions as workers do, and lose none of your files."""
+
+from pathlib import Path
+
+import pytest
+
+from grampus import task, workflow
+from grampus.cli.submit import definition
+from grampus.errors import UsageError
+from grampus.sdk.local_run.set_aside import SetAside
+from grampus.tasks.failure import TaskFailure
+
+MINE = {"y=1/d=1/a": "one", "y=1/d=2/a": "two", "y=2/d=a%20b/a": "three", "README": "mine"}
+REPLACE = {"folder": "data", "replace": True}
+
+
+def write(files):
+    for name, text in files.items():
+        Path("data", name).parent.mkdir(parents=True, exist_ok=True)
+        Path("data", name).write_text(text)
+
+
+def read(folder="data"):
+    files = (path for path in Path(folder).rglob("*") if path.is_file())
+    return {str(path.relative_to(folder)): path.read_text() for path in files}
+
+
+def kept():
+    return [text for x in Path(".grampus-local").glob("*.replaced-*") for text in read(x).values()]
+
+
+@task
+def step(written, fails=False):
+    seen = sorted(read())
+    write(dict.fromkeys(written, "new"))
+    assert not fails
+    return seen
+
+
+@task(writes={"sales/y=3/d={{ item }}": REPLACE})
+def load(day):
+    assert not list(Path("data").iterdir())
+    write({f"y=3/d={day}/a": "new"})
+
+
+def run(*written, fails=False, **options):
+    @workflow
+    def flow():
+        step.options(**options)(list(written), fails)
+
+    return flow.local()
+
+
+@pytest.fixture(autouse=True)
+def table(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write(MINE)
+    yield
+    assert not Path(".data.set-aside").exists()
+    assert set(MINE.values()) <= {*read().values(), *kept()}
+
+
+@pytest.mark.parametrize(
+    ("partitions", "seen"),
+    [
+        (["y=1/d={{ 1 + 1 }}"], ["y=1/d=2/a"]),
+        (["y=1", "y=1/d=1"], ["y=1/d=1/a", "y=1/d=2/a"]),
+        (["*/d=a b"], ["y=2/d=a%20b/a"]),
+        (["*"], sorted(MINE)),
+    ],
+)
+def test_a_reader_sees_only_what_it_names(partitions, seen):
+    done = run(reads={"sales": {"folder": "data", "partitions": partitions}})
+    assert (done.outputs["step"], done.warnings, read()) == (seen, [], MINE)
+
+
+def test_a_missing_partition_fails_unless_it_is_allowed():
+    with pytest.raises(TaskFailure, match="has no y=9"):
+        run(reads={"sales/y=9": "data"})
+    assert run(reads={"sales/y=9": {"folder": "data", "allow_missing": True}}).outputs["step"] == []
+
+
+@pytest.mark.parametrize(
+    ("key", "entry", "seen", "gone"),
+    [
+        ("sales/y=1/d=1", "data", ["y=1/d=1/a"], []),
+        ("sales/y=1/d=1", REPLACE, [], ["y=1/d=1/a"]),
+        ("sales/*", REPLACE, [], ["y=1/d=1/a"]),
+        ("sales/*", "data", sorted(MINE), []),
+        ("sales", REPLACE, [], list(MINE)),
+    ],
+)
+def test_a_writer_changes_what_it_would_on_a_worker(key, entry, seen, gone):
+    done = run("y=1/d=1/b", writes={key: entry})
+    assert (done.outputs["step"], done.warnings) == (seen, [])
+    run("y=1/d=1/b", writes={key: entry})
+    assert read().keys() == MINE.keys() - gone | {"y=1/d=1/b"}
+    assert sorted(kept()) == sorted(MINE[path] for path in gone)
+
+
+@pytest.mark.parametrize("key", ["sales/y=1/d=1", "sales/*", "sales"])
+def test_a_failure_replaces_nothing(key):
+    with pytest.raises(AssertionError):
+        run("y=1/d=1/a", "y=5/d=1/a", fails=True, writes={key: REPLACE})
+    assert read() == MINE
+
+
+@pytest.mark.parametrize("beside", ["y=1/d=2/a", "y=7/d=1/a", "README"])
+def test_writing_beside_a_partition_fails(beside):
+    with pytest.raises(TaskFailure, match="outside y=1/d=1"):
+        run(beside, writes={"sales/y=1/d=1": "data"})
+    assert read() == MINE
+
+
+def test_a_partition_that_ends_up_empty_warns():
+    assert "wrote no data" in run(writes={"sales/y=1/d=1": REPLACE}).warnings[0]
+
+
+def test_each_element_has_its_own_partition():
+    @workflow
+    def days(names: list[int]):
+        load.map(names)
+
+    with pytest.raises(TaskFailure, match="both write"):
+        days.local(names=[5, 5])
+    days.local(names=[1, 2])
+    assert read() == MINE | {"y=3/d=1/a": "new", "y=3/d=2/a": "new"}
+
+
+@workflow(dynamic=True)
+def two_calls():
+    load(1)
+    load(day=2)
+
+
+def test_a_call_names_its_partition_with_its_first_argument():
+    two_calls.local()
+    assert read() == MINE | {"y=3/d=1/a": "new", "y=3/d=2/a": "new"}
+
+
+def test_the_next_run_brings_back_what_a_killed_one_has_hidden():
+    SetAside(Path("data")).take(["y=1/d=1", "y=2"])
+    write({"y=1/d=1/half": "since"})
+    assert run(reads={"sales": "data"}).outputs["step"] == sorted(MINE)
+    assert kept() == ["since"]
+
+
+def test_the_folder_of_a_job_follows_the_last_equals_sign():
+    pairs = ["a=x=1/y", "b/y=1/d={day}=in/b", "c/*=c", "d/train=./d"]
+    reads = definition.datasets("--reads", pairs)
+    job = definition.job_task(["true"], ["day=1,2"], [], [], {"reads": reads})
+    expected = {"a": "x=1/y", "b/y=1/d={{ item.day }}": "in/b", "c/*": "c", "d/train": "./d"}
+    assert job["reads"] == expected
+    for pair in ("b/d=5", "b/y=1/d=5", "b/train"):
+        with pytest.raises(UsageError, match=f"{pair}=data"):
+            definition.datasets("--reads", [pair])
