@@ -6,6 +6,7 @@ import pytest
 
 from grampus.api.reruns.outdated_plan import Wanted, find_dates
 from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.datasets.options import DatasetUse
 from grampus.domain.datasets.versions import Change, Content, pack_hashes
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import AttemptState
@@ -49,6 +50,8 @@ from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.state_loader import StateLoader
 from grampus.scheduler.workers.given_datasets import read_datasets
 from tests.world import World
+
+WRITES_SHOP = {"shop": [DatasetUse("writes", "shop", "data")]}
 
 
 def writer(name="load", dataset="shop", **options):

@@ -10,7 +10,7 @@ from grampus.domain.run import TaskState
 from grampus.domain.workflow import Schedule, StartWorkflow, Task
 from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
 from grampus.ledger.runs.flow_commands import SetTask
-from tests.unit.datasets_site import Site, change, reader, writer
+from tests.unit.datasets_site import WRITES_SHOP, Site, change, reader, writer
 from tests.unit.test_dataset_flow import FAILED, play, retry
 from tests.unit.test_ledger_dataset_runs import PLAIN
 
@@ -98,11 +98,11 @@ def test_the_plan_says_if_another_run_has_written_the_date(site):
     site.publish("w", writer(), reader(), atomic=True)
     run = play(site, "w", 1, "bad", FAILED)
     play(site, "w", 2, "other", None)
-    assert rerun_notes(site.queries(), run, ["shop"]) == []
+    assert rerun_notes(site.queries(), run, WRITES_SHOP) == []
     again = play(site, "w", 1, "good", None)
-    assert again in rerun_notes(site.queries(), run, ["shop"])[0]
+    assert again in rerun_notes(site.queries(), run, WRITES_SHOP)[0]
     site.go_back(2)
-    assert rerun_notes(site.queries(), run, ["shop"]) == []
+    assert rerun_notes(site.queries(), run, WRITES_SHOP) == []
 
 
 @pytest.mark.parametrize(("outcomes", "warns"), [((FAILED,), True), (("new", FAILED), False)])

@@ -20,7 +20,7 @@ from grampus.ledger.runs.commands import (
     DeleteRun,
 )
 from grampus.server.maintenance.disk_alert import DiskAlert
-from tests.unit.datasets_site import Site, change, writer
+from tests.unit.datasets_site import WRITES_SHOP, Site, change, writer
 from tests.unit.runs_book import refused
 from tests.unit.test_dataset_flow import play, retry
 from tests.unit.test_ledger_dataset_runs import PLAIN, from_task
@@ -84,16 +84,16 @@ def test_a_rerun_that_reuses_an_undone_writer_stays_outdated(site):
 
 def test_plans_name_the_version_to_go_back_to(site):
     runs, queries = load(site, 1, 2, 3), site.queries()
-    assert rerun_notes(queries, runs[1], ["shop"])[0].endswith("put shop shop@3")
-    note = backfill_notes(queries, "w", [2, 3, 4], ["shop"])[1]
+    assert rerun_notes(queries, runs[1], WRITES_SHOP)[0].endswith("put shop shop@3")
+    note = backfill_notes(queries, "w", [2, 3, 4], WRITES_SHOP)[1]
     assert ("2 of these dates" in note, note[-6:]) == (True, "shop@3")
     site.go_back(3)
-    assert rerun_notes(queries, runs[1], ["shop"]) == []
-    assert backfill_notes(queries, "w", [2, 3], ["shop"])[1].endswith(
+    assert rerun_notes(queries, runs[1], WRITES_SHOP) == []
+    assert backfill_notes(queries, "w", [2, 3], WRITES_SHOP)[1].endswith(
         "later: grampus dataset put shop shop@8"
     )
-    assert undone_notes(queries, "w", [1], ["shop"]) == []
-    assert "--only outdated" in undone_notes(queries, "w", [1, 2], ["shop"])[0]
+    assert undone_notes(queries, "w", [1], WRITES_SHOP) == []
+    assert "--only outdated" in undone_notes(queries, "w", [1, 2], WRITES_SHOP)[0]
 
 
 @pytest.mark.parametrize("cause", ["low disk", "upload"])
@@ -213,5 +213,5 @@ def test_the_plan_for_a_trial_never_advises_changing_the_real_data(site):
     site.trial("t", PLAIN)
     # A trial that reuses a real run's writers has copies of these rows.
     site.ledger.database.execute("UPDATE dataset_left SET run = 't' WHERE run = ?", (source,))
-    (note,) = rerun_notes(site.queries(), "t", ["shop"])
+    (note,) = rerun_notes(site.queries(), "t", WRITES_SHOP)
     assert "grampus dataset" not in note

@@ -59,14 +59,21 @@ async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:
     """Names the datasets that nothing provides, and the deployed files that a dataset hides."""
     #: For each dataset: its folders among the workflow's files.
     folders: dict[str, set[str]] = {}
+    required = set[str]()
     for task in workflow.tasks:
         for use in uses_of(task):
             folders.setdefault(use.dataset, set()).add(bundle_path(task, use.folder))
+            required.update(() if use.allows_missing else [use.dataset])
     if not folders:
         return []
     code, unknown, notes = await read_code(backend, workflow.bundle) or Code(), set[str](), []
     for name, paths in folders.items():
         stored = await backend.reads.query(read_version, name, None)
+        if stored and stored.view.depth is None and _names_partitions(workflow, name):
+            notes.append(
+                f"dataset {name} isn't partitioned, so tasks that write its partitions will fail."
+                f" First run: grampus dataset convert {name}"
+            )
         if is_records(name):
             service = owner_of(name)
             # A service that doesn't exist may be part of the same deployment.
@@ -74,8 +81,14 @@ async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:
                 if not await backend.reads.query(read_recording, service):
                     notes.append(f"{service} isn't recording: add `record: true` to its file")
         elif stored is None:
-            unknown.add(name)
+            unknown.update(required.intersection([name]))
         elif any(file.startswith(f"{path}/") for path in paths for file in code.files):
+            if stored.view.depth is not None:
+                notes.append(
+                    f"dataset {name} is partitioned, so tasks don't see the files that you deploy"
+                    " into its folder. Move them, or upload them with `grampus dataset put`"
+                )
+                continue
             with suppress(Refused):  # The tasks that need a damaged version report it.
                 index = await read_stored_index(backend, stored)
                 if hidden := sorted(file for path in paths for file in _hidden(code, path, index)):
@@ -87,6 +100,11 @@ async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:
         f" To create it, run: grampus dataset put {name} FOLDER"
         for name in sorted(unknown)
     ]
+
+
+def _names_partitions(workflow: Workflow, name: str) -> bool:
+    uses = (use for task in workflow.tasks for use in uses_of(task))
+    return any(use.dataset == name and use.is_write and use.partitions for use in uses)
 
 
 def describe_other_writers(queries: RunQueries, name: str, visible: Visible) -> list[str]:

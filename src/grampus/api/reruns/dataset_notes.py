@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from grampus.api.reruns.later_writers import find_later_writers
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.domain.datasets.latest import written_by
+from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.schedules.schedule_names import workflow_of
@@ -21,10 +21,13 @@ from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import Ordering, has_dataset_flow
 from grampus.ledger.runs.dataset_flow.selection import choose
 from grampus.ledger.runs.dataset_rows import VersionKey, has_version, is_draft, latest_key, trial_of
+from grampus.ledger.runs.partition_rows import read_depth
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
 from grampus.storage.sqlite import Database
 
+#: The writers of each dataset, in the order of their names.
+Written = dict[str, list[DatasetUse]]
 #: How many uses of datasets a plan looks at, and how many it describes.
 _MAX_USES, _MAX_NOTES = 200, 10
 _MAX_DATES = 3
@@ -89,6 +92,8 @@ class VersionNotes:
                 levels = read_levels(db, queries.graph, rerun.source, step.earlier)
                 inputs = Inputs(db, levels, without=renewed)
                 latest = latest_key(db, name, line)
+                if read_depth(db, latest) is not None:
+                    continue  # No single version describes what it gets.
                 key, warning = choose(db, inputs, latest, writes=name in writes)
                 if warning:
                     self.notes.append(f"{path}{step.name}: {warning}.")
@@ -99,20 +104,60 @@ class VersionNotes:
                     )
 
 
-def find_written(queries: RunQueries, tasks: Iterable[Task], visible: Visible) -> list[str]:
+def find_written(queries: RunQueries, tasks: Iterable[Task], visible: Visible) -> Written:
     """Returns the datasets that tasks write, also through the workflows that they start."""
-    names, seen, todo = set[str](), set[str](), list(tasks)
+    written, seen, todo = Written(), set[str](), list(tasks)
     while todo:
         task = todo.pop()
-        names.update(written_by(task))
+        for use in uses_of(task):
+            if use.is_write:
+                written.setdefault(use.dataset, []).append(use)
         if isinstance(task.action, StartWorkflow) and task.action.name not in seen:
             seen.add(task.action.name)
             if visible.has(task.action.name) and (view := queries.workflow(task.action.name, None)):
                 todo += view.definition.tasks
-    return sorted(names)
+    return dict(sorted(written.items()))
 
 
-def rerun_notes(queries: RunQueries, run: str, written: list[str]) -> list[str]:
+def _built_on_whole(written: Written) -> list[str]:
+    """Returns the datasets that some writer gets with all their files."""
+    return [
+        name
+        for name, uses in written.items()
+        if not all(x.replaces or x.writes_partitions for x in uses)
+    ]
+
+
+def _notes_on_others(written: Written) -> list[str]:
+    notes, whole = [], _built_on_whole(written)
+    for name, uses in written.items():
+        if name in whole:
+            continue
+        if any(use.replaces and not use.partitions for use in uses):
+            notes.append(f"This replaces all of dataset {name}.")
+        elif all(use.replaces for use in uses):
+            notes.append(f"This replaces the partitions that it writes in dataset {name}.")
+        else:
+            notes.append(
+                f"This builds on its partitions of dataset {name}, so a task that appends adds its"
+                " rows to those that are there, unless it has `replace: true`."
+            )
+    return notes[:_MAX_NOTES]
+
+
+def rerun_notes(queries: RunQueries, run: str, written: Written) -> list[str]:
+    return _notes_on_rerun(queries, run, _built_on_whole(written)) + _notes_on_others(written)
+
+
+def backfill_notes(
+    queries: RunQueries, workflow: str, ticks: Collection[int], written: Written
+) -> list[str]:
+    """`workflow` will run for each of `ticks`."""
+    whole = _built_on_whole(written)
+    return _notes_on_backfill(queries, workflow, ticks, whole) + _notes_on_others(written)
+
+
+def _notes_on_rerun(queries: RunQueries, run: str, written: list[str]) -> list[str]:
     """Names the version before the run, for each dataset that it has changed and writes again."""
     db = queries.database
     if not has_dataset_flow(db):
@@ -142,10 +187,9 @@ def _can_undo(queries: RunQueries, run: str, names: list[str]) -> bool:
     return [each.name for each in reversals] == names and not find_obstacle(queries, reversals)
 
 
-def backfill_notes(
+def _notes_on_backfill(
     queries: RunQueries, workflow: str, ticks: Collection[int], written: list[str]
 ) -> list[str]:
-    """`workflow` will run for each of `ticks`."""
     if not written:
         return []
     db, wanted = queries.database, set(ticks)
@@ -169,11 +213,11 @@ def backfill_notes(
 
 
 def undone_notes(
-    queries: RunQueries, schedule: str, skipped: Collection[int], written: list[str]
+    queries: RunQueries, schedule: str, skipped: Collection[int], written: Written
 ) -> list[str]:
     """Names the undone dates that a backfill skips, because they have succeeded once."""
     notes, own = [], (schedule, workflow_of(schedule))
-    for name in written[:_MAX_NOTES]:
+    for name in list(written)[:_MAX_NOTES]:
         dates = [
             each
             for each in read_undone_dates(queries, name, ALL_NAMES)

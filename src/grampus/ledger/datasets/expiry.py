@@ -68,8 +68,8 @@ def _used_by_models(db: Database, name: str) -> Iterator[int]:
 
 
 def _numbers(name: str, versions: Iterable[str]) -> list[int]:
-    """Reads names such as shop@41, and skips those of trials and of other datasets."""
-    rests = (each.removeprefix(f"{name}@") for each in versions)
+    """Reads names such as shop@41 or shop@41/day=5, and skips trials and other datasets."""
+    rests = (each.removeprefix(f"{name}@").partition("/")[0] for each in versions)
     return sorted(int(rest) for rest in rests if rest.isdecimal())
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.records import owner_of
 from grampus.domain.datasets.versions import Content
 from grampus.ledger.apply_versions import DATASET_VERSION, REPLACED_DRAFT_VERSION
@@ -18,6 +19,7 @@ from grampus.ledger.runs.dataset_flow.drafts import (
     read_drafts,
     read_replaced_rounds,
 )
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_rows import (
     DRAFT_SIGN,
     PUT_THROUGH_API,
@@ -32,11 +34,14 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     trial_of_line,
 )
+from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import find_partition_blobs, has_partitions, read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: How many versions of a dataset are listed, how many readers of a version, and uses of a run.
 MAX_VERSIONS, MAX_READERS, MAX_USES = 500, 20, 1_000
+#: How many selectors a use names.
+MAX_SELECTORS = 10
 #: SQL condition for the rows of a line, and of those that it has branched from.
 _IN_LINE = f"(trial = '' OR instr(? || '{DRAFT_SIGN}', trial || '{DRAFT_SIGN}') = 1)"
 _IN_PARTITION = f"""
@@ -118,6 +123,9 @@ class UseView(Struct, frozen=True):
     wrote: int | None
     #: It got a draft. If it has added one, `wrote` is 0.
     is_draft: bool = False
+    #: The first of the task's selectors, and their number.
+    partitions: tuple[str, ...] = ()
+    partition_count: int = 0
 
 
 def read_trial(queries: RunQueries, run: str) -> str:
@@ -233,9 +241,21 @@ def read_uses(queries: RunQueries, run: str, limit: int = MAX_USES) -> list[UseV
             bool(writes),
             wrote,
             is_draft(trial),
+            *_selectors(queries, run, queries.graph(workflow, number), index, name),
         )
         for workflow, number, index, name, trial, version, writes, wrote in rows
     ]
+
+
+def _selectors(
+    queries: RunQueries, run: str, graph: Graph | None, index: int, name: str
+) -> tuple[tuple[str, ...], int]:
+    """The elements of a `map` that reads share one use, which shows their templates."""
+    if graph is None or index in (THROUGH_API, PUT_THROUGH_API):
+        return (), 0
+    templates = next((x.partitions for x in uses_of(graph.task(index)) if x.dataset == name), ())
+    selectors = templates and (read_selectors(queries.database, run, index, name) or templates)
+    return selectors[:MAX_SELECTORS], len(selectors)
 
 
 def _label(queries: RunQueries, workflow: str, version: int, index: int) -> str:

@@ -11,11 +11,12 @@ from collections.abc import Collection, Iterator
 import msgspec
 
 from grampus.domain.datasets.versions import version_name
-from grampus.domain.lineage import MAX_TASKS, SourceInput
+from grampus.domain.lineage import MAX_INPUT_TEXT, MAX_RUNS, MAX_TASKS, SourceInput
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.queries import UseView, read_trial, read_uses
 from grampus.ledger.lineage.commands import RecordRead
 from grampus.ledger.lineage.handlers import MAX_READS
+from grampus.ledger.lineage.partitions import read_source_versions
 from grampus.ledger.runs.queries.queries import RunQueries
 
 INPUT = "(input)"
@@ -73,38 +74,42 @@ class DatasetUses:
         `trainer` is the task or element that has made the model, or "". The base of another
         writer counts as read only if these tasks left the dataset unchanged. Otherwise each nightly
         load would lead to the one before, and keep its version."""
-        self._queries, self._trial = queries, read_trial(queries, run)
+        self._queries, self._run, self._trial = queries, run, read_trial(queries, run)
         uses = [
             use
             for use in read_uses(queries, run, limit=-1)
             if not use.task or use.task in tasks or use.task.partition(".")[0] in tasks
         ]
-        self._wrote = [(use.name, use.wrote) for use in uses if use.wrote]
+        self._wrote = [(use, use.wrote) for use in uses if use.wrote]
         uses = [use for use in uses if use.task or not use.writes]  # A put reads nothing.
         changed = {use.name for use in uses if use.wrote is not None}
         own = [use for use in uses if trainer and use.task == trainer]
         others = [use for use in uses if not (use.writes and use.name in changed)]
         # The trainer's versions come first, so that no limit leaves them out.
-        read = {(u.name, u.trial, u.version): u for u in own + others if u.version}
+        read = {(u.name, u.trial, u.version, u.partitions): u for u in own + others if u.version}
         self._read = list(read.values())
 
     def read(self) -> tuple[str, ...]:
-        return tuple(dict.fromkeys(map(_name_of_read, self._read)))
+        return tuple(dict.fromkeys(_name_of_read(use) + _partitions(use) for use in self._read))
 
     def wrote(self) -> tuple[str, ...]:
-        return tuple(_name(name, version, self._trial) for name, version in self._wrote)
+        return tuple(
+            _name(use.name, version, self._trial) + _partitions(use) for use, version in self._wrote
+        )
 
     def writers(self) -> Iterator[tuple[str, str]]:
         """Yields the run and the task that wrote each version that was read. The task is "" if the
         ledger no longer knows it."""
         for use in self._read[:MAX_TASKS]:
-            if writer := self._writer(use):
-                yield writer
+            # One more than a lineage takes, so that it can tell that there are more.
+            for version in read_source_versions(self._queries, self._run, use)[: MAX_RUNS + 1]:
+                if writer := self._writer(use, version):
+                    yield writer
 
-    def _writer(self, use: UseView) -> tuple[str, str] | None:
+    def _writer(self, use: UseView, version: int) -> tuple[str, str] | None:
         if use.is_draft:
             return use.trial, ""
-        db, version = self._queries.database, use.version
+        db = self._queries.database
         for _ in range(_MAX_COPIES):
             if (row := db.one(_VERSION, (use.name, use.trial, version))) is None:
                 run = None if use.trial else db.value(_WRITER_OF_EXPIRED, (use.name, version))
@@ -119,6 +124,13 @@ def _name_of_read(use: UseView) -> str:
     if use.is_draft:
         return f"{version_name(use.name, use.version)} (draft)"
     return _name(use.name, use.version, use.trial)
+
+
+def _partitions(use: UseView) -> str:
+    if not use.partitions:
+        return ""
+    first, more = use.partitions[0][:MAX_INPUT_TEXT], use.partition_count - 1
+    return f"/{first}" + (f" and {more:,} more" if more else "")
 
 
 def _name(dataset: str, version: int, trial: str) -> str:

@@ -10,7 +10,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
-from grampus.api.reruns.dataset_notes import backfill_notes, find_written
+from grampus.api.reruns.dataset_notes import Written, backfill_notes, find_written
 from grampus.api.reruns.done_elsewhere import plan_done_elsewhere
 from grampus.api.reruns.outdated_backfills import check_plan, describe_plan, make_repair
 from grampus.api.reruns.outdated_plan import OutdatedPlan, Wanted, plan_acceptance, plan_outdated
@@ -80,7 +80,7 @@ async def _plan(
     return plan, wanted, answer.model_copy(update={"notes": notes, "obstacle": obstacle})
 
 
-def _find_written(queries: RunQueries, plan: OutdatedPlan, rights: Rights) -> list[str]:
+def _find_written(queries: RunQueries, plan: OutdatedPlan, rights: Rights) -> Written:
     tasks: list[Task] = []
     for name in {workflow_of(schedule) for schedule, _ in plan.dates}:
         if workflow := newest_version(queries, name):
