@@ -154,6 +154,9 @@ EXPECTED = {
     "POST /api/v1/datasets/{name}/versions/{version}/reads",
     "POST /api/v1/datasets/{name}/versions/{version}/restore", "POST /api/v1/runs/{id}/undo-writes",
     "POST /api/v1/datasets/{name}/missing-parts",
+    "GET /api/v1/datasets/{name}/versions/{version}/partitions",
+    "POST /api/v1/datasets/{name}/staged-partitions", "POST /api/v1/datasets/{name}/partitions",
+    "POST /api/v1/datasets/{name}/drop-partitions",
     "GET /api/v1/datasets/{name}/parts/{hash}", "PUT /api/v1/datasets/{name}/parts/{hash}",
     "GET /api/v1/quotas", "PUT /api/v1/quotas/{pattern}", "DELETE /api/v1/quotas/{pattern}",
 }  # fmt: skip
@@ -205,6 +208,7 @@ def test_operation_ids_are_unique_and_references_lead_somewhere() -> None:
 #: Answers that the SDK puts together itself, or reads from a stream.
 ASSEMBLED = {
     "AddedModel",
+    "DatasetPut",
     "DagFinding",
     "DagReport",
     "Deployment",

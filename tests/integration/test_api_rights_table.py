@@ -44,7 +44,8 @@ CREATES = {
     "applyWorkflow", "applyWorkflows", "startTrial", "applyService", "addModelVersion", "putHook",
     "muteAlerts", "publishEvent", "followTopic", "putSecret", "deleteSecret", "putConnection",
     "deleteConnection", "deploy", "planDeployment", "getVariable", "putVariable", "deleteVariable",
-    "listListeners", "addDatasetVersion", "putDatasetPart", "findMissingDatasetParts",
+    "listListeners", "addDatasetVersion", "stageDatasetPartitions", "putDatasetPartitions",
+    "putDatasetPart", "findMissingDatasetParts",
 }  # fmt: skip
 
 

@@ -55,6 +55,7 @@ class Client:
         method="",
         query=(),
         is_refused=False,
+        request_key="",
         **values,
     ):
         """A stream without an end is closed after `pieces`."""
@@ -71,6 +72,7 @@ class Client:
             "accept-encoding": "gzip",
             "content-type": "application/json",
             "content-length": str(len(data)),
+            **({"idempotency-key": request_key} if request_key else {}),
         }
         scope = {
             "type": "http", "http_version": "1.1", "scheme": "http", "root_path": "",

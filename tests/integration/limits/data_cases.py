@@ -10,9 +10,13 @@ import msgspec
 from grampus.api.routes.mlflow import ARTIFACT_ROUTE, VIEW_ROUTE
 from grampus.datasets.entries import Entry
 from grampus.datasets.index import write_index
+from grampus.domain.datasets.formats import Extension
+from grampus.domain.datasets.partition_names import MAX_PARTITIONS
+from grampus.domain.datasets.partitions import Partition, PartitionChange
 from grampus.domain.run import AttemptState
 from grampus.domain.workbench import WorkerKernel, WorkerKernels, kernels_key
 from grampus.ids import content_hash
+from grampus.ledger.datasets.commands import StagePartitions, in_pieces
 from grampus.ledger.services.commands import ReportHealth
 from tests.integration.api_node import shell
 from tests.integration.limits import samples
@@ -133,6 +137,31 @@ async def datasets(api):
     await undone_runs(api)
 
 
+async def partitions(api):
+    root, _ = write_index([Entry(b"f", "file")], {}, b"", Extension(bytes(32), 0o755, 0, {}))
+    # A request reads each different root, and opens at most 1,000 partitions.
+    roots = [root.replace(bytes(32), n.to_bytes(32)) for n in range(1000)]
+    api.node.blobs.put_many(roots)
+    rows = [
+        Partition(f"day={n:05}", content_hash(roots[n % 1000]), 0, 1, bytes(32))
+        for n in range(MAX_PARTITIONS)
+    ]
+    for piece in in_pieces(PartitionChange(row.name, row) for row in rows[100:]):
+        await api.backend.propose(StagePartitions(api.backend.clock.now(), "p", "put k", piece))
+    stored = [{"path": row.path, "hash": row.hash, "size": 0, "files": 1} for row in rows[:100]]
+    upload, first = {"name": "p", "request_key": "k"}, {"name": "p", "version": 1}
+    await api.call("stageDatasetPartitions", {"stored": stored}, **upload)
+    await api.call("putDatasetPartitions", {"count": MAX_PARTITIONS, "depth": 1}, **upload)
+    await api.check("listDatasetPartitions", **first)
+    await api.check("listDatasetFiles", **first, limit=100_000, partitions="*")
+    await api.check("getDatasetFile", **first, path="day=09999/f")
+    await api.call("dropDatasetPartitions", name="p", partitions="day=00*")
+    await api.check("listDatasetChanges", name="p", version=2, since=1)
+    await api.call("dropDatasetPartitions", name="p", partitions="day=*")
+    await api.check("restoreDatasetVersion", **first, partitions="day=*")
+    await api.check("deleteDataset", name="p")
+
+
 async def undone_runs(api):
     """Goes back over as many runs as the ledger remembers."""
     await api.call("applyWorkflow", {"definition": shell("loader")})
@@ -208,4 +237,4 @@ async def services(api):
         await api.check(operation, name="web")
 
 
-CASES = (keys, notes, notebooks, interpreters, datasets, models, experiments, services)
+CASES = (keys, notes, notebooks, interpreters, datasets, partitions, models, experiments, services)

@@ -11,7 +11,6 @@ from functools import cache
 from typing import IO, TypeVar
 
 from grampus.api.backend import Backend
-from grampus.api.datasets.indexes import read_stored_index
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.stored_file import StoredFile
 from grampus.domain.datasets.damage import describe_damage
@@ -30,10 +29,12 @@ async def read_file(
     backend: Backend, stored: StoredVersion, path: str, read: Callable[[IO[bytes]], T]
 ) -> T:
     """Calls `read` with the open file. The route needs `may_be_heavy`."""
+    from grampus.api.datasets.partitions import read_index_around
+
     name, version = stored.view.name, stored.view.version
     require_files(name)
     spend(math.inf)  # A small file can be hard to parse, so the server never does it itself.
-    index, loop = await read_stored_index(backend, stored), asyncio.get_running_loop()
+    index, loop = await read_index_around(backend, stored, path), asyncio.get_running_loop()
     files = (x for x in index.entries.values() if x.kind == "file" and not x.is_replaced_list)
     if (entry := next((each for each in files if each.name == path), None)) is None:
         raise NotFound(f"{version_name(name, version)} has no file {path}")

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import io
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
 from typing import IO
 
 from grampus.api.backend import Backend
 from grampus.api.rights.uploads import Uploads
 from grampus.datasets.blobs import MISSING, Damaged
 from grampus.datasets.compression import expand
-from grampus.datasets.index import MAX_INDEX_BLOB, Index, list_pieces, read_index
+from grampus.datasets.index import MAX_INDEX_BLOB, Index, Pack, list_pieces, read_index
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import MAX_BLOBS, Content
 from grampus.errors import NotFound, Refused, TooLarge
@@ -20,16 +22,24 @@ from grampus.system.allowance import JSON_BYTE, spend
 
 #: The most that all pieces of an index can have. 100,000 files with 64 GiB need about a fifth.
 MAX_INDEX_BYTES = 256 * 1024**2
+#: It can refuse blobs before they are read.
+Check = Callable[[Sequence[str]], Awaitable[object]]
 
 
 async def read_stored_index(backend: Backend, stored: StoredVersion) -> Index:
-    """Raises Refused if the version is damaged."""
+    """For a version without partitions. Raises Refused if it is damaged."""
+    with refusing_damage(stored):
+        return await load_index(backend, stored.content, allow)
 
-    async def allow(hashes: Sequence[str]) -> None:
-        """The ledger has accepted this version."""
 
+async def allow(hashes: Sequence[str]) -> None:
+    """For a version that the ledger has accepted."""
+
+
+@contextmanager
+def refusing_damage(stored: StoredVersion) -> Iterator[None]:
     try:
-        return await _read(backend, stored.content, allow)
+        yield
     except Damaged as error:
         name, version = stored.view.name, stored.view.version
         raise Refused(describe_damage(name, version, error.blob, error.problem)) from None
@@ -38,22 +48,35 @@ async def read_stored_index(backend: Backend, stored: StoredVersion) -> Index:
 async def read_uploaded_index(uploads: Uploads, name: str, sender: str, content: Content) -> Index:
     """Raises Refused unless the index is valid, has the size and files of `content`, and needs
     only stored blobs that the caller may use."""
+    require = partial(require_usable, uploads, name, sender)
+    with refusing_upload(name):
+        index = await load_index(uploads.backend, content, require)
+        check_packs(index.packs.values(), await require(sorted(index.blobs)))
+    return index
 
-    async def require(hashes: Sequence[str]) -> dict[str, int]:
-        sizes = await usable_sizes(uploads, name, sender, hashes)
-        if missing := [hash for hash in hashes if hash not in sizes]:
-            raise Damaged(missing[0], MISSING)
-        return sizes
 
+@contextmanager
+def refusing_upload(name: str) -> Iterator[None]:
     try:
-        index = await _read(uploads.backend, content, require)
-        sizes = await require(sorted(index.blobs))
-        for pack in index.packs.values():
-            if sizes[pack.hash] != (size := pack.compressed or pack.size):
-                raise Damaged(pack.hash, f"has {sizes[pack.hash]} bytes, not {size}")
+        yield
     except Damaged as error:
         raise Refused(f"nothing was added to dataset {name}: {error}. Upload it again") from None
-    return index
+
+
+def check_packs(packs: Iterable[Pack], sizes: Mapping[str, int]) -> None:
+    for pack in packs:
+        if sizes[pack.hash] != (size := pack.compressed or pack.size):
+            raise Damaged(pack.hash, f"has {sizes[pack.hash]} bytes, not {size}")
+
+
+async def require_usable(
+    uploads: Uploads, name: str, sender: str, hashes: Sequence[str]
+) -> dict[str, int]:
+    """Like `usable_sizes`, but raises Damaged unless that has them all."""
+    sizes = await usable_sizes(uploads, name, sender, hashes) if hashes else {}
+    if missing := [hash for hash in hashes if hash not in sizes]:
+        raise Damaged(missing[0], MISSING)
+    return sizes
 
 
 async def usable_sizes(
@@ -68,10 +91,8 @@ async def usable_sizes(
     return {hash: size for hash, size in sizes.items() if size >= 0}
 
 
-async def _read(
-    backend: Backend, content: Content, check: Callable[[Sequence[str]], Awaitable[object]]
-) -> Index:
-    """`check` can refuse blobs before they are read."""
+async def load_index(backend: Backend, content: Content, check: Check) -> Index:
+    """Raises Damaged."""
     loaded: dict[str, bytes] = {}
 
     async def load(hashes: Sequence[str]) -> None:

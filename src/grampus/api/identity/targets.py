@@ -8,6 +8,12 @@ from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.alerts.commands import AddLabeledAlertRule
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
+from grampus.ledger.datasets.commands import (
+    DeletePartitions,
+    PutPartitions,
+    RestorePartitions,
+    StagePartitions,
+)
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
 from grampus.ledger.isolation.commands import SetIsolation
@@ -76,6 +82,12 @@ def target_of(command: object) -> str:
             return f"{command.path} to {command.to}"
         case RenewServiceToken():
             return f"{command.name} renewed"
+        case DeletePartitions() | RestorePartitions():
+            return f"{command.name}/{command.selectors[0]}"
+        case StagePartitions(changes=(change, *others)):
+            return f"{command.name}/{change.name}" + (f" and {len(others)} more" if others else "")
+        case PutPartitions(converts=True):
+            return f"{command.name} converted"
         case SetBucket():
             return command.url
         case UnsetBucket():

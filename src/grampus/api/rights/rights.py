@@ -32,7 +32,13 @@ from grampus.errors import Forbidden, NotFound
 #: Maximum number of characters of a name that a message repeats.
 _MAX_SHOWN = 210
 _WITHOUT_CONTENT = ("getDataset", "listDatasetFiles", "listDatasetWorkflows")
-_CREATE_DATASETS = ("addDatasetVersion", "putDatasetPart", "findMissingDatasetParts")
+_CREATE_DATASETS = (
+    "addDatasetVersion",
+    "putDatasetPart",
+    "findMissingDatasetParts",
+    "stageDatasetPartitions",
+    "putDatasetPartitions",
+)
 
 
 @dataclass(frozen=True, slots=True)

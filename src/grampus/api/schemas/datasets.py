@@ -7,10 +7,13 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
+from grampus.domain.datasets.partition_names import MAX_DEPTH, MAX_NAME_BYTES, MAX_PARTITIONS
+from grampus.domain.datasets.partitions import MAX_STAGED_AT_ONCE
 from grampus.domain.datasets.versions import MAX_BLOBS, MAX_BYTES, MAX_FILES
 from grampus.domain.run import INLINE_LIMIT
 
 PartHash = Annotated[str, Field(pattern="^[0-9a-f]{64}$")]
+PartitionPath = Annotated[str, Field(max_length=3 * MAX_NAME_BYTES)]
 
 
 class DatasetTask(Answer):
@@ -39,6 +42,8 @@ class DatasetVersionAnswer(Answer):
     tick: str | None = Field(description="The date of the run that wrote it, in its time zone.")
     before: int = Field(description="The version before that run or put, or 0.")
     is_undone: bool = Field(description="True if the dataset has gone back to before it.")
+    depth: int | None = Field(description="The levels of its partitions; null if it has none.")
+    partitions: int = Field(description="How many partitions it has.")
     readers: list[DatasetTask] = Field(
         description="The last 20 tasks that read it, the newest first. Empty in a list of datasets."
     )
@@ -73,6 +78,9 @@ class DatasetFile(Answer):
 
 class DatasetFileList(Answer):
     items: list[DatasetFile] = Field(description="By path.")
+    next: str | None = Field(
+        default=None, description="The `cursor` for the rest, if they span too many partitions."
+    )
 
 
 class DatasetUseAnswer(Answer):
@@ -87,6 +95,8 @@ class DatasetUseAnswer(Answer):
         description="The version that the task added; private in a trial, and 0 for a draft."
     )
     is_draft: bool = Field(description="True if `version` is an atomic run's draft.")
+    partitions: list[str] = Field(description="The first 10 names and patterns that the task gave.")
+    partition_count: int = Field(description="How many it gave; 0 for the whole dataset.")
 
 
 class AddDatasetVersionRequest(Request):
@@ -164,3 +174,37 @@ class DatasetParts(Request):
 class MissingDatasetParts(Answer):
     missing: list[PartHash]
     format: int = Field(description="The newest stored format that all connected nodes can read.")
+
+
+class DatasetPartition(Answer):
+    name: str = Field(description="Empty for the files outside all partitions.", examples=["day=5"])
+    path: str = Field(description="Its folder, which may escape more characters.")
+    size: int
+    files: int
+    version: int = Field(description="The version that last wrote it.")
+    at: Time
+    hash: PartHash = Field(description="The part that is the root of its index.")
+
+
+class DatasetPartitionList(Answer):
+    items: list[DatasetPartition] = Field(description="By name.")
+
+
+class UploadedPartition(Request):
+    path: PartitionPath = Field(description="Empty for the files outside all partitions.")
+    hash: PartHash = Field(description="The part that is the root of its index.")
+    size: int = Field(ge=0, le=MAX_BYTES, description="Must agree with the index.")
+    files: int = Field(ge=0, le=MAX_FILES, description="Must agree with the index.")
+
+
+class StagePartitionsRequest(Request):
+    stored: list[UploadedPartition] = Field(default=[], max_length=MAX_STAGED_AT_ONCE)
+    deleted: list[PartitionPath] = Field(default=[], max_length=MAX_STAGED_AT_ONCE)
+
+
+class PutPartitionsRequest(Request):
+    count: int = Field(ge=0, le=2 * MAX_PARTITIONS + 1, description="How many you have staged.")
+    depth: int = Field(ge=0, le=MAX_DEPTH, description="How many levels their names have.")
+    added: int = Field(0, ge=0, lt=2**53, description="How many bytes are new.")
+    base: int = Field(0, ge=0, lt=2**53, description="The version that has to be the latest, or 0.")
+    converts: bool = Field(False, description="They replace `base`, which isn't partitioned.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -21,20 +22,31 @@ from grampus.cli.output import (
     print_table,
     short_size,
 )
-from grampus.errors import UsageError
+from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import (
         DatasetFile,
         DatasetInfo,
+        DatasetPartition,
+        DatasetPut,
         DatasetTask,
         DatasetVersion,
     )
+    from grampus.sdk.datasets.addresses import Address
+    from grampus.sdk.datasets.registry import Datasets
 
 app = CommandGroup("dataset")
-Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the dataset.")]
+Name = Annotated[
+    str,
+    typer.Argument(metavar="NAME", help="A dataset, or partitions such as sales/day=2027-01-*."),
+]
 Version = Annotated[
-    str, typer.Argument(metavar="NAME[@VERSION]", help="A dataset, or a version such as shop@41.")
+    str,
+    typer.Argument(
+        metavar="NAME[@VERSION]",
+        help="A dataset, a version such as shop@41, or partitions: sales/day=2027-01-*.",
+    ),
 ]
 Trial = Annotated[
     str | None,
@@ -82,27 +94,40 @@ def list_(connect: Connect, run: Trial = None, output: Output = Format.text) -> 
 def show(
     connect: Connect, version: Version, run: Trial = None, output: Output = Format.text
 ) -> None:
-    """Show a dataset's versions, or the files of one.
+    """Show a dataset's versions or partitions, or the files of one.
 
     \b
     Examples:
       grampus dataset show shop              its versions, writers and readers
       grampus dataset show shop@41           the files of version 41
       grampus dataset show shop --run last   what your trial has made of it
+      grampus dataset show 'sales/*'         its partitions
+      grampus dataset show sales/day=5       the files of one partition
     """
     import msgspec
 
+    from grampus.domain.datasets.versions import MAX_FILES
+
+    address = _address(version)
     with connect() as client:
-        if "@" not in version:
+        if not address.version and not address.selector:
             dataset = client.datasets.show(version, run=run)
             print_json(dataset) if output is Format.json else _print_versions(dataset)
             return
         found = client.datasets.version(version, run=run)
-        files = client.datasets.files(str(found), run=(found.trial or None) if run else None)
+        address, run = address.at(found.version), (found.trial or None) if run else None
+        if found.depth is not None and address.selector:
+            partitions = _find_partitions(client.datasets, address, run)
+            if [each.name for each in partitions] != [address.selector]:
+                print_json(partitions) if output is Format.json else _print_partitions(partitions)
+                return
+        files = client.datasets.files(str(address), run=run)
     if output is Format.json:
         print_json({**msgspec.to_builtins(found), "entries": files})
     else:
         _print_files(found, files)
+    if len(files) == MAX_FILES < found.files:
+        note(f"these are the first {MAX_FILES:,} files. To see others, name their partition")
 
 
 @app.command()
@@ -127,18 +152,24 @@ def get(
     The folder changes only once the download is complete. If you interrupt it, the same command
     continues. With --replace, only what differs from your folder is downloaded.
 
+    If you name partitions, or folders of any dataset, they arrive inside FOLDER, and the rest of it
+    stays as it is.
+
     \b
     Examples:
       grampus dataset get shop ./data
       grampus dataset get shop@40 ./data --replace
+      grampus dataset get 'sales/day=2027-01-*' ./sales
     """
-    folder = version.partition("@")[0] if folder is None else folder
+    address = _address(version)
+    folder = address.name if folder is None else folder
     with connect() as client, ProgressLine() as progress:
         found = client.datasets.get(version, folder, replace=replace, run=run, on_progress=progress)
     if output is Format.json:
         print_json(found)
     else:
-        note(f"{escape(folder)} has {found.name}@{_number(found)}: {_contents(found)}")
+        got = escape(str(address.at(found.version))) + _privacy(found)
+        note(f"{escape(folder)} has {got}: {_contents(found)}")
 
 
 @app.command()
@@ -151,6 +182,9 @@ def put(
             metavar="FOLDER|NAME@VERSION", help="The folder to upload, or a version to go back to."
         ),
     ],
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Delete the partitions that the folder lacks.")
+    ] = False,
     output: Output = Format.text,
 ) -> None:
     """Upload a folder as a new version, or go back to an old one.
@@ -158,23 +192,24 @@ def put(
     Only what has changed is uploaded. Going back adds a version too, so you can undo it. The dates
     that it undoes become outdated. To take back all datasets of a run, use `dataset undo`.
 
+    If you name partitions, only those change. FOLDER is still the dataset's folder, which contains
+    them. NAME/* uploads all that it has, and creates a partitioned dataset.
+
     \b
     Examples:
       grampus dataset put shop ./data
       grampus dataset put shop shop@40
+      grampus dataset put 'sales/*' ./sales
+      grampus dataset put sales/day=2027-01-05 ./sales
+      grampus dataset put sales/day=2027-01-05 sales@40
     """
-    earlier = re.fullmatch(r"(\w+)@\d+", source)
-    if earlier and earlier[1] != name:
-        raise UsageError(
-            f"{source} isn't a version of {name}. To copy it, run `grampus dataset get {source}"
-            f" FOLDER`, and put that folder. If it is a folder already, write ./{source}"
-        )
+    earlier = _version_to_restore(_address(name), source)
     with connect() as client, ProgressLine() as progress:
         datasets = client.datasets
         added = (
-            datasets.restore(source)
+            datasets.restore(earlier)
             if earlier
-            else datasets.put(name, source, on_progress=progress)
+            else datasets.put(name, source, replace=replace, on_progress=progress)
         )
     if output is Format.json:
         print_json(added)
@@ -183,12 +218,61 @@ def put(
     if not added.created:
         note(f"nothing has changed: {version} has this content already")
     else:
-        files, counts = added.files, ""
-        if files is not None:
-            counts = f": {count_text(files.added, 'file')} added, {files.changed:,} changed"
-            counts += f", {files.removed:,} removed"
-        note(f"added {version} from {escape(source)}{counts}")
+        note(f"added {version} from {escape(earlier or source)}{_changes(added)}")
     note_undone(added)
+
+
+def _version_to_restore(target: Address, source: str) -> str:
+    """Returns "" if the source is a folder."""
+    # For a whole dataset, `old@3/data` is the path of a folder.
+    pattern = r"\w+@\d+(/.+)?|\w+/.+@\d+" if target.selector else r"\w+@\d+"
+    if not re.fullmatch(pattern, source):
+        return ""
+    earlier = _address(source)
+    if (
+        target.version
+        or earlier.name != target.name
+        or earlier.selector not in ("", target.selector)
+    ):
+        raise UsageError(
+            f"{source} isn't a version of {target}. To copy it, run `grampus dataset get {source}"
+            f" FOLDER`, and put that folder. If it is a folder already, write ./{source}"
+        )
+    return str(target.at(earlier.version))
+
+
+def _changes(added: DatasetPut) -> str:
+    if (counts := added.partitions or added.files) is None:
+        return ""
+    new = count_text(counts.added, "partition" if added.partitions else "file")
+    return f": {new} added, {counts.changed:,} changed, {counts.removed:,} removed"
+
+
+@app.command()
+def convert(
+    connect: Connect,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the dataset.")],
+    output: Output = Format.text,
+) -> None:
+    """Make partitions of a dataset's folders.
+
+    This adds a version, and keeps the earlier ones. The data passes through a temporary folder on
+    this machine. If the dataset changes meanwhile, nothing is converted.
+
+    \b
+    Examples:
+      grampus dataset convert sales        folders such as year=2027/month=1
+      grampus dataset convert 'logs/*/*'   two levels with any names
+    """
+    with connect() as client, ProgressLine() as progress:
+        added = client.datasets.convert(name, on_progress=progress)
+    if output is Format.json:
+        print_json(added)
+    elif added.partitions:
+        count = count_text(added.partitions.added, "partition")
+        note(f"added {added.name}@{added.version} with {count}")
+    else:
+        note(f"nothing has changed: {added.name} is partitioned already")
 
 
 @app.command()
@@ -225,13 +309,66 @@ def undo(
 
 @app.command()
 def delete(connect: Connect, name: Name, yes: Yes = False) -> None:
-    """Delete a dataset with all its versions."""
+    """Delete a dataset with all its versions, or drop partitions.
+
+    Dropping partitions adds a version without them, so you can go back. It outdates nothing.
+
+    \b
+    Examples:
+      grampus dataset delete shop
+      grampus dataset delete 'sales/day=2024-*'
+    """
     with connect() as client:
+        if _address(name).selector:
+            _drop_partitions(client.datasets, name, yes)
+            return
         found = client.datasets.show(name)
         versions = count_text(found.count, "version")
         confirm(f"Delete the dataset {name} ({versions}, {_contents(found.latest)})?", yes)
         client.datasets.delete(name)
     note(f"the dataset {name} is deleted")
+
+
+def _drop_partitions(datasets: Datasets, name: str, yes: bool) -> None:
+    from grampus.sdk.datasets.addresses import read_unversioned
+
+    address = read_unversioned(name)
+    found = [each for each in _find_partitions(datasets, address, None) if each.name]
+    span = escape(" to ".join(dict.fromkeys(each.name for each in found[:1] + found[-1:])))
+    size = short_size(sum(each.size for each in found))
+    confirm(f"Drop {count_text(len(found), 'partition')} of {address.name} ({span}, {size})?", yes)
+    added = datasets.delete(name)
+    assert added is not None
+    count = count_text(len(found), "partition")
+    note(
+        f"added {added.name}@{added.version} without {count}. To go back: grampus dataset put"
+        f" {escape(shlex.quote(name))} {added.name}@{added.version - 1}"
+    )
+
+
+def _address(text: str) -> Address:
+    from grampus.sdk.datasets.addresses import read_address
+
+    return read_address(text)
+
+
+def _find_partitions(
+    datasets: Datasets, address: Address, run: str | None
+) -> list[DatasetPartition]:
+    from grampus.domain.datasets.partition_names import describe_no_match, takes_all
+
+    found = datasets.partitions(str(address), run=run)
+    if not found and not takes_all(address.selectors):
+        raise NotFound(describe_no_match(address.whole, address.selector))
+    return found
+
+
+def _print_partitions(partitions: list[DatasetPartition]) -> None:
+    rows = [
+        (x.name or "(other files)", short_size(x.size), f"{x.files:,}", str(x.version), _age(x))
+        for x in partitions
+    ]
+    print_table(("PARTITION", "SIZE", "FILES", "VERSION", "WRITTEN"), rows)
 
 
 def _print_versions(dataset: DatasetInfo) -> None:
@@ -256,6 +393,9 @@ def _print_versions(dataset: DatasetInfo) -> None:
         note(f"and {count_text(dataset.count - len(rows), 'older version')}")
     if dataset.writer:
         note(f"{_task(dataset.writer)} is writing the next version")
+    if dataset.latest.depth is not None:
+        run = f" --run {dataset.latest.trial}" if dataset.latest.trial else ""
+        note(f"to list its partitions: grampus dataset show '{dataset.name}/*'{run}")
 
 
 def _print_files(version: DatasetVersion, files: list[DatasetFile]) -> None:
@@ -271,12 +411,16 @@ def _print_files(version: DatasetVersion, files: list[DatasetFile]) -> None:
 
 
 def _number(version: DatasetVersion) -> str:
+    return f"{version.version}{_privacy(version)}"
+
+
+def _privacy(version: DatasetVersion) -> str:
     if version.is_draft:
-        return f"{version.version} (draft)"
-    return f"{version.version}{' (trial)' if version.trial else ''}"
+        return " (draft)"
+    return " (trial)" if version.trial else ""
 
 
-def _age(version: DatasetVersion) -> str:
+def _age(version: DatasetVersion | DatasetPartition) -> str:
     from grampus.clock import SystemClock
 
     return ago(version.at, SystemClock().now())

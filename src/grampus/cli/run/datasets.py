@@ -29,7 +29,7 @@ def print_datasets(run: Run) -> None:
 
 def _print_uses(run: Run) -> None:
     rows = [
-        (use.task or "(client)", use.name, _read(use), _wrote(use, run))
+        (use.task or "(client)", _named(use), _read(use), _wrote(use, run))
         for use in run.datasets[:MAX_ROWS]
     ]
     print()
@@ -41,6 +41,13 @@ def _print_uses(run: Run) -> None:
             "A writer's attempt didn't succeed. Only its dataset's folder was undone: what it wrote"
             " to other systems stays, and a retry can repeat it."
         )
+
+
+def _named(use: DatasetUse) -> str:
+    if not use.partitions:
+        return use.name
+    more = f" and {use.partition_count - 1:,} more" if use.partition_count > 1 else ""
+    return f"{use.name}/{use.partitions[0]}{more}"
 
 
 def _read(use: DatasetUse) -> str:

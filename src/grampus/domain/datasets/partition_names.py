@@ -105,6 +105,10 @@ def with_parents(path: str) -> list[str]:
     return ["/".join(levels[: count + 1]) for count in range(len(levels))]
 
 
+def describe_no_match(dataset: str, selector: str) -> str:
+    return f"{dataset} has no {selector}. To see what it has: grampus dataset show '{dataset}/*'"
+
+
 def describe_missing(dataset: str, missing: Sequence[str]) -> str:
     shown = ", ".join(missing[:7]) + (f" and {len(missing) - 7} more" if missing[7:] else "")
     return (

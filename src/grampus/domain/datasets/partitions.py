@@ -15,6 +15,8 @@ from grampus.ids import content_hash
 
 #: How many blobs the changed partitions of one commit can need together.
 MAX_CHANGED_BLOBS = 60_000
+#: How many partitions a client can stage with one request.
+MAX_STAGED_AT_ONCE = 100
 
 
 class Partition(Struct, frozen=True, array_like=True):

@@ -31,6 +31,7 @@ from grampus.sdk.answers.cluster import (
 from grampus.sdk.answers.datasets import (
     DatasetFile,
     DatasetInfo,
+    DatasetPartition,
     DatasetPut,
     DatasetReversal,
     DatasetTask,
@@ -170,6 +171,7 @@ __all__ = [
     "DagRun",
     "DatasetFile",
     "DatasetInfo",
+    "DatasetPartition",
     "DatasetPut",
     "DatasetReversal",
     "DatasetTask",

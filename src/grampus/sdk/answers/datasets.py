@@ -29,6 +29,8 @@ class DatasetVersion(Struct, frozen=True, kw_only=True):
     `before`: the version before that run or put, or 0.
     `is_undone`: whether the dataset has gone back to before it.
     `readers`: the last 20 tasks that read it, the newest first.
+    `depth`: how many levels its partitions have, or None if it isn't partitioned.
+    `partitions`: how many it has.
     """
 
     name: str
@@ -48,6 +50,8 @@ class DatasetVersion(Struct, frozen=True, kw_only=True):
     tick: datetime | None = None
     before: int = 0
     is_undone: bool = False
+    depth: int | None = None
+    partitions: int = 0
 
     def __str__(self) -> str:
         return f"{self.name}@{self.version}"
@@ -75,6 +79,21 @@ class DatasetFile(Struct, frozen=True, kw_only=True):
     kind: str = "file"
     size: int = 0
     target: str = ""
+
+
+class DatasetPartition(Struct, frozen=True, kw_only=True):
+    """A partition, such as `day=2027-01-05`. The name "" stands for the files outside all of them.
+
+    `path`: its folder, which may escape more characters than `name`.
+    `version`, `at`: the version that last wrote it, and when.
+    """
+
+    name: str
+    path: str
+    size: int
+    files: int
+    version: int
+    at: datetime
 
 
 class UndoneDate(Struct, frozen=True, kw_only=True):
@@ -121,7 +140,7 @@ class DatasetUndo(Struct, frozen=True, kw_only=True):
 
 
 class FileCounts(Struct, frozen=True, kw_only=True):
-    """How many files differ from the version before."""
+    """How many files or partitions differ from the version before."""
 
     added: int = 0
     changed: int = 0
@@ -134,6 +153,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     `created`: False if the latest version had this content already.
     `trial`: the trial whose private copy got it, or "".
     `files`: what a folder has changed; None for the first version, and when you go back.
+    `partitions`: takes the place of `files` in a partitioned dataset.
     `undone`: after going back, the first 1,000 of the `undone_count` dates that are now outdated.
     `warning`: says if older versions have expired early to make room.
     `undone_runs`: the runs whose writes going back has undone.
@@ -150,6 +170,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     warning: str = ""
     undone_runs: tuple[UndoneRun, ...] = ()
     undone_uploads: tuple[str, ...] = ()
+    partitions: FileCounts | None = None
 
 
 class DatasetUse(Struct, frozen=True, kw_only=True):
@@ -160,6 +181,7 @@ class DatasetUse(Struct, frozen=True, kw_only=True):
     `trial`: the trial that `version` is private to, or "".
     `wrote`: the version that the task added, or None. In a trial, it is private. 0 is a draft.
     `is_draft`: whether `version` is an atomic run's draft.
+    `partitions`: the first 10 of the `partition_count` names and patterns that the task gave.
     """
 
     task: str
@@ -169,3 +191,5 @@ class DatasetUse(Struct, frozen=True, kw_only=True):
     writes: bool = False
     wrote: int | None = None
     is_draft: bool = False
+    partitions: tuple[str, ...] = ()
+    partition_count: int = 0

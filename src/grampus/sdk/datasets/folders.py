@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -13,7 +13,7 @@ from grampus.datasets.attributes import set_attributes
 from grampus.datasets.blobs import Fetch
 from grampus.datasets.clearing import grant
 from grampus.datasets.entries import REPLACED_FILE, Entry
-from grampus.datasets.index import Index
+from grampus.datasets.index import Index, Pack
 from grampus.datasets.listing import list_folder
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.reading import hash_file
@@ -22,6 +22,8 @@ from grampus.domain.datasets.formats import FIRST_FORMAT
 from grampus.errors import Refused, TooLarge, UsageError
 from grampus.system.portable import IS_WINDOWS, lock_file
 
+#: As for `restore`.
+Announce = Callable[[list[Pack]], object] | None
 #: The endings of write-ahead logs, each with the code that merges one into its database.
 _LOGS = {
     "-wal": "import sqlite3; sqlite3.connect({!r}).execute('pragma wal_checkpoint(truncate)')",
@@ -52,13 +54,20 @@ def check_source(folder: Path) -> None:
                 )
 
 
-def download(folder: Path, index: Index, fetch: Fetch, replace: bool, progress: Progress) -> None:
+def download(
+    folder: Path,
+    index: Index,
+    fetch: Fetch,
+    replace: bool,
+    progress: Progress,
+    announce: Announce = None,
+) -> None:
     """Builds the version in a hidden folder beside `folder`, and then swaps the two. After an
     error, `folder` is as it was, and the next call continues with what has arrived."""
     target = Path(os.path.realpath(folder))
     try:
-        has_files = _check_target(folder, target)
-        if has_files and _is_same(target, index, progress):
+        has_files = check_target(folder, target)
+        if has_files and is_same(target, index, progress):
             with suppress(OSError):  # The folder may be somebody else's.
                 set_attributes(bytes(target), index.entries.values())
             return
@@ -67,30 +76,30 @@ def download(folder: Path, index: Index, fetch: Fetch, replace: bool, progress: 
                 f"{folder} isn't empty. Name a new folder, or pass --replace (in Python,"
                 " replace=True) to overwrite it, which deletes the files that the dataset lacks"
             )
-        with _work_folder(target) as work:
+        with work_folder(target) as work:
             new, old = work / "new", work / "old"
             is_sparse = any(entry.holes for entry in index.entries.values())
             if has_files and not new.exists() and not is_sparse:
                 with suppress(shutil.Error):  # What can't be copied is downloaded.
                     shutil.copytree(target, new, symlinks=True)
-            restore(new, index, fetch, progress=progress)
+            restore(new, index, fetch, announce=announce, progress=progress)
             if index.format == FIRST_FORMAT:  # It has no mode for the folder itself.
                 shutil.copymode(work, new)
             grant(bytes(new), new.stat(), stat.S_IRWXU)  # Only a writable folder can move.
-            _sync(new, index)
-            _remove(old, fetch)
+            sync_files(new, index)
+            remove_folder(old, fetch)
             if has_files:
                 target.rename(old)
             elif target.exists():
                 shutil.copymode(target, new)
                 target.rmdir()  # This fails if something was saved there meanwhile.
             new.rename(target)
-            _remove(old, fetch)
+            remove_folder(old, fetch)
     except OSError as error:
         raise Refused(f"{folder} cannot be written: {error.strerror or error}") from error
 
 
-def _check_target(folder: Path, target: Path) -> bool:
+def check_target(folder: Path, target: Path) -> bool:
     """Returns True if it has anything in it."""
     if not target.exists():
         return False
@@ -102,7 +111,7 @@ def _check_target(folder: Path, target: Path) -> bool:
     return any(target.iterdir())
 
 
-def _is_same(folder: Path, index: Index, progress: Progress) -> bool:
+def is_same(folder: Path, index: Index, progress: Progress) -> bool:
     """Times don't count."""
     top, meter = bytes(folder), Meter(progress, "reading", index.content.size)
     try:
@@ -123,7 +132,7 @@ def _shape(entry: Entry) -> tuple[object, ...]:
 
 
 @contextmanager
-def _work_folder(target: Path) -> Iterator[Path]:
+def work_folder(target: Path) -> Iterator[Path]:
     """Yields the folder for one download at a time. It is deleted only after a success."""
     work = target.with_name(f".{target.name}.partial")
     work.mkdir(parents=True, exist_ok=True)
@@ -139,7 +148,7 @@ def _work_folder(target: Path) -> Iterator[Path]:
         work.rmdir()
 
 
-def _sync(folder: Path, index: Index) -> None:
+def sync_files(folder: Path, index: Index) -> None:
     """Without this, a power cut could leave files with the right sizes and the wrong bytes."""
     for entry in index.entries.values():
         if entry.size and not IS_WINDOWS:
@@ -147,7 +156,7 @@ def _sync(folder: Path, index: Index) -> None:
                 os.fsync(file.fileno())
 
 
-def _remove(folder: Path, fetch: Fetch) -> None:
+def remove_folder(folder: Path, fetch: Fetch) -> None:
     if folder.exists():
         restore(folder, None, fetch)
         folder.rmdir()

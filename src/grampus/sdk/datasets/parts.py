@@ -43,6 +43,8 @@ class Parts:
         self._transport, self._path, self._run = transport, dataset_path(name), run
         #: The format for a new version, once `missing` has asked the server.
         self.format = FIRST_FORMAT
+        #: How many parts can travel at once. Threads can't share an attempt's client.
+        self.lanes = 1 if isinstance(transport, AttemptClient) else 4
 
     def fetch(self, hash: str) -> IO[bytes]:
         """Opens a part as a file that downloads only what is read."""
@@ -74,8 +76,11 @@ class Parts:
     def store(self, hash: str, data: bytes) -> None:
         """Uploads a part, unless an interrupted `put` has done so."""
         if self.missing([hash]):
-            headers = {"Content-Type": "application/octet-stream"}
-            self._request("PUT", hash, content=data, headers=headers)
+            self.send(hash, data)
+
+    def send(self, hash: str, data: bytes) -> None:
+        headers = {"Content-Type": "application/octet-stream"}
+        self._request("PUT", hash, content=data, headers=headers)
 
     def missing(self, hashes: Iterable[str]) -> list[str]:
         api, path = Documents(self._transport), f"{self._path}/missing-parts"

@@ -10,7 +10,6 @@ import msgspec
 from fastapi import Query, Response
 
 from grampus.api.datasets.files import read_file, require_files
-from grampus.api.datasets.indexes import read_stored_index
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.rights.rights import TheRights
@@ -62,11 +61,11 @@ async def list_changes(
     since: Annotated[int, Query(ge=1, lt=2**53, description="The other version.")],
     limit: Annotated[int, Query(ge=1, le=2 * MAX_FILES, description="How many to list.")] = 1_000,
 ) -> DatasetChangeList:
+    from grampus.api.datasets.partitions import read_differing
+
     require_files(name)
-    before, after = [
-        await read_stored_index(backend, await find_version(backend, rights, name, each, run))
-        for each in (str(since), version)
-    ]
+    both = [await find_version(backend, rights, name, each, run) for each in (str(since), version)]
+    before, after = await read_differing(backend, both)
     changes = list(compare_files(before, after))
     counts = Counter(each.change for each in changes)
     return DatasetChangeList(

@@ -55,6 +55,7 @@ from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.expiry import describe_early_expiry
 from grampus.domain.datasets.formats import FIRST_FORMAT
+from grampus.domain.datasets.partition_names import MAX_NAME_BYTES, normal_selector, why_invalid
 from grampus.domain.datasets.records import RECORDS_FILE, describe_no_records, is_records
 from grampus.domain.datasets.versions import (
     MAX_FILES,
@@ -68,14 +69,17 @@ from grampus.domain.run import INLINE_LIMIT
 from grampus.domain.validation.workflow import NAME
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
-from grampus.ids import is_name
+from grampus.ids import content_hash, is_name
 from grampus.ledger.apply_versions import COMPRESSION_VERSION, DATASET_VERSION
 from grampus.ledger.datasets import queries
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
+    DeletePartitions,
     PutDataset,
+    PutPartitions,
     RecordDatasetRead,
     RestoreDataset,
+    RestorePartitions,
     Reversal,
 )
 from grampus.ledger.datasets.early_expiry import has_expired_early
@@ -97,12 +101,29 @@ RequestKey = Annotated[
         description="If you repeat a request with the same key, it adds no second version.",
     ),
 ]
+Selector = Annotated[
+    str | None,
+    Query(
+        max_length=3 * MAX_NAME_BYTES,
+        description="Only this partition or folder, or those that match: `day=2027-01-*`.",
+    ),
+]
+#: A partitioned version has no root. This one has format 3, so earlier clients ask for an upgrade.
+_PARTITIONED_ROOT = b"\x91\x03"
 BYTES = {RAW: {"schema": {"type": "string", "format": "binary"}}}
-_CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
 
 
 def _newer(version: int) -> str:
     return "datasets need a newer version"
+
+
+def read_selector(text: str | None) -> tuple[str, ...]:
+    if text is None:
+        return ()
+    if why := why_invalid(selector := normal_selector(text)):
+        raise InvalidInput([Problem(why, field="partitions", found=repr(text[:100]))])
+    return (selector,)
 
 
 def _version(view: VersionView) -> DatasetVersionAnswer:
@@ -144,7 +165,7 @@ async def find_version(
     )
 
 
-async def _require_writable(backend: Backend, name: str) -> None:
+async def require_writable(backend: Backend, name: str) -> None:
     if not is_name(name):
         text = "not a valid name of a dataset"
         if is_records(name):
@@ -153,7 +174,10 @@ async def _require_writable(backend: Backend, name: str) -> None:
     await require_version(backend, DATASET_VERSION, "a dataset")
 
 
-async def _add(backend: Backend, command: PutDataset | RestoreDataset) -> AddedDatasetVersion:
+async def propose_version(
+    backend: Backend,
+    command: PutDataset | RestoreDataset | PutPartitions | DeletePartitions | RestorePartitions,
+) -> AddedDatasetVersion:
     answer = await propose_newer(backend, command, _newer)
     assert isinstance(answer, tuple | list)
     trial = await backend.reads.query(queries.read_trial, command.sender)
@@ -188,7 +212,7 @@ async def get_dataset(
     operation_id="deleteDataset",
     summary="Delete a dataset with all its versions",
     description="Refused while a run uses it.",
-    responses=_CHANGES,
+    responses=CHANGES,
 )
 async def delete_dataset(
     backend: TheBackend, name: Name, sender: TheSender, author: TheAuthor
@@ -209,6 +233,8 @@ async def get_version(
         (found := await find_version(backend, rights, name, version, run)).view,
         found.content,
     )
+    if view.depth is not None:
+        content = Content(content_hash(_PARTITIONED_ROOT), _PARTITIONED_ROOT, 0, 0)
     root = None if content.data is None else base64.b64encode(content.data).decode()
     return StoredDatasetVersion(**dict(_version(view)), hash=content.hash, root=root)
 
@@ -227,12 +253,21 @@ async def list_files(
     version: Version,
     run: TheViewpoint,
     limit: Annotated[int, Query(ge=1, le=MAX_FILES, description="How many to list.")] = 1_000,
+    partitions: Selector = None,
+    cursor: Annotated[str, Query(max_length=MAX_NAME_BYTES, description="From `next`.")] = "",
 ) -> DatasetFileList:
+    from grampus.api.datasets.partitions import read_page
+
     stored = await find_version(backend, rights, name, version, run)
     if is_records(name):
         file = DatasetFile(path=RECORDS_FILE, kind="file", size=stored.content.size, target="")
         return DatasetFileList(items=[file])
-    index = await read_stored_index(backend, stored)
+    index, next = await read_page(backend, stored, read_selector(partitions), cursor, limit)
+    if next and not partitions:  # Earlier clients would take the first page for all.
+        raise Refused(
+            f"dataset {name} has too many partitions for one response. Upgrade your client, or pass"
+            " partitions=* and follow `next`"
+        )
     files = (
         DatasetFile(
             path=each.name, kind=each.kind, size=each.full_size, target=show_path(each.target)
@@ -240,7 +275,7 @@ async def list_files(
         for each in index.entries.values()
         if each.kind != "folder" and not each.is_replaced_list
     )
-    return DatasetFileList(items=list(islice(files, limit)))
+    return DatasetFileList(items=list(islice(files, limit)), next=next)
 
 
 @router.post(
@@ -275,7 +310,7 @@ async def record_read(
     operation_id="addDatasetVersion",
     summary="Add a version whose parts you have uploaded",
     description="Refused while a task writes the dataset. A trial's task adds a private version.",
-    responses=_CHANGES,
+    responses=CHANGES,
 )
 @may_be_heavy
 async def add_version(
@@ -287,7 +322,7 @@ async def add_version(
     key: RequestKey = "",
 ) -> AddedDatasetVersion:
     backend = uploads.backend
-    await _require_writable(backend, name)
+    await require_writable(backend, name)
     content = Content(asked.hash, _decode_root(asked.root), asked.size, asked.files)
     # This can be slow, and the check below only protects released parts for a minute.
     before = await _read_latest_index(backend, name, sender)
@@ -297,7 +332,9 @@ async def add_version(
     change = Change(name, content, pack_hashes(index.blobs), min(asked.added, content.size))
     files = None if before is None else _count_changes(before, index)
     was_short = await backend.reads.query(has_expired_early, name)
-    added = await _add(backend, PutDataset(backend.clock.now(), name, change, author, key, sender))
+    added = await propose_version(
+        backend, PutDataset(backend.clock.now(), name, change, author, key, sender)
+    )
     warning = describe_early_expiry(name) if was_short else ""
     return added.model_copy(update={"files": files, "warning": warning})
 
@@ -308,7 +345,8 @@ def _count_changes(before: Index, new: Index) -> FileCounts:
 
 async def _read_latest_index(backend: Backend, name: str, sender: str) -> Index | None:
     """Returns None for a dataset's first version, and if the latest one is damaged."""
-    if latest := await backend.reads.query(queries.read_version, name, None, ALL_NAMES, sender):
+    latest = await backend.reads.query(queries.read_version, name, None, ALL_NAMES, sender)
+    if latest and latest.view.depth is None:
         with suppress(Refused):
             return await read_stored_index(backend, latest)
     return None
@@ -330,7 +368,7 @@ def _decode_root(text: str | None) -> bytes | None:
     operation_id="restoreDatasetVersion",
     summary="Add a version with the content of an earlier one",
     description="Refused while a task writes the dataset. A trial's task adds a private version.",
-    responses=_CHANGES,
+    responses=CHANGES,
 )
 async def restore_version(
     backend: TheBackend,
@@ -340,9 +378,13 @@ async def restore_version(
     sender: TheSender,
     author: TheAuthor,
     key: RequestKey = "",
+    partitions: Selector = None,
 ) -> AddedDatasetVersion:
+    if selectors := read_selector(partitions):
+        some = RestorePartitions(backend.clock.now(), name, version, selectors, author, key, sender)
+        return await propose_version(backend, some)
     command = RestoreDataset(backend.clock.now(), name, version, author, key, sender)
-    if (added := await _add(backend, command)).trial:
+    if (added := await propose_version(backend, command)).trial:
         return added
     # If the content was the same, nothing has gone back.
     reversal = Reversal(name, added.version - 1 if added.created else version, version)
@@ -358,7 +400,7 @@ async def restore_version(
 async def find_missing(
     uploads: TheUploads, name: Name, sender: TheSender, asked: Annotated[DatasetParts, json_body()]
 ) -> MissingDatasetParts:
-    await _require_writable(uploads.backend, name)
+    await require_writable(uploads.backend, name)
     stored = await usable_sizes(uploads, name, sender, asked.hashes)
     is_active = await uploads.backend.reads.query(RunQueries.has_version, COMPRESSION_VERSION)
     workers = await uploads.backend.connected_workers()

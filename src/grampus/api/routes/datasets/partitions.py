@@ -1,0 +1,167 @@
+"""Routes that list, put and drop the partitions of a dataset."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import Header
+
+from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.problems import responses
+from grampus.api.requests.author import TheAuthor
+from grampus.api.requests.bodies import json_body
+from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.rights.rights import TheRights
+from grampus.api.rights.uploads import TheUploads
+from grampus.api.router import may_be_heavy
+from grampus.api.routes.datasets.datasets import (
+    CHANGES,
+    Name,
+    RequestKey,
+    Selector,
+    Version,
+    find_version,
+    propose_version,
+    read_selector,
+    require_writable,
+)
+from grampus.api.routes.datasets.senders import TheSender, TheViewpoint
+from grampus.api.schemas.datasets import (
+    AddedDatasetVersion,
+    DatasetPartition,
+    DatasetPartitionList,
+    PutPartitionsRequest,
+    StagePartitionsRequest,
+)
+from grampus.domain.datasets.expiry import describe_early_expiry
+from grampus.errors import Refused
+from grampus.ledger.apply_versions import PARTITION_VERSION
+from grampus.ledger.datasets.commands import (
+    DeletePartitions,
+    PutPartitions,
+    StagePartitions,
+    in_pieces,
+)
+from grampus.ledger.datasets.early_expiry import has_expired_early
+
+router = new_router("/api/v1/datasets", wait_until_current, tags=["datasets"])
+
+UploadKey = Annotated[
+    str,
+    Header(
+        alias="Idempotency-Key",
+        max_length=100,
+        description="The same random text in all requests of one upload. You can repeat each.",
+    ),
+]
+
+
+def _stage_of(key: str) -> str:
+    if not key:
+        raise Refused("an upload of partitions needs the header Idempotency-Key")
+    return f"put {key}"
+
+
+@router.get(
+    "/{name}/versions/{version}/partitions",
+    operation_id="listDatasetPartitions",
+    summary="List the partitions of a version",
+    responses=responses("not-found", "conflict"),
+)
+@may_be_heavy
+async def get_partitions(
+    backend: TheBackend,
+    rights: TheRights,
+    name: Name,
+    version: Version,
+    run: TheViewpoint,
+    partitions: Selector = None,
+) -> DatasetPartitionList:
+    from grampus.api.datasets.partitions import list_partitions
+
+    stored = await find_version(backend, rights, name, version, run)
+    if stored.view.depth is None:
+        raise Refused(
+            f"{name}@{stored.view.version} isn't partitioned. To make partitions of its folders:"
+            f" grampus dataset convert {name}"
+        )
+    rows = await list_partitions(backend, stored, read_selector(partitions))
+    items = [
+        DatasetPartition.of(x.partition, name=x.name, version=x.version, at=x.at) for x in rows
+    ]
+    return DatasetPartitionList(items=items)
+
+
+@router.post(
+    "/{name}/staged-partitions",
+    operation_id="stageDatasetPartitions",
+    summary="Name some of the partitions that you have uploaded, or want to delete",
+    description="Nothing changes until you add the version, which you have to do within an hour.",
+    responses=CHANGES,
+)
+@may_be_heavy
+async def stage_partitions(
+    uploads: TheUploads,
+    name: Name,
+    sender: TheSender,
+    asked: Annotated[StagePartitionsRequest, json_body()],
+    key: UploadKey = "",
+) -> None:
+    from grampus.api.datasets.partitions import check_uploaded
+
+    backend, stage = uploads.backend, _stage_of(key)
+    await require_writable(backend, name)
+    await require_version(backend, PARTITION_VERSION, "a partition")
+    for piece in in_pieces(await check_uploaded(uploads, name, sender, asked)):
+        command = StagePartitions(backend.clock.now(), name, stage, piece)
+        await propose_newer(backend, command, lambda _: "partitions need a newer version")
+
+
+@router.post(
+    "/{name}/partitions",
+    operation_id="putDatasetPartitions",
+    summary="Add a version with the partitions that you have staged",
+    description="Other partitions stay as they are. A trial's task adds a private version.",
+    responses=CHANGES,
+)
+async def put_partitions(
+    backend: TheBackend,
+    name: Name,
+    sender: TheSender,
+    author: TheAuthor,
+    asked: Annotated[PutPartitionsRequest, json_body()],
+    key: UploadKey = "",
+) -> AddedDatasetVersion:
+    await require_writable(backend, name)
+    was_short = await backend.reads.query(has_expired_early, name)
+    command = PutPartitions(
+        backend.clock.now(),
+        name,
+        _stage_of(key),
+        by=author,
+        request=key,
+        sender=sender,
+        **dict(asked),
+    )
+    added = await propose_version(backend, command)
+    return added.model_copy(update={"warning": describe_early_expiry(name) if was_short else ""})
+
+
+@router.post(
+    "/{name}/drop-partitions",
+    operation_id="dropDatasetPartitions",
+    summary="Add a version without some partitions",
+    description="This outdates nothing. A trial's task adds a private version.",
+    responses=CHANGES,
+)
+async def drop_partitions(
+    backend: TheBackend,
+    name: Name,
+    sender: TheSender,
+    author: TheAuthor,
+    partitions: Selector = None,
+    key: RequestKey = "",
+) -> AddedDatasetVersion:
+    selectors = read_selector(partitions or "")
+    command = DeletePartitions(backend.clock.now(), name, selectors, author, key, sender)
+    return await propose_version(backend, command)

@@ -1,0 +1,80 @@
+"""Moves several parts of a dataset at once, and holds only those in memory."""
+
+from __future__ import annotations
+
+import io
+from collections import deque
+from collections.abc import Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import IO
+
+from grampus.datasets import compression
+from grampus.datasets.blobs import Damaged
+from grampus.datasets.index import Pack, read_index
+from grampus.datasets.partitioned import OpenPartition
+from grampus.domain.datasets.partitions import Partition
+from grampus.domain.datasets.versions import MAX_RANGE_BYTES
+from grampus.sdk.datasets.parts import Parts
+
+#: Sending a smaller part takes no longer than asking whether the server has it.
+_SMALL_BYTES = 64 * 1024
+
+
+class Lanes:
+    """Use it in a `with` block, whose end waits for the uploads."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._parts, self._threads = parts, ThreadPoolExecutor(parts.lanes)
+        self._uploads: deque[Future[None]] = deque()
+        self._downloads: deque[Future[IO[bytes]]] = deque()
+        self._announced: deque[Pack] = deque()
+
+    def __enter__(self) -> Lanes:
+        return self
+
+    def __exit__(self, error: object, *_: object) -> None:
+        try:
+            while error is None and self._uploads:
+                self._uploads.popleft().result()
+        finally:
+            self._threads.shutdown(cancel_futures=True)
+
+    def open(
+        self, partitions: Sequence[Partition], *, skips_damaged: bool = False
+    ) -> dict[str, OpenPartition]:
+        """Fetches their indexes, and returns them by name."""
+
+        def open_one(partition: Partition) -> OpenPartition | None:
+            try:
+                return OpenPartition(partition, read_index(partition.content, self._parts.fetch))
+            except Damaged:
+                if skips_damaged:
+                    return None
+                raise
+
+        return {x.partition.name: x for x in self._threads.map(open_one, partitions) if x}
+
+    def store(self, hash: str, data: bytes) -> None:
+        if len(self._uploads) >= self._parts.lanes:
+            self._uploads.popleft().result()
+        upload = self._parts.send if len(data) < _SMALL_BYTES else self._parts.store
+        self._uploads.append(self._threads.submit(upload, hash, data))
+
+    def announce(self, packs: list[Pack]) -> None:
+        self._announced.extend(packs)
+
+    def fetch(self, hash: str) -> IO[bytes]:
+        """Opens the next of the announced packs, as `restore` does."""
+        while self._announced and len(self._downloads) < self._parts.lanes:
+            self._downloads.append(self._threads.submit(self._download, self._announced.popleft()))
+        return self._downloads.popleft().result()
+
+    def _download(self, pack: Pack) -> IO[bytes]:
+        if pack.compressed and not compression.HAS_CODEC:
+            pack = Pack(compression.alias_of(pack.hash), pack.size)
+        copy = io.BytesIO()
+        with self._parts.fetch(pack.hash) as part:
+            for _ in range(0, pack.compressed or pack.size, MAX_RANGE_BYTES):
+                copy.write(part.read(MAX_RANGE_BYTES))
+        copy.seek(0)
+        return copy
