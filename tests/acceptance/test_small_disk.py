@@ -29,7 +29,7 @@ def ground(tmp_path):
     if os.geteuid() or not mount("-t", "tmpfs", "-o", "size=30m", "tmpfs", str(disk)):
         pytest.skip("only root can mount a small file system")
     try:
-        with site(tmp_path, "a") as made:
+        with site(tmp_path, "a", tls=True) as made:
             made.found()
             made.worker("small", "--token-file", made.token("worker"))
             made.worker("other", "--group", "other")
@@ -53,7 +53,8 @@ def test_an_idle_dataset_gives_way_and_what_is_too_large_goes_elsewhere(ground, 
         for name, size in (("shop", 12 * MB), ("archive", 40 * MB)):
             (folder / "rows").write_bytes(os.urandom(size))
             client.datasets.put(name, folder)
-        assert outcomes(READER.replace("NAME", "shop")) == [("small", "SUCCEEDED")]
+        (read,) = attempts(READER.replace("NAME", "shop"))
+        assert (read.worker, read.state, read.transfers.fetched // MB) == ("small", "SUCCEEDED", 12)
         run = client.start(ground.write("flow.yaml", RESULT), {"size": 20 * MB}).id
         client.wait(run, PATIENCE)
         (made,), (used,) = (task.attempts for task in client.tasks(run))

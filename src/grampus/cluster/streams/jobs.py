@@ -58,3 +58,5 @@ class Report(Struct, frozen=True, kw_only=True):
     discards: bool = False
     #: The CRC-32 of the received blob, if `Job.forwards` is set.
     checksum: int = 0
+    #: Up to which byte a sender has written. Not all of that may have arrived.
+    sent: int = 0

@@ -153,7 +153,7 @@ class Movers:
             while not report.is_final:
                 report = await mover.next_report(SILENCE_FACTOR * job.stall_s)
                 if report.position >= 0:
-                    advance(report.position)
+                    advance(report.sent if job.sends else report.position)
             return report
         except OSError as error:
             return Report(position=report.position, is_final=True, error=str(error))

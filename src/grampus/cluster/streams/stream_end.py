@@ -48,6 +48,7 @@ class StreamEnd:
         self._checksum_pipe = checksum_pipe
         self._buffer = memoryview(mmap.mmap(-1, BUFFER_BYTES))  # Aligned, for direct writes.
         self._position, self._report_due = -1, 0.0
+        self._sent = 0
 
     def run(self, plain: socket.socket, credentials: Credentials) -> Report:
         """Returns the final report. Without an error, a received file is checked and synced."""
@@ -66,7 +67,7 @@ class StreamEnd:
                 error=self._explain(error),
                 discards=isinstance(error, WrongBytes) or error.errno in (*FULL_DISK, errno.EIO),
             )
-        return Report(position=self._position, is_final=True, checksum=checksum)
+        return Report(position=self._position, is_final=True, checksum=checksum, sent=self._sent)
 
     def _explain(self, error: OSError) -> str:
         if isinstance(error, TimeoutError):
@@ -102,11 +103,11 @@ class StreamEnd:
         if not 0 <= offset <= self._job.size:
             raise OSError("the other end asks for bytes that the blob doesn't have")
         self._advance(offset)
-        sent = offset
-        while sent < self._job.size:
-            piece = self._wait_for_piece(sent)
+        self._sent = offset
+        while self._sent < self._job.size:
+            piece = self._wait_for_piece(self._sent)
             self._write(connection, piece)
-            sent += len(piece)
+            self._sent += len(piece)
             self._advance(offset)  # Only the next try would tell how much has arrived.
         if self._checksum_pipe is not None:
             connection.sendall(self._wait_for_checksum(self._checksum_pipe))
@@ -166,7 +167,7 @@ class StreamEnd:
         self._position = position
         if (now := time.monotonic()) >= self._report_due:
             self._report_due = now + REPORT_INTERVAL_S
-            self._report(Report(position=position))
+            self._report(Report(position=position, sent=self._sent))
 
 
 def _identify(connection: ssl.SSLSocket, cluster: str) -> str:

@@ -121,7 +121,7 @@ class ReportWriter:
             kept = [parts for _, report, _ in batch for parts in self._keep_parts(report)]
             offers = [offer for _, report, _ in batch for offer in self._offers(report)]
             processes = [use for _, report, _ in batch if (use := self._process(report))]
-            moved = [each for _, report, _ in batch if (each := self._transfers(report))]
+            moved = [one for _, report, _ in batch if (one := self._transfers(report))]
             before = (*kept, *annotations, *processes, *moved, *offers)
             try:
                 answers = await self.propose(

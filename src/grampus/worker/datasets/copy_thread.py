@@ -9,6 +9,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from contextvars import copy_context
 from typing import Any, TypeVar
 
 from grampus.datasets.progress import Step
@@ -63,7 +64,10 @@ class CopyThread:
             else:
                 outcome.set_result(result)
 
-        threading.Thread(target=main, name="dataset", daemon=True).start()
+        # With the context, its transfers count for the attempt (`staging.transfer_meter`).
+        threading.Thread(
+            target=copy_context().run, args=[main], name="dataset", daemon=True
+        ).start()
         self._copy.threads += 1
         try:
             return await asyncio.wrap_future(outcome)

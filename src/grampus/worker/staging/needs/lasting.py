@@ -39,8 +39,9 @@ class Checkpoints(Need):
         disk = self.stores.checkpoints
         own, origin = self.invocation.checkpoints, self.invocation.checkpoint_origin
         self.say(_OPENING)
-        if self.invocation.attempt > 1 and await asyncio.to_thread(disk.elsewhere, own):
-            origin = own  # Isolation was turned on or off since.
+        if self.invocation.attempt > 1:  # Isolation may have been turned on or off since.
+            others = await asyncio.to_thread(disk.elsewhere, own)
+            origin = own if others else origin
         if origin:
             self.say("copying the checkpoints of the earlier run")
             deadline.postpone(await asyncio.to_thread(disk.size, origin))
