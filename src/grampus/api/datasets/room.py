@@ -13,6 +13,8 @@ from grampus.ledger.datasets.released import released_parts
 #: For how many seconds an upload waits until the servers have removed released parts. They may keep
 #: those for a minute, and clients wait for two.
 WAIT_S = 90
+#: Partitions are released in pieces. Retention takes care of those beyond this many.
+MAX_ROUNDS = 100
 
 
 async def require_dataset_room(backend: Backend, size: int) -> None:
@@ -20,15 +22,23 @@ async def require_dataset_room(backend: Backend, size: int) -> None:
     if await _has_room(backend, size):
         return
     query, now = backend.reads.query, backend.clock.now()
-    for expiry in await query(next_expiries, now):
-        await backend.propose(expiry)
+    await _expire(backend, now)
     for early in await query(next_early_expiries, now):
         await backend.propose(early)
+    await _expire(backend, now)
     for _ in range(WAIT_S if await query(released_parts, backend.clock.now()) else 0):
         await asyncio.sleep(1)
         if await _has_room(backend, size):
             return
     await require_spare(backend, size)
+
+
+async def _expire(backend: Backend, now: int) -> None:
+    for _ in range(MAX_ROUNDS):
+        if not (expiries := await backend.reads.query(next_expiries, now)):
+            return
+        for expiry in expiries:
+            await backend.propose(expiry)
 
 
 async def _has_room(backend: Backend, size: int) -> bool:

@@ -21,13 +21,13 @@ from grampus.domain.schedules.schedule_names import (
     name_range,
     workflow_of,
 )
-from grampus.domain.workflow import Wait, Workflow
+from grampus.domain.workflow import StartWorkflow, Wait, Workflow
 from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.links.earlier_links import find_users
-from grampus.ledger.links.queries import is_filled, read_users
+from grampus.ledger.links.queries import is_filled, read_partition_users, read_users
 from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -184,6 +184,7 @@ class _Walk:
         assert graph is not None
         heads = [graph.index[head_of(task)] for task in tasks]
         after = {graph.label(down) for head in heads for down in graph.downstream[head] or [head]}
+        after.update(graph.label(head) for head in heads if graph.task(head).reads)
         return own.tasks is None or own.tasks >= after
 
 
@@ -255,6 +256,7 @@ class _Search:
             yield from self._linked(change)
             if change.is_planned and self._has_links:
                 yield from self._new_followers(change)
+                yield from self._partition_readers(change)
 
     def _find_earlier(self, ticks: set[int]) -> None:
         for link, user in find_users(self._queries, self._upstream, min(ticks), max(ticks)):
@@ -309,6 +311,22 @@ class _Search:
                     known, _ = newest_repair(self._db, run) or (run, "")
                     newest = find_source(self._db, schedule, tick, known) or known
                     yield _Use(self._dependent(newest, schedule, tick), tasks, change)
+
+    def _partition_readers(self, change: Repaired) -> Iterator[_Use]:
+        """A date is expected to write the same partitions again."""
+        workflow = self._newest(self._upstream)
+        if workflow is None or not any(
+            task.writes or task.dynamic or isinstance(task.action, StartWorkflow)
+            for task in workflow.tasks
+            if change.tasks is None or task.name in change.tasks
+        ):
+            return
+        for link in sorted(read_partition_users(self._db, self._upstream, [change.tick])):
+            reader = workflow_of(link.schedule)
+            tasks = selection_for(self._newest(reader), link.via, link.used)
+            if tasks and (reader, link.tick) != (self._upstream, change.tick):
+                run = find_source(self._db, link.schedule, link.tick) or ""
+                yield _Use(self._dependent(run, link.schedule, link.tick), tasks, change)
 
     def _new_followers(self, change: Repaired) -> Iterator[_Use]:
         """The first success of a tick starts its followers anyway."""

@@ -15,6 +15,7 @@ from grampus.api.reruns.preview import preview_repair
 from grampus.domain.access.visible import Visible
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.outdated import (
+    PARTITIONS,
     Date,
     Link,
     Outdated,
@@ -170,7 +171,7 @@ def _choose(
         (link.schedule, link.tick)
         for link in outdated.stale
         if workflow_of(link.used) in downstream
-        and link.first <= wanted.last
+        and (link.first <= wanted.last or link.used.startswith(PARTITIONS))
         and link.last >= wanted.first
     )
     users = defaultdict[Date, list[Date]](list)

@@ -4,6 +4,7 @@ knows the other versions, adds the advice."""
 from __future__ import annotations
 
 import re
+from shlex import quote
 
 from grampus.domain.datasets.versions import version_name
 
@@ -21,15 +22,16 @@ def find_damage(error: str) -> tuple[str, str] | None:
     return None if found is None else (found[1], found[2])
 
 
-def advise(dataset: str, whole: int | None) -> str:
+def advise(dataset: str, whole: int | None, partition: str = "") -> str:
     """`whole` is the newest version that doesn't need the blob."""
+    target = quote(f"{dataset}/{partition}") if partition else dataset
     if whole is None:
         return (
             ". Every version needs that part. Restore a snapshot, or replace the data:"
-            f" grampus dataset put {dataset} FOLDER"
+            f" grampus dataset put {target} FOLDER"
         )
     name = version_name(dataset, whole)
     return (
         f". The last version that doesn't need it is {name}. To go back to it, run:"
-        f" grampus dataset put {dataset} {name}"
+        f" grampus dataset put {target} {name}"
     )

@@ -18,6 +18,8 @@ Date = tuple[str, int]
 T = TypeVar("T")
 #: In `Link.used`, before a dataset's name: what the task `via` wrote to it has been undone.
 UNDONE = "@"
+#: Likewise before a dataset's name and a selector: the task `via` has read those partitions.
+PARTITIONS = "#"
 
 
 class Link(NamedTuple):

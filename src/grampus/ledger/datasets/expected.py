@@ -6,8 +6,10 @@ from collections.abc import Collection, Iterator
 from functools import cache
 
 from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS, KEPT_FAILURES
+from grampus.domain.datasets.partition_selection import Awaited, Viewpoint
 from grampus.domain.flow.elements import task_index
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.datasets.expected_partitions import read_needed
 from grampus.ledger.runs.dataset_flow.inputs import END, Input, Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
@@ -16,7 +18,9 @@ from grampus.ledger.runs.dataset_flow.ordering import (
     read_ordering,
 )
 from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
+from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, trial_of_line
+from grampus.ledger.runs.partition_rows import has_partitions, read_shape
 from grampus.storage.sqlite import Database
 
 #: How many waiting readers of one run are looked at. They mostly need the same version.
@@ -54,20 +58,26 @@ SELECT schedule, stale FROM tick_link WHERE used = ?1 AND last = first AND first
 SELECT schedule, stale FROM tick_link WHERE used = ?1 AND last > first AND last >= ?2
 AND first <= ?2
 """
+#: A version, or the partitions that a reader is going to select.
+_Need = VersionKey | Viewpoint
 
 
 def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, now: int) -> set[int]:
     latest = latest_key(db, name, trial)
-    keys = set(_of_runs(db, find_graph, latest))
+    needs = list(_of_runs(db, find_graph, latest))
     if not trial:
-        keys.update(_of_dates(db, find_graph, latest, now))
+        needs += _of_dates(db, find_graph, latest, now)
+    keys = {each for each in needs if isinstance(each, VersionKey)}
+    if not trial and has_partitions(db):
+        views = [each for each in needs if isinstance(each, Viewpoint)]
+        keys.update(VersionKey(name, "", each) for each in read_needed(db, name, views))
     if has_reloads(db):
         sql = "SELECT DISTINCT name, trial, version FROM dataset_snapshot WHERE name = ?"
         keys.update(map(VersionKey._make, db.query(sql, (name,))))
     return {key.version for key in keys if key.trial == trial}
 
 
-def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[VersionKey]:
+def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[_Need]:
     values = latest.name, trial_of_line(latest.trial)
     unfinished = db.query(f"{_USING} AND r.ended IS NULL", values)
     for run, workflow, version in (*unfinished, *db.query(_UNREPAIRED, values)):
@@ -77,22 +87,24 @@ def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterato
         readers = {index for index, each in ordering.usages.items() if latest.name in each.reads}
         rows = db.query(_WAITING, (run, graph.is_dynamic))
         for index in [index for (index,) in rows if task_index(index) in readers][:_MAX_READERS]:
-            yield find_expected(db, Inputs(db, read_levels(db, find_graph, run, index)), latest)
+            inputs = Inputs(db, read_levels(db, find_graph, run, index))
+            yield find_expected(db, inputs, latest)
+            if read_shape(db, latest) and (view := find_viewpoint(db, inputs, latest.name)):
+                yield view
         if not latest.trial and db.one("SELECT 1 FROM run_tick WHERE run = ?", (run,)):
             inputs = Inputs(db, read_levels(db, find_graph, run, END))
             yield from _handed_on(db, inputs.before.get(latest.name, {}).values(), latest)
 
 
-def _handed_on(db: Database, inputs: Collection[Input], latest: VersionKey) -> Iterator[VersionKey]:
+def _handed_on(db: Database, inputs: Collection[Input], latest: VersionKey) -> Iterator[_Need]:
     """Yields what a date's dependents get, and the version by which `_RECENT_DATES` finds it."""
     if inputs:
         yield advance(db, inputs, latest)
         yield max(each.key for each in inputs)
+        yield Viewpoint({each.workflow: Awaited(each.tick, each.key.version) for each in inputs})
 
 
-def _of_dates(
-    db: Database, find_graph: FindGraph, latest: VersionKey, now: int
-) -> Iterator[VersionKey]:
+def _of_dates(db: Database, find_graph: FindGraph, latest: VersionKey, now: int) -> Iterator[_Need]:
     @cache
     def dependents(used: str) -> set[str]:
         return {workflow_of(schedule) for (schedule,) in db.query(_DEPENDENTS, (used,))}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 import msgspec
 
@@ -49,7 +49,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     why_read_only,
 )
-from grampus.ledger.runs.partition_rows import read_shape
+from grampus.ledger.runs.partition_rows import as_json, read_shape
 from grampus.ledger.subject import Subject
 from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
 
@@ -62,6 +62,10 @@ MAX_EXPIRED = 200
 #: The number of a version, and whether it is new.
 Added = tuple[int, bool]
 _Put = PutDataset | RestoreDataset | PutPartitions | DeletePartitions | RestorePartitions
+_HAS_WRITTEN = """
+SELECT 1 FROM dataset_partition WHERE name = ? AND line = '' AND top = ?
+AND part IN (SELECT value FROM json_each(?)) LIMIT 1
+"""
 
 
 def offer_change(tx: RunTransaction, command: OfferChange) -> None:
@@ -134,11 +138,15 @@ def find_repeated(tx: RunTransaction, command: _Put) -> Added | None:
 
 
 def put_version(
-    tx: RunTransaction, command: _Put, add: Callable[[str], int | None]
+    tx: RunTransaction,
+    command: _Put,
+    add: Callable[[str], int | None],
+    parts: Collection[str] | None = None,
 ) -> Added | Refusal:
-    """`add` adds the version to a line, and returns its number, or None if nothing changes."""
+    """`add` adds the version to a line, and returns its number, or None if nothing changes.
+    `parts` are the partitions that it changes, unless it changes the whole dataset."""
     db, name, trial = tx.db, command.name, trial_of_sender(tx, command.sender)
-    if refusal := refuse_change(tx, name, trial, command.sender):
+    if refusal := refuse_change(tx, name, trial, command.sender, parts):
         return refusal
     base = latest_key(db, name, trial)
     if (version := add(trial)) is None:
@@ -148,7 +156,7 @@ def put_version(
             outdate_users_of_reloads(tx, name, update_undone(tx, name))
         else:  # The response to the upload has the warning.
             db.execute("DELETE FROM dataset_shortage WHERE name = ?", (name,))
-    warn_holders(tx, name, command.sender, "a put changed")
+    warn_holders(tx, name, command.sender, "a put changed", parts)
     if run := acting_run(tx)[0]:
         _record_put(tx, command.at, run, base, version)
         if trial:
@@ -179,10 +187,12 @@ def trial_of_sender(tx: RunTransaction, sender: str) -> str:
     return trial_of(tx.db, sender or (tx.actor.run if tx.actor is not None else ""))
 
 
-def refuse_change(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
+def refuse_change(
+    tx: RunTransaction, name: str, trial: str, sender: str, parts: Collection[str] | None = None
+) -> Refusal | None:
     if why := why_read_only(tx.db, sender or acting_run(tx)[0], name):
         return Refusal("conflict", why)
-    if (writer := read_writer(tx.db, name, trial)) is None:
+    if (writer := read_writer(tx.db, name, trial, parts)) is None:
         return _refuse_during_turn(tx, name, sender or acting_run(tx)[0])
     if writer.run == sender:
         text = f"a task of this run is writing dataset {name}. Change the files in its folder"
@@ -203,10 +213,14 @@ def _refuse_during_turn(tx: RunTransaction, name: str, sender: str) -> Refusal |
     return None
 
 
-def warn_holders(tx: RunTransaction, name: str, sender: str, what: str) -> None:
+def warn_holders(
+    tx: RunTransaction, name: str, sender: str, what: str, parts: Collection[str] | None = None
+) -> None:
     """Released programs may change a dataset between a run's writers, so that isn't refused."""
     if tx.version >= DATASET_FLOW_VERSION:
         for run in other_holders(tx.db, sender or acting_run(tx)[0], name):
+            if parts is not None and not tx.db.one(_HAS_WRITTEN, (name, run, as_json([*parts]))):
+                continue
             text = f"{what} dataset {name} during its turn, and its later writers build on that"
             add_warning(tx, run, f"{text}. To prevent this, make the workflow atomic")
 

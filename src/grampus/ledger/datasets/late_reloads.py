@@ -13,6 +13,7 @@ from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import has_reloads
 from grampus.ledger.runs.dataset_rows import read_given, reader_index
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version, read_tick_sources
 
@@ -31,6 +32,8 @@ def describe_late_reloads(queries: RunQueries, graph: Graph, run: str, index: in
     inputs = Inputs(db, levels)
     for name in names:
         given = read_given(db, run, reader, name)
+        if given and read_shape(db, given):
+            continue  # The names of the partitions say which date a load was for.
         for each in inputs.before.get(name, {}).values():
             if given and each.key.version <= given.version and _is_late(queries, each):
                 yield (

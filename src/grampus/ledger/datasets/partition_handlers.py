@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from grampus.domain.datasets.partition_names import select
+from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.datasets.commands import (
+    DeleteDataset,
     DeletePartitions,
+    ExpireEarly,
+    ExpireVersions,
     OfferChange,
     OfferPartitions,
     PutPartitions,
@@ -41,9 +45,9 @@ from grampus.ledger.runs.apply.datasets.versions import Source
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import find_key, latest_key
-from grampus.ledger.runs.partition_rows import ABSENT, as_json, read_content_ids, read_shape
+from grampus.ledger.runs.partition_rows import as_json, read_content_ids, read_shape
 from grampus.ledger.runs.story import listed
-from grampus.ledger.subject import Subject
+from grampus.ledger.subject import Subject, after
 
 #: How many changes the unfinished uploads to one dataset can have together.
 MAX_STAGED = 200_000
@@ -159,7 +163,15 @@ def _put(
     run, workflow = acting_run(tx)
     source = Source(command.at, added=added, author=command.by, request=command.request)
     source = source._replace(run=run, workflow=workflow)
-    return put_version(tx, command, lambda _: add_partitions(tx, commit, source))
+    parts = None if commit.converts else commit.changes
+    return put_version(tx, command, lambda _: add_partitions(tx, commit, source), parts)
+
+
+def begin_sweep(
+    tx: RunTransaction, command: ExpireVersions | ExpireEarly | DeleteDataset, answer: object
+) -> None:
+    if not isinstance(answer, Refusal):
+        sweep_partitions(tx, SweepPartitions(command.at))
 
 
 PARTITIONED_VERSIONS = Subject(
@@ -172,4 +184,5 @@ PARTITIONED_VERSIONS = Subject(
         RestorePartitions: restore_partitions,
         SweepPartitions: sweep_partitions,
     },
+    wraps=[after(begin_sweep, ExpireVersions, ExpireEarly, DeleteDataset)],
 )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from grampus.domain.datasets.partition_selection import ABSENT, EXPIRED
 from grampus.ledger.datasets.commands import SweepPartitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
-from grampus.ledger.runs.partition_rows import ABSENT, EXPIRED, as_json, has_partitions
+from grampus.ledger.runs.partition_rows import as_json, has_partitions
 from grampus.storage.sqlite import Database
 
 #: How long staged changes wait for their next piece or their commit, in ms.

@@ -22,7 +22,7 @@ CREATE INDEX partition_layer_by_base ON partition_layer (name, base_line, base);
 CREATE TABLE dataset_partition (
     name TEXT NOT NULL, line TEXT NOT NULL, part TEXT NOT NULL, first INTEGER NOT NULL, last INTEGER,
     content INTEGER NOT NULL, at INTEGER NOT NULL, workflow TEXT NOT NULL, top TEXT NOT NULL,
-    date INTEGER, is_dated INTEGER NOT NULL, outdates INTEGER NOT NULL,
+    date INTEGER, is_dated INTEGER NOT NULL, outdates INTEGER NOT NULL, origin INTEGER NOT NULL,
     PRIMARY KEY (name, line, part, first)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_partition_by_first ON dataset_partition (name, first) WHERE line = '';
@@ -56,3 +56,13 @@ CREATE TABLE partition_sweep (
     PRIMARY KEY (name, line, version)
 ) STRICT, WITHOUT ROWID;
 CREATE TABLE partition_unused (content INTEGER PRIMARY KEY) STRICT;
+
+-- The `Viewpoint` from which a reader sees the real version in `dataset_use`, as JSON. Without one,
+-- it gets that version as it is.
+CREATE TABLE partition_view (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, viewpoint TEXT NOT NULL,
+    PRIMARY KEY (run, idx, name)
+) STRICT, WITHOUT ROWID;
+
+-- The links to patterns of partitions. See `partition_links.py`.
+CREATE INDEX tick_link_of_pattern ON tick_link (first) WHERE used GLOB '#*[*]*';

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.apply_versions import LINK_VERSION
@@ -35,6 +36,11 @@ _RERUNS = """
 SELECT id, workflow, version, started FROM rerun CROSS JOIN run ON id = rerun.run WHERE source = ?
 ORDER BY seq
 """
+#: A link to partitions has seen a version of their dataset.
+_LATEST_VERSION = f"""iif(used GLOB '{PARTITIONS}*', (
+    SELECT coalesce(max(numbered), 0) FROM dataset
+    WHERE name = substr(used, 2, instr(used, '/') - 2) AND trial = ''
+), NULL)"""
 _LACKING = "SELECT via FROM run_link WHERE run = ? EXCEPT SELECT via FROM run_link WHERE run = ?"
 _HAS_PASSED = "SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
 _COPY = """
@@ -178,7 +184,7 @@ def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
     # Otherwise a rerun that reuses the wait would make the tick outdated again.
     named = schedule if is_named(schedule) else ""
     db.executemany(
-        "UPDATE run_link SET seen = max(seen, ?) WHERE run IN"
+        f"UPDATE run_link SET seen = coalesce({_LATEST_VERSION}, max(seen, ?)) WHERE run IN"
         " (SELECT run FROM run_tick WHERE workflow = ? AND tick = ? AND schedule = ?)",
         [(command.revision, workflow, tick, named) for tick in command.ticks],
     )

@@ -10,10 +10,20 @@ from typing import NamedTuple
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.needs import Need
-from grampus.domain.schedules.outdated import UNDONE, Date, Link, Outdated, Success, find_outdated
+from grampus.domain.schedules.outdated import (
+    PARTITIONS,
+    UNDONE,
+    Date,
+    Link,
+    Outdated,
+    Success,
+    find_outdated,
+)
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.runs.apply.datasets.partition_links import find_links
 from grampus.ledger.runs.former_names import has_dates
+from grampus.ledger.runs.partition_rows import as_json, has_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN
 from grampus.storage.sqlite import Database
@@ -35,6 +45,10 @@ WITH RECURSIVE found (name, tick, schedule) AS (
     WHERE ?1 AND used = f.name AND stale >= 0 AND last > first
     AND last BETWEEN f.tick AND f.tick + ?1 AND first <= f.tick
 ) SELECT schedule, count(DISTINCT tick) FROM found GROUP BY schedule
+"""
+_WRITTEN_PARTS = """
+SELECT DISTINCT part FROM dataset_partition WHERE name = ? AND line = '' AND part != ''
+AND workflow = ? AND date IN (SELECT value FROM json_each(?))
 """
 
 
@@ -113,7 +127,7 @@ def find_causes(
             found[date] = Cause(link.used, tick, ran_again=False)
     return {
         date: cause
-        if cause.used.startswith(UNDONE) or visible.has(workflow_of(cause.used))
+        if cause.used.startswith((UNDONE, PARTITIONS)) or visible.has(workflow_of(cause.used))
         else Cause("", date[1], cause.ran_again)
         for date, cause in sorted(found.items())
     }
@@ -161,16 +175,39 @@ def dates_of_successes(outdated: Outdated) -> dict[tuple[str, int], set[Date]]:
 
 
 def read_downstream(db: Database, workflow: str) -> set[str]:
-    """Returns a workflow and all that have used it, directly or not."""
+    """Returns a workflow and all that have used it, directly or not. That includes the
+    partitioned datasets between them, as links name them."""
     used = "(used = ?1 OR used > ?2 AND used < ?3)"
     sql = " UNION ".join(
         f"SELECT name FROM {_links(db)} WHERE {used} AND last {op} first" for op in "=>"
     )
     found, todo = {workflow}, [workflow]
     while todo:
-        users = {workflow_of(name) for (name,) in db.query(sql, name_range(todo.pop()))}
+        upstream = todo.pop()
+        users = {workflow_of(name) for (name,) in db.query(sql, name_range(upstream))}
+        users.update(PARTITIONS + name for name in read_written(db, upstream))
         todo += users - found
         found |= users
+    return found
+
+
+def read_written(db: Database, workflow: str) -> list[str]:
+    """Returns the partitioned datasets that a workflow has written."""
+    sql = (
+        "SELECT name FROM (SELECT DISTINCT name FROM partitioned_version) v"
+        " WHERE EXISTS (SELECT 1 FROM dataset_write WHERE name = v.name AND workflow = ?)"
+    )
+    return [name for (name,) in db.query(sql, (workflow,))] if has_partitions(db) else []
+
+
+def read_partition_users(db: Database, workflow: str, ticks: Collection[int]) -> list[Link]:
+    """Returns the links that would become stale if these dates changed their partitions."""
+    found: list[Link] = []
+    for name in read_written(db, workflow) if ticks else ():
+        parts = [part for (part,) in db.query(_WRITTEN_PARTS, (name, workflow, as_json([*ticks])))]
+        used = as_json(find_links(db, name, parts, min(ticks)))
+        sql = "WHERE used IN (SELECT value FROM json_each(?)) AND last = first AND first >= ?"
+        found += map(Link._make, db.query(f"{_select(db)} {sql}", (used, min(ticks))))
     return found
 
 
@@ -189,6 +226,10 @@ def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> i
         " AND tick BETWEEN l.first AND l.last)",
         (*name_range(workflow), began, backfill),
     )
+    if read_written(db, workflow):
+        ticks = db.query("SELECT tick FROM backfill_tick WHERE backfill = ?", (backfill,))
+        stale = set(db.query(f"{_select(db)} WHERE stale > 0 AND stale > ?", (began,)))
+        rows += stale.intersection(read_partition_users(db, workflow, [x for (x,) in ticks]))
     dates = find_outdated(list(map(Link._make, rows)), partial(_links_to, db)).dates()
     if selected == "outdated":
         listed = db.query("SELECT tick FROM backfill_dependent WHERE backfill = ?", (backfill,))

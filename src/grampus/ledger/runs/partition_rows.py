@@ -3,11 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 import msgspec
 
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.partition_names import is_pattern, select, takes_all
+from grampus.domain.datasets.partition_selection import (
+    ABSENT,
+    EXPIRED,
+    Histories,
+    PartitionState,
+    Viewpoint,
+    select_states,
+)
 from grampus.domain.datasets.partitions import Partition
 from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.runs.dataset_flow.selectors import read_selectors
@@ -15,10 +25,10 @@ from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_given,
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
-#: In place of a content's ID: the partition doesn't exist, or that state is no longer kept.
-ABSENT, EXPIRED = 0, -1
 #: SQL condition for the states `p` that belong to the version ?3.
 IN_VERSION = "p.first <= ?3 AND (p.last IS NULL OR p.last >= ?3)"
+_STATE = ", ".join(f"p.{column}" for column in PartitionState._fields)
+_first = itemgetter(1 + PartitionState._fields.index("first"))
 _LAST_CHARACTER = "\U0010ffff"
 
 
@@ -84,7 +94,7 @@ def query_states(
         (*key, as_json(_name_ranges(selectors))),
     )
     rows: list[Any] = msgspec.json.decode(found)
-    if not any(map(is_pattern, selectors)):
+    if not any("*" in each[:-1] for each in selectors):
         return rows
     names = set(select(selectors, {row[0] for row in rows})[0])
     return [row for row in rows if row[0] in names]
@@ -148,7 +158,42 @@ def read_given_partitions(
     key = read_given(db, run, owner, name)
     if key is None or read_shape(db, key) is None:
         return None
-    return read_partitions(db, key, read_selectors(db, run, index, name))
+    selectors = read_selectors(db, run, index, name)
+    rows = _read_present(db, key, selectors)
+    if view := read_viewpoint(db, run, owner, name):
+        histories = read_histories(db, key, selectors, view.floor)
+        states = select_states(view, histories, set(selectors)).states
+        rows = [row for row in rows if row[0] not in histories]
+        rows += [
+            [part, x.content, x.first, x.at] for part, x in states.items() if x.content > ABSENT
+        ]
+    return with_contents(db, rows)
+
+
+def names_partitions(graph: Graph, index: int, name: str) -> bool:
+    return any(use.partitions for use in uses_of(graph.task(index)) if use.dataset == name)
+
+
+def read_viewpoint(db: Database, run: str, reader: int, name: str) -> Viewpoint | None:
+    sql = "SELECT viewpoint FROM partition_view WHERE run = ? AND idx = ? AND name = ?"
+    stored = db.value(sql, (run, reader, name))
+    return None if stored is None else msgspec.json.decode(stored, type=Viewpoint)
+
+
+def read_histories(
+    db: Database, key: VersionKey, selectors: Sequence[str], floor: int
+) -> Histories:
+    """Returns the partitions that have changed between the real versions `floor` and `key`."""
+    if (shape := read_shape(db, key)) is None:
+        return {}
+    condition = (
+        f"p.first BETWEEN {shape.since} AND ?3"
+        f" AND (p.first > {floor} OR p.last >= {floor} OR p.content = {EXPIRED})"
+    )
+    found: dict[str, list[PartitionState]] = {}
+    for part, *state in sorted(query_states(db, _STATE, condition, key, selectors), key=_first):
+        found.setdefault(part, []).append(PartitionState._make(state))
+    return {part: states for part, states in found.items() if states[-1].first > floor}
 
 
 def changed_since(
@@ -173,3 +218,17 @@ def find_partition_blobs(db: Database, key: VersionKey, hashes: Iterable[str]) -
     )
     layers = read_layers(db, key)
     return {hash for hash in hashes if any(db.one(sql, (*layer, hash)) for layer in layers)}
+
+
+def find_intact(db: Database, name: str, blob: str) -> tuple[str, int | None] | None:
+    """Returns a real partition that needs a blob, and its newest version that doesn't."""
+    needing = "SELECT content FROM partition_blob WHERE hash = ?2"
+    sql = f"""
+    SELECT part, (
+        SELECT max(v.version) FROM dataset_partition p CROSS JOIN partitioned_version v
+        USING (name, line) WHERE p.name = ?1 AND p.line = '' AND p.part = d.part AND p.content > 0
+        AND p.content NOT IN ({needing}) AND v.version BETWEEN p.first AND coalesce(p.last, 1 << 62)
+    ) FROM dataset_partition d INDEXED BY dataset_partition_by_content
+    WHERE content IN ({needing}) AND content > 0 AND name = ?1 AND line = '' ORDER BY part LIMIT 1
+    """
+    return db.one(sql, (name, blob)) if has_partitions(db) else None

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.needs import find_dependencies
+from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.periods import QUARTER
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
 from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
+from grampus.ledger.runs.apply.datasets.partition_links import keep_partition_links
 from grampus.ledger.runs.apply.datasets.undoing import mark_if_undone
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
@@ -74,9 +76,11 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
             return
         before = {via for via in {link[0] for link in links} if _leads_to(graph, via, index)}
         links = [link for link in links if link[0] in before]
+    reads = [link for link in links if link[1].startswith(PARTITIONS)]
+    keep_partition_links(tx, run, (name, tick, schedule), reads)
     ignored = order_only_names(tx, workflow)
     for via, used, first, last, seen in links:
-        if used in ignored and not is_in_sub_run(via):
+        if used.startswith(PARTITIONS) or (used in ignored and not is_in_sub_run(via)):
             continue
         newer = db.value(
             "SELECT max(stamp) FROM data WHERE name = ? AND tick BETWEEN ? AND ? AND stamp > ?",

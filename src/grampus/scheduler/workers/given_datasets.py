@@ -16,6 +16,7 @@ from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
 from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_flow.viewpoints import describe_surprises
 from grampus.ledger.runs.dataset_formats import choose_format, needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
@@ -91,7 +92,8 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
         return ()
     written, workflow = sorted(graph.task(index).writes), graph.workflow.name
     joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
-    return (*joined, *describe_late_reloads(queries, graph, run, index))
+    surprises = describe_surprises(queries.database, graph, run, index)
+    return (*joined, *surprises, *describe_late_reloads(queries, graph, run, index))
 
 
 def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int]) -> Assign:

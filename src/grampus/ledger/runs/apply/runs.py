@@ -376,7 +376,14 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
     if tx.version >= REPLACED_DRAFT_VERSION:
         drop_replaced_drafts(tx, at, run)
     if tx.version >= RELOAD_VERSION:
-        newer = (*newer, "dataset_skip", "task_selectors", "call_item", "partition_claim")
+        newer = (
+            *newer,
+            "dataset_skip",
+            "partition_view",
+            "task_selectors",
+            "call_item",
+            "partition_claim",
+        )
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

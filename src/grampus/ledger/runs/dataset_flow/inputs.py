@@ -9,6 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.flow.elements import element_index, task_index
+from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
     ancestors_in_run,
@@ -32,7 +33,7 @@ ORDER BY idx, name
 """
 _BASES = "SELECT idx, base FROM dataset_left WHERE run = ? AND name = ?"
 _SEEN_BEFORE = """
-SELECT idx FROM dataset_seen WHERE run = ? AND name = ? AND version < ? ORDER BY idx
+SELECT idx, version FROM dataset_seen WHERE run = ? AND name = ? AND version < ? ORDER BY idx
 """
 _OF_DATES = """
 SELECT name, version, workflow, tick, top FROM tick_version WHERE used = ? AND date BETWEEN ? AND ?
@@ -120,6 +121,8 @@ class Inputs:
         self.workflow = workflow_of_run(db, self.top.run) or self.top.graph.workflow.name
         #: For each dataset: the newest input from each workflow.
         self.before: dict[str, dict[str, Input]] = {}
+        #: Likewise, the real one of each workflow's last date.
+        self.last_dates: dict[str, dict[str, Input]] = {}
         #: For each dataset: what the first writer after the task has built on.
         self.bases: dict[str, Input] = {}
         for each in self._of_dates():
@@ -159,6 +162,10 @@ class Inputs:
         inputs = self.before.setdefault(new.key.name, {})
         if new.workflow not in inputs or inputs[new.workflow].rank <= new.rank:
             inputs[new.workflow] = new
+        dates = self.last_dates.setdefault(new.key.name, {})
+        last = dates.get(new.workflow, new)
+        if not new.key.trial and (last.tick, last.rank) <= (new.tick, new.rank):
+            dates[new.workflow] = new
 
     def _add_writers(self, depth: int, without: Container[int]) -> None:
         level = self.levels[depth]
@@ -181,7 +188,8 @@ class Inputs:
 
     def _of_dates(self) -> Iterator[Input]:
         links = self._db.query(
-            "SELECT via, used, first, last FROM run_link WHERE run = ? ORDER BY via, used, first",
+            "SELECT via, used, first, last FROM run_link WHERE run = ?"
+            f" AND used NOT GLOB '{PARTITIONS}*' ORDER BY via, used, first",
             (self.top.run,),
         )
         for via, used, first, last in links:
@@ -194,19 +202,18 @@ class Inputs:
                 if not is_own or workflow == self.workflow:
                     yield Input(VersionKey(name, "", version), workflow, tick, top)
 
-    def find_stale_reader(self, latest: VersionKey) -> Level | None:
-        """Returns a task before this writer that has read less than its run builds on. A turn only
-        begins with the first writer, so another run can come between them."""
+    def find_stale_readers(self, latest: VersionKey) -> Iterator[tuple[Level, int]]:
+        """Yields the tasks before this writer that have read less than its run builds on, with
+        their versions. A turn only begins with the first writer, so another run can come first."""
         base = latest.version
         for depth, level in enumerate(self.levels):
             key, without = (level.run, latest.name), self._renewed(depth)
             for index, version in self._db.query(_BASES, key):
                 if index not in without:
                     base = min(base, version)
-            for (index,) in self._db.query(_SEEN_BEFORE, (*key, base)):
+            for index, version in self._db.query(_SEEN_BEFORE, (*key, base)):
                 if index not in without and self._positions[depth].is_before(index):
-                    return level._replace(idx=index)
-        return None
+                    yield level._replace(idx=index), version
 
     def follows(self, via: str) -> bool:
         """Returns True if the task comes after a wait, given by its path from the top run."""

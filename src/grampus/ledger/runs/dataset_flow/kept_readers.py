@@ -5,6 +5,7 @@ from __future__ import annotations
 from grampus.domain.datasets.versions import version_name
 from grampus.ledger.runs.dataset_flow.inputs import Inputs
 from grampus.ledger.runs.dataset_flow.ordering import ancestors_in_run
+from grampus.ledger.runs.dataset_flow.overlaps import Overlaps
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.storage.sqlite import Database
 
@@ -23,6 +24,8 @@ def why_readers_differ(db: Database, inputs: Inputs, key: VersionKey) -> str:
     for index, version in db.query(_HAVE_READ_OLDER, (level.run, key.name, key.version)):
         is_kept = index != level.idx and index not in (inputs.without or ())
         if is_kept and ancestors[index] == ancestors[level.idx]:
+            if not Overlaps(db, inputs, key).has_changed_for(level._replace(idx=index), version):
+                continue
             other = inputs.path(level._replace(idx=index))
             return (
                 f"it reads {version_name(key.name, key.version)}, but the result of {other} comes"

@@ -10,6 +10,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
 from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
+from grampus.ledger.runs.dataset_flow.overlaps import Overlaps
 from grampus.ledger.runs.dataset_flow.passed_over import why_passed_over
 from grampus.ledger.runs.dataset_flow.skipped_writers import after_earlier_dates
 from grampus.ledger.runs.dataset_flow.undone_reloads import is_undone, without_undone_reload
@@ -21,6 +22,7 @@ from grampus.ledger.runs.dataset_rows import (
     latest_key,
     trial_of_line,
 )
+from grampus.ledger.runs.partition_rows import names_partitions, read_shape
 from grampus.storage.sqlite import Database
 
 _NEXT_WRITE = """
@@ -76,12 +78,15 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
     """A writer always gets the latest version, because an older one would lose others' rows."""
     if writes:
         warning = _why_undone(db, inputs, latest) or _why_mixed(db, inputs, latest, "writes")
-        warning = warning or _why_overtaken(inputs, latest, "writes")
+        warning = warning or _why_overtaken(db, inputs, latest, "writes")
         warning = warning or _why_element_overtaken(db, inputs, latest.name)
-        return Choice(latest, warning or _why_read_stale(inputs, latest))
+        return Choice(latest, warning or _why_read_stale(db, inputs, latest))
     name, key = latest.name, find_expected(db, inputs, latest)
     if not latest.version:
         return Choice(latest)
+    if snapshot := _find_partitioned(db, inputs, key):
+        is_own = any(each.writer for each in _before(inputs, key))
+        return Choice(snapshot, "" if is_own else why_readers_differ(db, inputs, snapshot))
     if not has_version(db, key):
         why = f"{version_name(name, key.version)}, which it should read, is no longer kept"
         if not key.version:
@@ -89,7 +94,7 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
             if any(each.is_skipped for each in _before(inputs, key)):
                 why = f"dataset {name} didn't exist yet when its writer was skipped"
         return Choice(latest, f"{why}, so it gets the latest version")
-    warning = _why_mixed(db, inputs, key, "reads") or _why_overtaken(inputs, key, "reads")
+    warning = _why_mixed(db, inputs, key, "reads") or _why_overtaken(db, inputs, key, "reads")
     if not warning and not key.trial and has_unknown_input(db, inputs, name):
         warning = (
             f"what it depends on ran before Grampus was upgraded, and the version of {name} that"
@@ -111,8 +116,22 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
     return Choice(key, warning)
 
 
-def _why_read_stale(inputs: Inputs, latest: VersionKey) -> str:
-    if (reader := inputs.find_stale_reader(latest)) is None:
+def _find_partitioned(db: Database, inputs: Inputs, expected: VersionKey) -> VersionKey | None:
+    """Returns the latest real version if the reader's partitions are selected from its history.
+    A reader of everything keeps its version from before a conversion."""
+    latest, reader = latest_key(db, expected.name, ""), inputs.levels[0]
+    if expected.trial or read_shape(db, latest) is None:
+        return None
+    if has_version(db, expected) and read_shape(db, expected) is None:
+        return latest if names_partitions(reader.graph, reader.idx, latest.name) else None
+    return latest
+
+
+def _why_read_stale(db: Database, inputs: Inputs, latest: VersionKey) -> str:
+    for reader, seen in inputs.find_stale_readers(latest):
+        if Overlaps(db, inputs, latest).has_changed_for(reader, seen):
+            break
+    else:
         return ""
     name, path = latest.name, inputs.path(reader)
     return (
@@ -127,6 +146,8 @@ def _why_mixed(db: Database, inputs: Inputs, key: VersionKey, option: str) -> st
     for each in () if key.trial else _before(inputs, key):
         if each.is_skipped or not _has_run_again(db, inputs, each, key):
             continue
+        if not Overlaps(db, inputs, key).has_rewrite(each):
+            continue
         cause = f"a workflow that it depends on has written {key.name} again since its date"
         fix = "rerun that date first"
         if each.writer is not None:
@@ -139,10 +160,10 @@ def _why_mixed(db: Database, inputs: Inputs, key: VersionKey, option: str) -> st
     return ""
 
 
-def _why_overtaken(inputs: Inputs, key: VersionKey, option: str) -> str:
+def _why_overtaken(db: Database, inputs: Inputs, key: VersionKey, option: str) -> str:
     """Returns a warning if the version `key` has the changes of a task that comes later, or ""."""
     later = inputs.bases.get(key.name)
-    if later is None or later.writer is None:
+    if later is None or later.writer is None or not Overlaps(db, inputs, key).has_write(later):
         return ""
     if option == "reads":
         if key.version <= later.key.version or not any(x.writer for x in _before(inputs, key)):
@@ -153,7 +174,9 @@ def _why_overtaken(inputs: Inputs, key: VersionKey, option: str) -> str:
 
 
 def _why_element_overtaken(db: Database, inputs: Inputs, name: str) -> str:
-    """Elements only have an order if they run one at a time."""
+    """Elements only have an order if they run one at a time, and share partitions."""
+    if name in inputs.levels[0].graph.partly_written(inputs.levels[0].idx):
+        return ""
     for run, index, graph, _ in inputs.levels:
         if index >= FIRST_ELEMENT and not graph.is_dynamic and graph.task(index).max_parallel == 1:
             if has_later_element(db, run, index):

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.schedules.needs import find_dependencies
+from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs
 from grampus.ledger.runs.dataset_rows import VersionKey, trial_of
 from grampus.storage.sqlite import Database
 
 #: The links to dates that have failed, or have been forgotten.
-_WITHOUT_SUCCESS = """
-SELECT via, used, first, last FROM run_link l WHERE run = ?
+_WITHOUT_SUCCESS = f"""
+SELECT via, used, first, last FROM run_link l WHERE run = ? AND used NOT GLOB '{PARTITIONS}*'
 AND NOT EXISTS (SELECT 1 FROM data WHERE name = l.used AND tick BETWEEN l.first AND l.last)
 AND NOT EXISTS (SELECT 1 FROM tick_version WHERE used = l.used AND date BETWEEN l.first AND l.last)
 ORDER BY via, used, first LIMIT 100

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from grampus.domain.datasets.damage import advise, find_damage
 from grampus.domain.datasets.expiry import describe_early_expiry
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
+from grampus.domain.datasets.options import in_full
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
@@ -22,6 +23,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.partition_commits import add_partitions
+from grampus.ledger.runs.apply.datasets.partition_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.partition_stages import take_offer, why_bad_offer
 from grampus.ledger.runs.apply.datasets.snapshots import choose_from_snapshot
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
@@ -49,7 +51,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of_line,
 )
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.partition_rows import changed_since
+from grampus.ledger.runs.partition_rows import changed_since, find_intact
 
 _CHANGE = msgspec.msgpack.Decoder(Change)
 #: The row of the version that a task has now. Rows of earlier rounds stay if they have written.
@@ -104,8 +106,11 @@ def give_versions(
         if _keeps_version(tx, run, graph, reader, name, round):
             continue
         db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, reader, name))
-        if (key := _select(tx, run, graph, reader, latest_key(db, name, line))).version:
+        key = _select(tx, run, graph, reader, latest_key(db, name, line))
+        if key.version or in_full(task.reads[name]).allow_missing:
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
+            if tx.version >= PARTITION_VERSION:
+                record_view(tx, run, graph, reader, key)
 
 
 def _withdraw_order_warning(tx: RunTransaction, run: str, index: int, name: str) -> None:
@@ -165,7 +170,7 @@ def _keeps_version(
         sql,
         (run, element_index(reader, 0), element_index(reader + 1, 0)),
     )
-    if has_results and has_version(db, key):
+    if has_results and (has_version(db, key) or not key.version):
         db.execute(f"UPDATE dataset_use SET round = ? WHERE {_CURRENT}", (round, run, reader, name))
         return True
     if has_results:
@@ -189,6 +194,8 @@ def inherit_versions(tx: RunTransaction, at: int, run: str, graph: Graph, source
         for name in sorted(task.reads) if task.name in before.index else ():
             if key := read_given(tx.db, source, before.index[task.name], name):
                 _record_use(tx, run, index, key, (0, at, 0, 0, 0))
+                if tx.version >= PARTITION_VERSION:
+                    copy_view(tx.db, (source, before.index[task.name]), run, index)
 
 
 def release_datasets(tx: RunTransaction, session: int, n: int) -> None:
@@ -262,7 +269,8 @@ def check_report(
         name, blob = damage
         task = graph.task(index)
         if name in task.reads or name in task.writes:
-            return replace(report, error=report.error + advise(name, _last_without(tx, name, blob)))
+            part, whole = find_intact(tx.db, name, blob) or ("", _last_without(tx, name, blob))
+            return replace(report, error=report.error + advise(name, whole, part))
     return report
 
 

@@ -11,8 +11,14 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth_of
+from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
+from grampus.ledger.runs.apply.datasets.partition_links import (
+    outdate_all_readers,
+    outdate_readers,
+    update_undone_partitions,
+)
 from grampus.ledger.runs.apply.datasets.versions import (
     Source,
     add_version,
@@ -29,7 +35,6 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of_line,
 )
 from grampus.ledger.runs.partition_rows import (
-    ABSENT,
     IN_VERSION,
     Shape,
     as_json,
@@ -58,7 +63,13 @@ WHERE name = ?1 AND line = ?2 AND part IN (SELECT value FROM json_each(?4)) AND 
 """
 _INSERT = """
 INSERT INTO dataset_partition
-SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10 FROM json_each(?4)
+SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10, ?3 FROM json_each(?4)
+"""
+_INHERIT_ORIGINS = """
+UPDATE dataset_partition AS n INDEXED BY dataset_partition_by_first SET origin = (
+    SELECT min(origin) FROM dataset_partition INDEXED BY dataset_partition_by_content
+    WHERE content = n.content AND content > 0 AND line = ''
+) WHERE name = ? AND line = '' AND first = ? AND content > 0
 """
 
 
@@ -171,6 +182,9 @@ def add_partitions(tx: RunTransaction, commit: Commit, source: Source) -> int | 
     row = *key, depth, count + _count_added(before, commit.changes), since
     db.execute("INSERT INTO partitioned_version VALUES (?, ?, ?, ?, ?, ?)", row)
     _add_states(tx, source.at, key, commit, differences)
+    if commit.goes_back and not key.trial:
+        db.execute(_INHERIT_ORIGINS, (key.name, key.version))
+        update_undone_partitions(tx, key, is_whole=bool(source.restored) or commit.is_undo)
     return key.version
 
 
@@ -197,6 +211,8 @@ def _add_states(
     db.execute(_CLOSE, (*key, as_json([each.part for each in differences])))
     for (date, outdates), ids in groups.items():
         db.execute(_INSERT, (*key, as_json(ids), at, workflow, top, date, is_dated, outdates))
+        if outdates and not key.trial:
+            outdate_readers(tx, key.name, ids, date, (workflow, tick))
 
 
 def plan_going_back(
@@ -219,6 +235,8 @@ def go_back(
         return add_partitions(tx, plan_going_back(db, line, to)._replace(is_undo=is_undo), source)
     content = read_content(db, to) or empty
     assert content is not None
+    if not line and read_shape(db, latest_key(db, to.name, line)):
+        outdate_all_readers(tx, to.name)
     return add_version(tx, to.name, line, content, read_blobs(db, to), source, is_undo=is_undo)
 
 

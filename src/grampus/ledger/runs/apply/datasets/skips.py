@@ -11,11 +11,13 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.skipped_writers import before_later_dates
 from grampus.ledger.runs.dataset_flow.writes import has_date
-from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.runs.former_names import workflow_of_run
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import read_histories, read_shape
 
 _SEEN_WITHOUT_WRITER = """
 SELECT idx, version FROM dataset_seen WHERE run = ?1 AND name = ?2 AND version > ?3
@@ -47,6 +49,10 @@ def _warn_of_later_date(tx: RunTransaction, run: str, name: str, base: int) -> N
     """Until a function returns, it may still call its writer, so its readers get the latest."""
     if seen := tx.db.one(_SEEN_WITHOUT_WRITER, (run, name, base)):
         index, version = seen
+        key = VersionKey(name, "", version)
+        if read_shape(tx.db, key):
+            if not read_histories(tx.db, key, read_selectors(tx.db, run, index, name), base):
+                return
         text = (
             f"the run didn't write {name}, so this read {version_name(name, version)}, which a"
             " later date has written. To get its own date's data, read it in a workflow that"

@@ -16,6 +16,7 @@ from grampus.ledger.runs.dataset_flow.inputs import Inputs, Level
 from grampus.ledger.runs.dataset_flow.ordering import Ordering, ancestors_in_run, read_ordering
 from grampus.ledger.runs.dataset_flow.selection import Choice, choose
 from grampus.ledger.runs.dataset_rows import VersionKey, has_version, latest_key, reader_index
+from grampus.ledger.runs.partition_rows import names_partitions
 from grampus.storage.sqlite import Database
 
 #: How many different selections one start makes for a run. The other readers share the next ones.
@@ -84,7 +85,8 @@ def _take(tx: RunTransaction, levels: list[Level]) -> None:
         for name in _only_read(ordering, reader[0]):
             if parents and _find(db, reader, name):
                 continue
-            if (position := (name, position_of(index))) not in choices:
+            position = name, position_of(index), names_partitions(level.graph, index, name)
+            if position not in choices:
                 latest = latest_key(db, name, line)
                 choices[position] = choose(db, Inputs(db, reader), latest, writes=False)
             key, warning = choices[position]

@@ -1,0 +1,158 @@
+"""Outdates the dates whose readers name a partition that changes late. Needs apply version 13.
+
+Each selector is a link, such as `#sales/day=5`, from the reader to the dataset. Its `first` and
+`last` are the newest date whose writes concern the reader, and its `seen` is a version.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection, Iterable, Sequence
+
+from grampus.domain.datasets.partition_names import is_pattern, matches, takes_all, with_parents
+from grampus.domain.schedules.outdated import PARTITIONS, UNDONE
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_rows import PUT_THROUGH_API, VersionKey, latest_key
+from grampus.ledger.runs.partition_rows import as_json, query_states
+from grampus.storage.sqlite import Database
+
+#: After so many comparisons, the remaining patterns count as matching if their beginnings do.
+_MAX_COMPARISONS = 30_000
+_OF_DATASET = "used > ?1 || '/' AND used < ?1 || '0'"
+_PATTERNS = f"""
+SELECT DISTINCT used FROM tick_link INDEXED BY tick_link_of_pattern
+WHERE used GLOB '#*[*]*' AND first >= ?2 AND {_OF_DATASET} ORDER BY used
+"""
+#: A task's success is recorded before the later writers of its own run.
+_MARK = """
+UPDATE tick_link INDEXED BY tick_link_of_tick SET stale = ?
+WHERE used IN (SELECT value FROM json_each(?)) AND last = first AND first >= ?
+AND NOT (instr(name, ? || '/') = 1 AND tick = ?)
+"""
+#: The versions after ?3 that a run, or one that it repeats, has added.
+_OWN_VERSIONS = f"""
+WITH RECURSIVE own (id) AS (SELECT ?1 UNION SELECT source FROM own JOIN rerun ON run = id)
+SELECT version FROM dataset_write INDEXED BY dataset_write_by_top
+WHERE name = ?2 AND top IN own AND version > ?3
+UNION ALL SELECT wrote FROM dataset_use WHERE run IN own AND idx = {PUT_THROUGH_API} AND +name = ?2
+"""
+_NEW_STATES = "dataset_partition n INDEXED BY dataset_partition_by_first"
+_IS_NEW = "n.name = ?1 AND n.line = '' AND n.first = ?2"
+#: The successes that have written a partition only after what it has gone back to.
+_UNDONE = f"""
+INSERT OR IGNORE INTO tick_link
+SELECT t.used, t.date, t.schedule, '', '{UNDONE}' || ?1 || '/' || w.part, t.date, t.date, ?3 FROM (
+    SELECT p.part, p.workflow, p.date FROM {_NEW_STATES}
+    CROSS JOIN dataset_partition p USING (name, line, part) WHERE {_IS_NEW} AND p.is_dated
+    AND n.part != '' GROUP BY 1, 2, 3 HAVING min(p.first) > iif(n.content > 0, n.origin, 0)
+) w CROSS JOIN tick_version t ON t.used = w.workflow AND t.date = w.date AND +t.name = ?1
+"""
+_BROUGHT_BACK = f"""
+DELETE FROM tick_link AS l WHERE used > '{UNDONE}' || ?1 || '/' AND used < '{UNDONE}' || ?1 || '0'
+AND last = first AND EXISTS (
+    SELECT 1 FROM dataset_partition n CROSS JOIN dataset_partition p USING (name, line, part)
+    WHERE {_IS_NEW} AND n.part = substr(l.used, length(?1) + 3) AND n.content > 0
+    AND p.first <= n.origin AND p.workflow = l.name AND p.date = l.tick
+)
+"""
+
+
+def link_reader(
+    db: Database, run: str, via: str, seen: VersionKey, selectors: Sequence[str], date: int
+) -> None:
+    prefix = PARTITIONS + seen.name
+    sql = f"DELETE FROM run_link WHERE run = ?2 AND via = ?3 AND {_OF_DATASET}"
+    db.execute(sql, (prefix, run, via))
+    names = [f"{prefix}/{each}" for each in (["*"] if takes_all(selectors) else selectors)]
+    db.execute(
+        "INSERT OR IGNORE INTO run_link SELECT ?1, ?2, value, ?3, ?3, ?4, '' FROM json_each(?5)",
+        (run, via, date, seen.version, as_json(names)),
+    )
+
+
+def _exact_links(name: str, parts: Iterable[str]) -> list[str]:
+    folders = {folder for part in parts for folder in with_parents(part)}
+    return [f"{PARTITIONS}{name}/{folder}" for folder in sorted(folders)]
+
+
+def _matching(links: Iterable[str], parts: Collection[str]) -> list[str]:
+    """Returns those links to patterns that match any of the partitions."""
+    names, room, found = sorted(parts), _MAX_COMPARISONS, []
+    for link in links:
+        pattern = link.partition("/")[2]
+        prefix = pattern.partition("*")[0]
+        for at in range(bisect_left(names, prefix), len(names)):
+            if not names[at].startswith(prefix):
+                break
+            room -= 1
+            if room < 0 or matches(pattern, names[at]):
+                found.append(link)
+                break
+    return found
+
+
+def find_links(db: Database, name: str, parts: Collection[str], date: int) -> list[str]:
+    """Returns what a link of this date or a later one has in `used` if it names any of `parts`."""
+    patterns = [used for (used,) in db.query(_PATTERNS, (PARTITIONS + name, date))]
+    return _exact_links(name, parts) + _matching(patterns, parts)
+
+
+def outdate_readers(
+    tx: RunTransaction, name: str, parts: Collection[str], date: int | None, writer: tuple[str, int]
+) -> None:
+    """`date` is that of `PartitionState`. `writer` is a workflow and its tick."""
+    sql = f"SELECT 1 FROM tick_link WHERE {_OF_DATASET} AND last = first LIMIT 1"
+    if tx.db.one(sql, (PARTITIONS + name,)):
+        links = _exact_links(name, parts) if date is None else find_links(tx.db, name, parts, date)
+        tx.db.execute(_MARK, (tx.batch.revision, as_json(links), date or 0, *writer))
+
+
+def outdate_all_readers(tx: RunTransaction, name: str) -> None:
+    sql = f"UPDATE tick_link SET stale = ?2 WHERE {_OF_DATASET} AND last = first"
+    tx.db.execute(sql, (PARTITIONS + name, tx.batch.revision))
+
+
+def keep_partition_links(
+    tx: RunTransaction,
+    run: str,
+    success: tuple[str, int, str],
+    links: Iterable[tuple[str, str, int, int, int]],
+) -> None:
+    """Gives a success, by name, tick and schedule, these links of its run."""
+    groups: dict[tuple[VersionKey, int], list[tuple[str, str]]] = {}
+    for via, used, date, _, seen in links:
+        name = used.removeprefix(PARTITIONS).partition("/")[0]
+        groups.setdefault((VersionKey(name, "", seen), date), []).append((via, used))
+    for (key, date), group in groups.items():
+        stale = _changed_meanwhile(tx.db, run, key, date, sorted({used for _, used in group}))
+        rows = [(via, used, tx.batch.revision if used in stale else 0) for via, used in group]
+        tx.db.execute(
+            "INSERT INTO tick_link SELECT ?1, ?2, ?3, value ->> 0, value ->> 1, ?4, ?4, value ->> 2"
+            " FROM json_each(?5)",
+            (*success, date, as_json(rows)),
+        )
+
+
+def _changed_meanwhile(
+    db: Database, run: str, seen: VersionKey, date: int, links: list[str]
+) -> set[str]:
+    if latest_key(db, seen.name, "") == seen:
+        return set()
+    # `_matching` compares the rest of each pattern, within its limit.
+    selectors = ["".join(each.partition("/")[2].partition("*")[:2]) for each in links]
+    condition = f"p.first > ?3 AND p.outdates AND coalesce(p.date, 0) <= {date}"
+    if not (changes := query_states(db, "p.first, p.date", condition, seen, selectors)):
+        return set()
+    own = {version for (version,) in db.query(_OWN_VERSIONS, (run, seen.name, seen.version))}
+    dates = [(part, date) for part, version, date in changes if version not in own]
+    return {
+        *_exact_links(seen.name, (part for part, _ in dates)),
+        *_matching(filter(is_pattern, links), {part for part, date in dates if date is not None}),
+    }
+
+
+def update_undone_partitions(tx: RunTransaction, key: VersionKey, *, is_whole: bool) -> None:
+    """Call it when partitions have gone back. `update_undone` marks the dates of whole versions."""
+    tx.db.execute(_BROUGHT_BACK, (key.name, key.version))
+    if not is_whole:
+        tx.db.execute(_UNDONE, (key.name, key.version, tx.batch.revision))

@@ -1,0 +1,109 @@
+"""Records how a starting reader sees a partitioned dataset, and what it names. Needs version 13.
+
+That happens once for a whole `map`. The leader then works out each attempt's partitions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from posixpath import commonprefix
+
+from msgspec.structs import replace
+
+from grampus.domain.datasets.partition_names import is_pattern
+from grampus.domain.datasets.partition_selection import Viewpoint, select_states
+from grampus.domain.flow.elements import element_index
+from grampus.ledger.runs.apply.datasets.partition_links import link_reader
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.inputs import Inputs, Level, read_levels
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
+from grampus.ledger.runs.dataset_flow.writes import has_date
+from grampus.ledger.runs.dataset_rows import VersionKey
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import (
+    as_json,
+    names_partitions,
+    read_histories,
+    read_layers,
+    read_shape,
+)
+from grampus.storage.sqlite import Database
+
+#: A task that names more partitions or patterns counts as naming one pattern that covers them.
+MAX_NAMES, MAX_PATTERNS = 1_000, 50
+_OF_ELEMENTS = """
+SELECT DISTINCT j.value FROM task_selectors, json_each(CAST(selectors AS TEXT), '$."' || ? || '"') j
+WHERE run = ? AND idx >= ? AND idx < ? ORDER BY 1
+"""
+
+
+def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: VersionKey) -> None:
+    db, name = tx.db, key.name
+    sql = "DELETE FROM partition_view WHERE run = ? AND idx = ? AND name = ?"
+    db.execute(sql, (run, reader, name))
+    is_partitioned = read_shape(db, key) is not None
+    if not is_partitioned and key.version and not names_partitions(graph, reader, name):
+        return
+    inputs = Inputs(db, read_levels(db, tx.find_graph, run, reader))
+    shared = read_selectors(db, run, reader, name)
+    of_elements = () if shared else _read_of_elements(db, inputs.levels[0], name)
+    selectors = _within_limits(shared or of_elements)
+    view, lowest = find_viewpoint(db, inputs, name), read_layers(db, key)[0]
+    seen = 0 if lowest.trial else lowest.version
+    date = max([inputs.top.tick, *(each.date for each in (view.awaited.values() if view else ()))])
+    is_tied = is_partitioned and not key.trial and name not in graph.latest_of(reader)
+    if is_tied and view and view.floor < key.version:
+        if view.is_fresh or of_elements:
+            view, seen = _settle(db, view, key, selectors, shared or of_elements, date)
+        sql = "INSERT INTO partition_view VALUES (?, ?, ?, ?)"
+        db.execute(sql, (run, reader, name, as_json(view)))
+    if has_date(db, inputs.top.run):
+        via = inputs.path(inputs.levels[0])
+        link_reader(db, inputs.top.run, via, VersionKey(name, "", seen), selectors, date)
+
+
+def _read_of_elements(db: Database, task: Level, name: str) -> Sequence[str]:
+    if task.graph.is_dynamic or task.idx not in task.graph.maps:
+        return ()
+    elements = element_index(task.idx, 0), element_index(task.idx + 1, 0)
+    return [selector for (selector,) in db.query(_OF_ELEMENTS, (name, task.run, *elements))]
+
+
+def _within_limits(selectors: Sequence[str]) -> Sequence[str]:
+    if len(selectors) <= MAX_NAMES and sum(map(is_pattern, selectors)) <= MAX_PATTERNS:
+        return selectors
+    return [commonprefix(selectors).partition("*")[0] + "*"]
+
+
+def _settle(
+    db: Database,
+    view: Viewpoint,
+    key: VersionKey,
+    selectors: Sequence[str],
+    named: Sequence[str],
+    date: int,
+) -> tuple[Viewpoint, int]:
+    """Decides for all elements which commits they see. Also returns the version up to which they
+    miss no correction."""
+    histories = read_histories(db, key, selectors, view.floor)
+    selected = select_states(view, histories, set(named))
+    states = [state for history in histories.values() for state in history]
+    missed = [
+        each.first - 1
+        for each in states
+        if each.first in selected.hidden and each.outdates and (each.date or 0) <= date
+    ]
+    shown = selected.shown.intersection(
+        each.first
+        for history in histories.values()
+        for each in history
+        if not (view.is_meant(each) and view.is_meant(history[0]))
+    )
+    view = replace(view, shown=tuple(sorted(shown)), hidden=tuple(sorted(selected.hidden)))
+    return view, min(missed, default=key.version)
+
+
+def copy_view(db: Database, source: tuple[str, int], run: str, index: int) -> None:
+    sql = "INSERT OR REPLACE INTO partition_view SELECT ?, ?, name, viewpoint FROM partition_view"
+    db.execute(f"{sql} WHERE run = ? AND idx = ?", (run, index, *source))

@@ -1,0 +1,78 @@
+"""Finds what a reader of partitions comes after, and what it may not expect. Needs version 13."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from grampus.domain.datasets.partition_names import LOOSE
+from grampus.domain.datasets.partition_selection import (
+    Awaited,
+    Viewpoint,
+    find_mixed,
+    find_passed_over,
+    select_states,
+)
+from grampus.ledger.runs.dataset_flow.inputs import Inputs
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_flow.writes import has_date
+from grampus.ledger.runs.dataset_rows import read_given, reader_index
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import has_partitions, read_histories, read_viewpoint
+from grampus.ledger.runs.story import listed
+from grampus.storage.sqlite import Database
+
+_WROTE_IN_THIS_ROUND = """
+SELECT 1 FROM run r CROSS JOIN dataset_write w INDEXED BY dataset_write_by_top
+ON w.name = ? AND w.top = r.id AND w.round = r.round WHERE r.id = ? LIMIT 1
+"""
+
+
+def find_viewpoint(db: Database, inputs: Inputs, name: str) -> Viewpoint | None:
+    """Returns None if nothing ties the reader to a version."""
+    awaited = {
+        workflow: Awaited(each.tick, each.key.version)
+        for workflow, each in inputs.last_dates.get(name, {}).items()
+    }
+    earlier, run = inputs.before.get(name, {}).get(inputs.workflow), inputs.top.run
+    own = earlier if earlier and earlier.writer else inputs.bases.get(name)
+    if own is None or own.key.trial:
+        return Viewpoint(awaited) if awaited else None
+    awaited[inputs.workflow] = Awaited(inputs.top.tick, own.key.version)
+    reused = db.query("SELECT top FROM dataset_left WHERE run = ? AND name = ?", (run, name))
+    return Viewpoint(
+        awaited,
+        inputs.workflow,
+        tuple(sorted({run, *(top for (top,) in reused)})),
+        is_fresh=own is earlier and db.one(_WROTE_IN_THIS_ROUND, (name, run)) is not None,
+        is_dated=has_date(db, run),
+    )
+
+
+def describe_surprises(db: Database, graph: Graph, run: str, index: int) -> Iterator[str]:
+    """Yields the warnings about the partitions that a starting attempt reads."""
+    reader = reader_index(graph, index)
+    for name in sorted(graph.task(index).reads) if has_partitions(db) else ():
+        view = read_viewpoint(db, run, reader, name)
+        if view is None or (key := read_given(db, run, reader, name)) is None:
+            continue
+        selectors = read_selectors(db, run, index, name)
+        histories = read_histories(db, key, selectors, view.floor)
+        selected = select_states(view, histories, set(selectors))
+        if names := _listed(name, selected.expired):
+            yield f"what it should read of {names} is no longer kept, so it gets the latest version"
+        elif names := _listed(name, find_mixed(view, histories, selected)):
+            yield (
+                f"another date has written {names} since its own, and it gets that newer data. If"
+                " each run replaces the data, rerun its date's writer first. If runs only add to"
+                f" it, use {name}@latest in `reads`"
+            )
+        elif names := _listed(name, find_passed_over(view, histories, selected)):
+            yield (
+                f"it reads what its run has written, so it doesn't see the change to {names} since"
+                f" then. To read the newest version, use {name}@latest in `reads`"
+            )
+
+
+def _listed(dataset: str, partitions: list[str]) -> str:
+    names = [f"{dataset}/{each}" for each in sorted(partitions) if each != LOOSE]
+    return listed(names) if names else ""
