@@ -142,7 +142,9 @@ def _with_plain_keys(entries: Mapping[str, Entry]) -> dict[str, Entry]:
         if not slash or name in entries or replace(first, partitions=()) != entry:
             merged[key] = entry
         else:
-            merged[name] = replace(first, partitions=(*first.partitions, selector))
+            merged[name] = replace(
+                first, partitions=(*first.partitions, selector.removesuffix("/"))
+            )
     return merged
 
 

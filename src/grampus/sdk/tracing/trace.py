@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
-from grampus.domain.datasets.options import with_normal_folders
+from grampus.domain.datasets.options import DATASET_OPTIONS, with_normal_folders
 from grampus.domain.graph import templated_fields
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, references_in, texts_in
@@ -363,6 +363,9 @@ class Trace:
                 else value
                 for key, value in raw["env"].items()
             }
+        for option in DATASET_OPTIONS:
+            if isinstance(raw.get(option), Mapping):
+                raw[option] = self._with_partitions(raw[option], f"{field}.{option}")
         done = self.reader.read_fields(raw, field, OPTIONS)
         if retry is not None:
             raw_retry = retry.fields() if hasattr(retry, "fields") else retry
@@ -389,6 +392,11 @@ class Trace:
             if function is not None:
                 self.functions[name] = function
         return Output(self, f"tasks.{name}.output")
+
+    def _with_partitions(self, datasets: Mapping[Any, Any], field: str) -> dict[Any, Any]:
+        from grampus.sdk.tracing.dataset_keys import with_templates
+
+        return with_templates(datasets, lambda value: self.template_of(value, field))
 
     def _is_python_condition(self, when: object, *, is_cleanup: bool) -> bool:
         """Returns True if a task has to evaluate `when`, although it has a template."""

@@ -125,6 +125,12 @@ def text(*parts: Any) -> Any:
     return apply(used[0], "text", *parts) if used else "".join(parts)
 
 
+def dataset_key(key: object) -> object:
+    from grampus.sdk.tracing.dataset_keys import DatasetKey
+
+    return DatasetKey(key) if isinstance(key, Reference) else key
+
+
 def unpack(value: Any, shape: Any) -> Any:
     """Returns a value that Python can assign to a target of this shape (`rewrite._shape`)."""
     if not isinstance(shape, tuple):

@@ -86,6 +86,12 @@ def _hook(name: str, at: ast.expr, *args: Any) -> ast.expr:
     return call
 
 
+def _observe_dataset_keys(call: ast.Call) -> None:
+    for keyword in call.keywords:
+        if keyword.arg in ("reads", "writes") and isinstance(entries := keyword.value, ast.Dict):
+            entries.keys = [key and _hook("dataset_key", key, key) for key in entries.keys]
+
+
 def _looks_pure(*branches: ast.expr) -> bool:
     """Returns True if tracing may evaluate branches that Python might skip."""
     for node in (node for branch in branches for node in ast.walk(branch)):
@@ -197,6 +203,7 @@ class _Rewriter(ast.NodeTransformer):
         match node:
             case ast.Call():
                 node.func = _hook("callee", node.func, node.func)
+                _observe_dataset_keys(node)
             case ast.Compare(ops=[op]) if type(op) in _COMPARISONS:
                 return _hook(_COMPARISONS[type(op)], node, node.left, *node.comparators)
             case ast.Compare() if any(isinstance(op, ast.Is | ast.IsNot) for op in node.ops):
