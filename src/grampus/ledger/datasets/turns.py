@@ -6,6 +6,7 @@ queue, and another `TaskReady` puts it back. So does one that has a rival for it
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from typing import Any, TypeGuard
 
@@ -45,6 +46,8 @@ from grampus.ledger.subject import Subject, on_events
 _PROGRESS = frozenset(
     {AttemptFinished, CallsChanged, RunFinished, RunPaused, TaskBegun, TaskFinished, TaskWork}
 )
+#: When many maps compete for a turn, each queues so many elements. The winner then queues the rest.
+_BEFORE_TURN = 16
 READY_TASKS = """
 SELECT idx, state, attempt, due, reason FROM task_run
 WHERE run = ?1 AND state IN ('READY', 'RETRYING')
@@ -300,10 +303,17 @@ def _update_queue(
     """Holds back the writers that have to wait, and queues the other tasks with datasets."""
     (row, graph), held = _read(tx, run), []
     ready = tx.db.query(READY_TASKS, (run,)) if only is None else _read_ready(tx, run, only)
+    queued, takes_turn = Counter[int](), set[int]()
     for index, state, attempt, due, reason in ready:
+        if (task := task_index(index)) in takes_turn:
+            continue
         if turns.holds_back(run, graph, index):
             held.append(index)
         elif graph.datasets_of(index):
+            queued[task] += 1
+            if queued[task] == _BEFORE_TURN and graph.partly_written(task) and not graph.is_dynamic:
+                if turns.taken_by(run, graph, index):
+                    takes_turn.add(task)
             emit_ready(
                 tx, at, row, graph, index, attempt + 1, due, TaskState(state), reason, again=True,
                 keep=False,

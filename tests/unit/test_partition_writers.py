@@ -1,0 +1,120 @@
+"""Writers of partitions, in the cases that their model doesn't generate."""
+
+import pytest
+
+from grampus.domain.run import AttemptState
+from grampus.domain.workflow import DatasetRead, Shell, Task
+from grampus.ledger.runs.commands import DeleteRun, PauseRun, RetryRun
+from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.scheduler.core.inputs import WorkerConnected
+from tests.unit.datasets_site import reader
+from tests.unit.test_ledger_dataset_runs import cycle, reasons
+from tests.unit.writers_site import CALLER, WritersSite, writes
+
+
+@pytest.fixture
+def site():
+    site = WritersSite(slots=4)
+    site.begin("first", writes("a/d=1"))
+    return site
+
+
+def test_a_map_fills_all_slots_from_one_line_and_passes_a_held_partition(site):
+    site.begin("map", writes("a/d={{ item }}", map=list(range(1, 30))))
+    assert site.running() == ["first", "map", "map", "map"]
+    assert len(site.scheduler.queue.slot_lines()) == 1
+    assert "first/load is writing partition a/d=1" in reasons(site, "map")
+
+
+def test_of_the_maps_that_wait_for_a_turn_only_the_winner_queues_all_elements():
+    site = WritersSite(slots=64)
+    for run, length in ("first", 1), ("second", 50), ("third", 50):
+        site.begin(run, writes("a/d={{ item }}", map=list(range(length))))
+    site.pending.append(WorkerConnected(site.session, definitions=12))
+    site.finish("first")
+    assert len(site.scheduler.queue) < 50
+    site.pending.append(WorkerConnected(site.session, definitions=13))
+    site.turn()
+    assert site.running() == ["second"] * 50
+
+
+def test_explain_names_the_partition_and_its_holder(site):
+    site.begin("second", writes("a/d=1"))
+    site.end("first", state=AttemptState.FAILED)
+    assert "first/load keeps partition a/d=1 until it is retried" in reasons(site, "second")
+    site.do(PauseRun(site.now, "first", "ann"))
+    site.begin("whole", writes("a/*"))
+    assert "all of dataset a, and second/load is still writing partition" in reasons(site, "whole")
+    site.finish("second")
+    site.finish("whole")
+    site.begin("calls", *CALLER)
+    site.call("calls", ["d=5", "*", "d=6"])
+    assert "calls/all.0 was called first, and writes all of dataset a" in reasons(site, "calls")
+
+
+def test_a_writer_that_waits_for_its_own_partition_is_a_cycle(site):
+    site.begin("same", writes("a/d=1"))
+    site.begin("other", writes("a/d=2", group="absent"))
+    text = "waits to write a/d=1, which this task holds"
+    assert text in cycle(site, "first/load", {"first/load": "same"})
+    assert cycle(site, "first/load", {"first/load": "other"}) == ""
+    site.begin("whole", writes("a"))
+    assert text in cycle(site, "first/load", {"first/load": "whole"})
+    assert "turn at dataset a" in cycle(site, "first/load", {"first/load": "other"})
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+@pytest.mark.parametrize("other", ["d=1", "d=2"])
+def test_a_late_success_only_depends_on_its_own_partition(site, other, has_ended):
+    site.do(PauseRun(site.now, "first", "ann"))
+    ((key, view),) = site.lose_all().items()
+    site.begin("second", writes(f"a/{other}"))
+    if has_ended:
+        site.finish("second")
+    assert site.succeed(key, view) == (other == "d=2")
+
+
+def test_a_trial_does_not_wait_for_a_real_writer(site):
+    site.trial("trial", writes("a/d=1"))
+    site.lead()
+    assert site.running() == ["first", "trial"]
+
+
+def test_an_earlier_worker_gets_no_partitioned_dataset(site):
+    site.finish("first")
+    site.pending.append(WorkerConnected(site.session, definitions=12))
+    site.begin("bare", reader(dataset="a"))
+    assert site.running() == []
+    assert "upgrade" in reasons(site, "bare")
+
+
+@pytest.mark.parametrize(
+    ("task", "text"),
+    [
+        (writes("a/y=1/d=1"), "have 1 level, but y=1/d=1 has 2"),
+        (writes("a/*/*"), "have 1 level"),
+        (writes("shop/d=1"), "grampus dataset convert shop"),
+        (Task("t", Shell("true"), reads={"a": DatasetRead("a", False, ("e*",))}), "has no e*"),
+    ],
+)
+def test_an_attempt_that_does_not_fit_its_dataset_fails_before_it_starts(site, task, text):
+    site.finish("first")
+    site.put("rows")
+    site.begin("wrong", task)
+    assert text in site.given("wrong")
+
+
+def test_names_outlast_rounds_and_reruns_but_not_their_run(site):
+    site.finish("first")
+    site.begin("map", writes("a/d={{ item }}", map=[7]), Task("last", Shell("x"), after=("load",)))
+    element = site.attempts[site.attempt_of("map")].index
+    for round in (1, 2):
+        site.finish("map")
+        site.finish("map")
+        assert site.sizes("a")["d=7"] == round
+        if round == 1:
+            site.do(RetryRun(site.now, "map", "load", "ann"))
+            site.lead()
+    rerun = site.rerun("map", "last")
+    site.do(DeleteRun(site.now, "map"))
+    assert [read_selectors(site.db, x, element, "a") for x in ("map", rerun)] == [(), ("d=7",)]
