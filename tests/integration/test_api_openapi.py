@@ -64,6 +64,7 @@ EXPECTED = {
       for verb in ("scale", "restart", "rollback", "stop", "token")),
     "GET /api/v1/schedules/{name}/ticks", "POST /api/v1/schedules/{name}/pause",
     "POST /api/v1/schedules/{name}/resume", "POST /api/v1/schedules:trust-clock",
+    "POST /api/v1/schedules/{name}/replay", "POST /api/v1/schedules/{name}/discard",
     "GET /api/v1/cluster",
     "GET /api/v1/health",
     "POST /api/v1/cluster/tokens", "GET /api/v1/cluster/snapshot",

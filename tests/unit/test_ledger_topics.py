@@ -190,7 +190,7 @@ def test_a_paused_schedule_lets_events_pass() -> None:
 
 
 def test_a_new_version_goes_on_and_another_topic_begins_anew() -> None:
-    book = Orders()
+    book = Orders(version=12)
     first, _ = book.send()
     book.publish_version(21, description="newer")
     assert refused(book.fire(first, version=book.version - 1), "conflict")
@@ -206,7 +206,7 @@ def test_a_new_version_goes_on_and_another_topic_begins_anew() -> None:
 
 
 def test_a_deleted_workflow_follows_nothing() -> None:
-    book = Orders()
+    book = Orders(version=12)
     book.send()
     assert book.do(DeleteWorkflow(30, "w")) == "deleted"
     assert book.waiting_bytes() == 0

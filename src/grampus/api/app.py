@@ -110,6 +110,7 @@ from grampus.api.routes.workflows import (
     explore,
     grid,
     hooks,
+    kept_events,
     note_schedules,
     packages,
     publishing,
@@ -175,7 +176,7 @@ TAGS = [
 #: The modules with routes, in the order of matching.
 MODULES = (
     workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
-    publishing, explore, schedules, deliveries, hooks, backfills, outdated,
+    publishing, explore, schedules, kept_events, deliveries, hooks, backfills, outdated,
     source_code, deployments, deployment_rollback, rollback,
     services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, kv_holders,
     overview, grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,

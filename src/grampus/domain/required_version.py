@@ -241,7 +241,7 @@ def _mentions(workflow: Workflow, words: re.Pattern[str]) -> bool:
     """Returns True if a template uses a name in `References.newer` that `words` matches."""
     values: list[object] = [param.default for param in workflow.params]
     for schedule in schedules_of(workflow).values():
-        values += [schedule.where, schedule.params]
+        values += [schedule.where, schedule.params, schedule.overlap_by]
     for task in workflow.tasks:
         values += [part.value for part in templated_fields(task)]
     return any(_has_newer(value, words) for value in values)
@@ -389,6 +389,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         _schedule(f"Template.root={name}", "headers and queries of events", uses_request, 8)
         for name in REQUEST_ROOTS
     ),
+    _schedule("Schedule.overlap_by", "`overlap_by`", lambda s: s.overlap_by is not None, 13),
     _schedule("Schedule.not_on", "days without ticks", lambda schedule: bool(schedule.not_on)),
     Feature(5, "Workflow.schedules", "several schedules", lambda w: bool(w.schedules)),
     *(

@@ -698,6 +698,8 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     order_only: bool = False
     #: For an Airflow DAG: the events that start a run, besides any ticks of `cron` or `every`.
     assets: AssetCondition | None = None
+    #: A template over `event`. `overlap` then applies among the events with the same value.
+    overlap_by: str | None = None
 
 
 AlertKind = Literal["failed", "succeeded", "recovered", "retry", "lost", "late", "warning"]

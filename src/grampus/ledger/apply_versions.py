@@ -133,3 +133,4 @@ BATCH_VERSION = 13  # One attempt can run several elements of a map.
 COLUMN_VERSION = 13  # The large buffers of a result are blobs of their own.
 PARTITION_VERSION = 13  # Datasets can have partitions.
 RATE_VERSION = 13  # A pool can have a rate, and an attempt can ask for a delay before the next.
+KEPT_EVENT_VERSION = 13  # Events without a run stay for a replay, and can have groups.

@@ -117,7 +117,7 @@ SUBJECTS: tuple[Subject, ...] = (
     logins.LOGINS,
     access.OWNERS, ISOLATION,
     # These contain the commands above, and apply them by their complete handlers.
-    topics.DELIVERIES,
+    topics.DELIVERIES, topics.KEPT_EVENTS,
     windows.WINDOWS,
     DEPENDENTS, TRIAL_GUARD_OF_DEPENDENTS,
     AIRFLOW_WAITS,
@@ -239,6 +239,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.datasets", "schema_13_partition_versions.sql"),
         ("grampus.ledger.services", "schema_13.sql"),
         ("grampus.ledger.pools", "schema_13.sql"),
+        ("grampus.ledger.topics", "schema_13.sql"),
         ("grampus.ledger.deployments", "schema_13.sql"),
         ("grampus.ledger.run_warnings", "schema_13.sql"),
         ("grampus.ledger.datasets", "schema_13_claims.sql"),

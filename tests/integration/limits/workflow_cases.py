@@ -40,7 +40,13 @@ async def schedules(api):
     await api.check("nextTicks", name="small", count=100)
     await api.check("listTicks", name="small", limit=1000)
     await api.check("getCalendar", name="small", year=1970)
-    for operation in ("getSchedule", "pauseSchedule", "resumeSchedule"):
+    for operation in (
+        "getSchedule",
+        "pauseSchedule",
+        "resumeSchedule",
+        "replayEvents",
+        "discardEvents",
+    ):
         await api.check(operation, name="small")
     await api.check("trustClock")
 

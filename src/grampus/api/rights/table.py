@@ -105,6 +105,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.LIST, "listSchedules", "upcomingTicks", "listHooks"),
     **_rows(VIEWER, On.SCHEDULE, "getSchedule", "nextTicks", "listTicks", "getCalendar"),
     **_rows(OPERATOR, On.SCHEDULE, "pauseSchedule", "resumeSchedule"),
+    **_rows(OPERATOR, On.SCHEDULE, "replayEvents", "discardEvents"),
     **_rows(VIEWER, On.TOPIC, "followTopic"),
     **_rows(OPERATOR, On.TOPIC, "publishEvent", "listListeners"),
     **_rows(AUTHOR, On.HOOK, "putHook", "deleteHook"),

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
-from grampus.cli.options import Connect, Format, Output
-from grampus.cli.output import note, print_json, print_table
+from grampus.cli.options import Connect, Format, Output, Yes, confirm
+from grampus.cli.output import count_text, note, print_json, print_table
 from grampus.cli.task_names import workflow_name
 from grampus.clock import SystemClock
 from grampus.errors import UsageError
@@ -22,6 +22,10 @@ app = CommandGroup("schedule")
 NAME_HELP = "Name of a scheduled workflow, or report/eu for one of its schedules."
 Name = Annotated[str, typer.Argument(metavar="NAME", callback=workflow_name, help=NAME_HELP)]
 Limit = Annotated[int, typer.Option(min=1, metavar="N", help="Number of lines to print.")]
+OneEvent = Annotated[
+    int | None,
+    typer.Option(min=1, metavar="NUMBER", help="Only this event. Default: all kept events."),
+]
 
 
 @app.command("list")
@@ -47,6 +51,8 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
             state = "PAUSED"
         if each.outdated:
             state += f", {each.outdated:,} outdated"
+        if each.kept:
+            state += f", {each.kept:,} kept"
         last = "" if each.last is None else f"{each.last.outcome} {_clock(each.last.local)}"
         when = schedule_text(each.schedule, in_words=True)
         late = deadline_text(each.deadline, each.schedule)
@@ -130,7 +136,8 @@ def ticks(connect: Connect, name: Name, limit: Limit = 20, output: Output = Form
     refused."""
     with connect() as client:
         found = list(client.ticks(name, limit))
-        topic = "" if found else client.schedule(name).schedule.get("event")
+        info = client.schedule(name)
+    topic = "" if found else info.schedule.get("event")
     if output is Format.json:
         print_json(found)
         return
@@ -149,23 +156,62 @@ def ticks(connect: Connect, name: Name, limit: Limit = 20, output: Output = Form
         what = f"{many}: {each.reason}" if many else each.reason
         if each.outdated:
             delay, what = "", f"outdated: {each.outdated}"
-        row = (_clock(each.local), each.outcome, each.run or "", delay, what)
+        row = (_clock(each.local), each.outcome + ", kept" * each.kept, each.run or "", delay, what)
         rows.append((f"{each.event}", *row) if is_event else row)
     head = ("TICK", "OUTCOME", "RUN", "AFTER", "REASON")
     print_table(("EVENT", "CAME", *head[1:]) if is_event else head, rows)
     if any(each.outdated for each in found):
         note(f"to bring them up to date: grampus backfill start {name} --only outdated")
+    _note_kept(name, info.kept)
+
+
+def _note_kept(name: str, kept: int) -> None:
+    if kept:
+        note(f"{count_text(kept, 'event')} kept without a run: grampus schedule replay {name}")
+
+
+@app.command()
+def replay(
+    connect: Connect, name: Name, event: OneEvent = None, output: Output = Format.text
+) -> None:
+    """Run the events that a pause or an error has stopped.
+
+    Each gets one run of the newest version, in their order. One that fails again is kept again."""
+    with connect() as client:
+        replayed = client.replay_events(name, event)
+    if output is Format.json:
+        print_json(replayed)
+        return
+    if not replayed.count:
+        note(f"{name} has no kept events")
+        return
+    note(f"replaying {count_text(replayed.count, 'event')}; see: grampus schedule ticks {name}")
+    if replayed.newer:
+        named = ", ".join(f"{each.event} (run {each.run})" for each in replayed.newer)
+        more = ", …" if replayed.newer_count > len(replayed.newer) else ""
+        note(f"{count_text(replayed.newer_count, 'newer event')} ran first: {named}{more}")
+
+
+@app.command()
+def discard(connect: Connect, name: Name, event: OneEvent = None, yes: Yes = False) -> None:
+    """Drop kept events without a run, so that their groups go on."""
+    confirm(f"Discard {f'event {event}' if event else 'all kept events'} of {name}?", yes)
+    with connect() as client:
+        note(f"discarded {count_text(client.discard_events(name, event).count, 'event')}")
 
 
 @app.command()
 def pause(connect: Connect, name: Name) -> None:
     """Pause a schedule, so that its ticks start no runs.
 
-    The ticks are recorded as paused. An Airflow DAG catches up when you resume it. You can still
-    use `grampus run start`."""
+    The ticks are recorded as paused, and events are kept for `replay`. An Airflow DAG catches up
+    when you resume it. You can still use `grampus run start`."""
     with connect() as client:
         client.pause_schedule(name)
+        topic = client.schedule(name).schedule.get("event")
     note(f"the schedule of {name} is paused; to resume it: grampus schedule resume {name}")
+    if topic:
+        note("until then, its events are kept for a replay")
 
 
 @app.command()
@@ -202,9 +248,11 @@ def resume(
             found = read_capture(Path(capture))
             last_run = captured_last_run(client, name, found, SystemClock().now(), note)
         resumed = client.resume_schedule(name, last_run=last_run)
+        kept = client.schedule(name).kept
     note(f"the schedule of {name} is resumed" + (f": {resumed.outlook}" if resumed.outlook else ""))
     for text in resumed.notes:
         note(f"note: {text}")
+    _note_kept(name, kept)
 
 
 @app.command("trust-clock")

@@ -20,10 +20,11 @@ from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.missing_fields import explain_error
 from grampus.domain.schedules.schedule_params import check_start_template, start_params
-from grampus.domain.templates.references import STRICT, WARN, TemplateError
-from grampus.domain.templates.template import evaluate, tick_scope
+from grampus.domain.templates.references import STRICT, WARN, TemplateError, to_text
+from grampus.domain.templates.template import evaluate, is_template, tick_scope
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import InvalidInput, Problem
+from grampus.ids import content_hash
 
 #: Maximum size of an event, in bytes. A push to GitHub with 2,500 files has about 200 KB.
 MAX_EVENT_BYTES = 4 * 1024 * 1024
@@ -31,7 +32,7 @@ MAX_EVENT_BYTES = 4 * 1024 * 1024
 HOOK_TOPICS = "hook/"
 TOPIC_FORMAT = "names with `/` between them, such as hook/orders, at most 200 characters"
 _TOPIC = re.compile(r"[A-Za-z0-9_.-]{1,64}(/[A-Za-z0-9_.-]{1,64}){0,7}")
-_MAX_TOPIC = 200
+_MAX_TOPIC, _MAX_GROUP = 200, 100
 
 
 class EventStart(Struct, frozen=True):
@@ -43,6 +44,8 @@ class EventStart(Struct, frozen=True):
     params: dict[str, Any] | None = None
     reason: str = ""
     warnings: tuple[str, ...] = ()
+    #: The value of `overlap_by`; "" if there is none, or if it cannot be computed.
+    group: str = ""
 
 
 def is_topic(text: str) -> bool:
@@ -51,10 +54,11 @@ def is_topic(text: str) -> bool:
 
 
 def check_event_schedule(schedule: Schedule) -> Iterator[Problem]:
-    """Yields the problems of `event` and `where`."""
+    """Yields the problems of `event`, `where` and `overlap_by`."""
     if schedule.event is None:
-        if schedule.where is not None:
-            yield Problem("`where` is for a schedule with `event`", field="schedule.where")
+        for name in ("where", "overlap_by"):
+            if getattr(schedule, name) is not None:
+                yield Problem(f"`{name}` is for a schedule with `event`", field=f"schedule.{name}")
         return
     if not is_topic(schedule.event):
         yield Problem(
@@ -63,6 +67,11 @@ def check_event_schedule(schedule: Schedule) -> Iterator[Problem]:
     yield from check_unplanned(schedule, "each event starts a run, so that none is skipped")
     if schedule.where is not None:
         yield from check_start_template(schedule, schedule.where, "schedule.where", True)
+    if (template := schedule.overlap_by) is not None:
+        field, allowed = "schedule.overlap_by", "a template, such as {{ event.customer }}"
+        if not is_template(template):
+            yield Problem("has no braces", field=field, found=repr(template)[:80], allowed=allowed)
+        yield from check_start_template(schedule, template, field)
 
 
 def check_unplanned(schedule: Schedule, starts: str) -> Iterator[Problem]:
@@ -71,7 +80,7 @@ def check_unplanned(schedule: Schedule, starts: str) -> Iterator[Problem]:
     for name in ("start", "end", "not_on"):
         if getattr(schedule, name):
             yield Problem("is for `cron` and `every`", field=f"schedule.{name}")
-    if schedule.overlap in ("skip", "latest"):
+    if schedule.overlap in ("skip", "latest") and schedule.overlap_by is None:
         allowed = "queue, allow, cancel_old"
         yield Problem(starts, field="schedule.overlap", found=schedule.overlap, allowed=allowed)
 
@@ -91,13 +100,33 @@ def decide_start(
     scope[WARN] = warnings.append
     if schedule.strict:
         scope[STRICT] = "parts"
+    # An event that fails still holds back its group, and one that is filtered out needs none.
+    group, why_no_group = _find_group(schedule.overlap_by, scope)
     try:
         if schedule.where is not None and not _holds(schedule.where, scope):
             return EventStart("skipped", reason="`where` is false")
+        if why_no_group:
+            raise ValueError(f"overlap_by: {why_no_group}")
         values = start_params(schedule, params, scope)
-        return EventStart("run", values, "", within_limits(f"schedule: {w}" for w in warnings))
+        texts = within_limits(f"schedule: {warning}" for warning in warnings)
+        return EventStart("run", values, "", texts, group)
     except (InvalidInput, ValueError) as error:
-        return EventStart("failed", reason=storable_reason(str(error)))
+        return EventStart("failed", reason=storable_reason(str(error)), group=group)
+
+
+def _find_group(template: str | None, scope: dict[str, Any]) -> tuple[str, str]:
+    """Returns the event's group, or "" and the reason. The number 7 and the text "7" are one."""
+    if template is None:
+        return "", ""
+    try:
+        value = evaluate(template, scope)
+        if value is None or not (text := to_text(value)):
+            return "", "the value is empty. To group such events, add | default('none', true)"
+    except (TemplateError, ValueError) as error:
+        return "", explain_error(error, template, scope)
+    if len(text) > _MAX_GROUP or not text.isprintable():
+        text = f"{ascii(text)[:_MAX_GROUP]}… {content_hash(ascii(text).encode())[:16]}"
+    return text, ""
 
 
 def _holds(where: str, scope: dict[str, Any]) -> bool:

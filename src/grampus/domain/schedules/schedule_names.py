@@ -65,3 +65,7 @@ def schedule_of(workflow: Workflow, name: str = "") -> Schedule | None:
 def time_zone_of(workflow: Workflow, name: str = "") -> str:
     """Returns the time zone of `schedule_of`; UTC without one."""
     return (schedule_of(workflow, name) or Schedule()).tz
+
+
+def has_groups(workflow: Workflow) -> bool:
+    return any(schedule.overlap_by for schedule in schedules_of(workflow).values())

@@ -45,8 +45,8 @@ def check_schedule_params(schedule: Schedule, params: Sequence[Param]) -> Iterat
 
 
 def uses_request(schedule: Schedule) -> bool:
-    """Returns True if `where` or `params` use the headers or the query of a request."""
-    values = [schedule.where, schedule.params]
+    """Returns True if its templates use the headers or the query of a request."""
+    values = [schedule.where, schedule.params, schedule.overlap_by]
     if not any(may_contain(values, root) for root in REQUEST_ROOTS):
         return False
     from grampus.domain.templates.start_expressions import paths_in

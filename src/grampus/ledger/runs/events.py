@@ -443,6 +443,12 @@ class SchedulePlanned(Event, frozen=True, tag="schedule.planned", kw_only=True):
     paused: bool
 
 
+class EventsReady(Event, frozen=True, tag="topic.ready", kw_only=True):
+    """Held or kept events of a schedule can start their runs. It is published, but not stored."""
+
+    schedule: str
+
+
 class TickDone(Event, frozen=True, tag="schedule.tick", kw_only=True):
     """The outcome of the planned ticks from `first` to `last`."""
 

@@ -393,6 +393,9 @@ class TickView(Struct, frozen=True, kw_only=True):
     #: Revision of the event and its topic; None and "" for a planned tick.
     event: int | None = None
     topic: str = ""
+    #: Whether the event stays for a replay, and its value of `overlap_by`.
+    kept: bool = False
+    group: str = ""
 
     @property
     def key(self) -> int:
@@ -429,6 +432,8 @@ class ScheduleView(Struct, frozen=True, kw_only=True):
     revision: int
     deadline: Deadline | None = None
     dag: DagScheduleView | None = None
+    #: How many events stay for a replay.
+    kept: int = 0
 
 
 class EventView(Struct, frozen=True, kw_only=True):

@@ -9,6 +9,8 @@ from msgspec import Struct
 #: How a webhook proves that it may publish: by a token, or by a signature in the format of GitHub
 #: or of Standard Webhooks.
 HookScheme = Literal["token", "github", "standard"]
+#: How many kept events one command replays or drops.
+MAX_SETTLED = 500
 
 
 class PutHook(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-hook"):
@@ -108,6 +110,38 @@ class FireEvent(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     reason: str
 
 
+class FireInGroup(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-in-group"
+):
+    """As `FireEvent`, with the event's value of `overlap_by`. Needs apply version 13."""
+
+    at: int
+    group: str
+    fire: FireEvent
+
+
+class SettleEvents(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="settle-events"
+):
+    """Replays or discards a schedule's oldest kept events in a range, up to MAX_SETTLED. Needs
+    apply version 13. Answer: their numbers."""
+
+    at: int
+    name: str
+    first: int
+    last: int
+    discards: bool
+    by: str
+
+
 TopicCommand = (
-    PutHook | PutHook2 | RecordRefusals | DeleteHook | PublishEvent | DeliverEvent | FireEvent
+    PutHook
+    | PutHook2
+    | RecordRefusals
+    | DeleteHook
+    | PublishEvent
+    | DeliverEvent
+    | FireEvent
+    | FireInGroup
+    | SettleEvents
 )

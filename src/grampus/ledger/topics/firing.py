@@ -1,55 +1,153 @@
 """Handler that creates the run of an event, or records why there is none.
 
 A schedule processes its events in their order, and each of them once: every command names the
-oldest waiting event. So an event starts only one run even if two leaders evaluate it.
+oldest waiting event. So an event starts only one run even if two leaders evaluate it. An event
+that its group has held comes a second time, and only keeps the order of that group then.
 """
 
 from __future__ import annotations
 
-from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import RERUN_VERSION
+from typing import NamedTuple
+
+from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
+from grampus.domain.workflow import Schedule, ScheduleOverlap
+from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, RERUN_VERSION
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows.event_rows import (
+    Stage,
+    advance_group,
+    first_in_group,
+    runs_of_group,
+    set_stage,
+)
 from grampus.ledger.runs.apply.rows.started_rows import record_start
+from grampus.ledger.runs.apply.runs import cancel_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
-from grampus.ledger.runs.apply.workflows.schedules import Outcome
-from grampus.ledger.runs.commands import SubmitRun
-from grampus.ledger.topics.commands import FireEvent
+from grampus.ledger.runs.apply.workflows.schedules import MAX_CANCELLED_RUNS, Outcome
+from grampus.ledger.runs.commands import CancelRun, SubmitRun
+from grampus.ledger.subject import Handlers
+from grampus.ledger.topics.commands import FireEvent, FireInGroup
 from grampus.ledger.topics.events import TopicEventTaken
+from grampus.ledger.topics.kept_events import set_aside
 from grampus.ledger.topics.publishing import release_event
+
+#: An event that is due doesn't hold up the others, because its group is known.
+_NEXT = """
+SELECT event, topic, received, grp, stage FROM event_start INDEXED BY event_start_ready
+WHERE schedule = ? AND outcome = 'waiting' AND stage != 'held' AND (stage = '' OR event = ?)
+ORDER BY event LIMIT 1
+"""
+_NEXT_WITHOUT_STAGES = """
+SELECT event, topic, received FROM event_start WHERE schedule = ? AND outcome = 'waiting'
+ORDER BY event LIMIT 1
+"""
+
+
+class _Waiting(NamedTuple):
+    topic: str
+    received: int
+    group: str = ""
+    stage: str = Stage.NONE
+
+
+def fire_in_group(handlers: Handlers, tx: RunTransaction, command: FireInGroup) -> object:
+    fire = command.fire
+    if isinstance(waiting := _find_waiting(tx, fire), Refusal):
+        return waiting
+    if waiting.group != command.group:
+        sql = "UPDATE event_start SET grp = ? WHERE schedule = ? AND event = ?"
+        tx.db.execute(sql, (command.group, fire.schedule, fire.event))
+        advance_group(tx, fire.at, fire.schedule, waiting.group)
+    return handlers[FireEvent](tx, fire)
 
 
 def fire_event(tx: RunTransaction, command: FireEvent) -> str | Refusal:
+    db, at, schedule, event = tx.db, command.at, command.schedule, command.event
+    if isinstance(waiting := _find_waiting(tx, command), Refusal):
+        return waiting
+    definition = find_schedule(tx.graph(workflow_of(schedule), command.version).workflow, schedule)
+    assert definition is not None
+    if isinstance(outcome := _decide(tx, command, waiting, definition), Refusal):
+        return outcome
+    if outcome.run and tx.version >= RERUN_VERSION:
+        sender = db.value("SELECT sender FROM topic_event WHERE revision = ?", (event,))
+        record_start(tx, outcome.run, sender)
+    if outcome.kind in ("waiting", "paused", "failed") and tx.version >= KEPT_EVENT_VERSION:
+        set_aside(tx, at, schedule, event, outcome)
+    else:
+        if waiting.stage:
+            set_stage(tx, schedule, event, Stage.NONE)
+        _record(tx, command, outcome)
+        if waiting.group and (
+            definition.overlap != "queue" or not runs_of_group(tx, schedule, waiting.group)
+        ):
+            advance_group(tx, at, schedule, waiting.group)
+    release_event(tx, event)
+    tx.emit(
+        TopicEventTaken, at=at, keep=False, schedule=schedule, event=event, outcome=outcome.kind,
+        made=outcome.run,
+    )  # fmt: skip
+    return outcome.kind
+
+
+def _find_waiting(tx: RunTransaction, command: FireEvent) -> _Waiting | Refusal:
     db, schedule = tx.db, command.schedule
     if db.value("SELECT value FROM meta WHERE key = 'epoch'") != command.epoch:
         return Refusal("stale-epoch", f"epoch {command.epoch} is over")
-    row = db.one("SELECT version, paused, paused_by FROM schedule WHERE workflow = ?", (schedule,))
-    if row is None or row[0] != command.version:
+    if db.value("SELECT version FROM schedule WHERE workflow = ?", (schedule,)) != command.version:
         return Refusal("conflict", f"{schedule} has another version")
-    next_ = db.one(
-        "SELECT event, topic, received FROM event_start WHERE schedule = ?"
-        " AND outcome = 'waiting' ORDER BY event LIMIT 1",
-        (schedule,),
-    )
-    if next_ is None or next_[0] != command.event:
-        return Refusal("conflict", f"the next event of {schedule} is another")
-    if row[1]:
-        outcome: Outcome | Refusal = Outcome("paused", f"schedule paused by {row[2]}")
-    elif command.params is None:
-        outcome = Outcome(command.outcome, command.reason)
+    if tx.version >= KEPT_EVENT_VERSION:
+        row = db.one(_NEXT, (schedule, command.event))
     else:
-        submit = SubmitRun(
-            command.at, command.run, workflow_of(schedule), command.version, command.params,
-            f"event:{schedule}:{command.event}", 0, next_[2],
-        )  # fmt: skip
-        outcome = start_or_queue(tx, submit, schedule, event=(command.event, next_[1]))
-    if isinstance(outcome, Refusal):
+        row = db.one(_NEXT_WITHOUT_STAGES, (schedule,))
+    if row is None or row[0] != command.event:
+        return Refusal("conflict", f"the next event of {schedule} is another")
+    return _Waiting(*row[1:])
+
+
+def _decide(
+    tx: RunTransaction, command: FireEvent, waiting: _Waiting, definition: Schedule
+) -> Outcome | Refusal:
+    schedule, event = command.schedule, command.event
+    sql = "SELECT paused, paused_by FROM schedule WHERE workflow = ?"
+    is_paused, paused_by = tx.db.one(sql, (schedule,))
+    is_filtered = command.outcome == "skipped" and tx.version >= KEPT_EVENT_VERSION
+    if is_paused and not is_filtered:
+        return Outcome("paused", f"schedule paused by {paused_by}")
+    if command.params is None:
+        return Outcome(command.outcome, command.reason)
+    if waiting.group and (outcome := _apply_overlap(tx, command, waiting, definition.overlap)):
         return outcome
-    if outcome.run and tx.version >= RERUN_VERSION:
-        sender = db.value("SELECT sender FROM topic_event WHERE revision = ?", (command.event,))
-        record_start(tx, outcome.run, sender)
-    _record(tx, command, outcome)
-    return outcome.kind
+    submit = SubmitRun(
+        command.at, command.run, workflow_of(schedule), command.version, command.params,
+        f"event:{schedule}:{event}", 0, waiting.received,
+    )  # fmt: skip
+    group = waiting.group if definition.overlap_by else ""
+    return start_or_queue(tx, submit, schedule, event=(event, waiting.topic), group=group)
+
+
+def _apply_overlap(
+    tx: RunTransaction, command: FireEvent, waiting: _Waiting, overlap: ScheduleOverlap
+) -> Outcome | None:
+    """Returns None if the event's group lets it start a run now."""
+    at, schedule, event, group = command.at, command.schedule, command.event, waiting.group
+    held = Outcome("waiting", f"waits for the earlier events of {group}")
+    first, stage = first_in_group(tx, schedule, group)
+    is_behind = 0 < first < event
+    if is_behind and stage is Stage.KEPT:
+        return held
+    if overlap in ("cancel_old", "latest") and not is_behind:
+        newer, stage = first_in_group(tx, schedule, group, after=event)
+        if stage in (Stage.HELD, Stage.DUE):
+            return Outcome("skipped", f"overlap: event {newer} is newer")
+    if overlap == "cancel_old":
+        for run in runs_of_group(tx, schedule, group, MAX_CANCELLED_RUNS):
+            cancel_run(tx, CancelRun(at, run, f"overlap: event {event} is newer"))
+    busy = [] if overlap == "allow" else runs_of_group(tx, schedule, group)
+    if busy and overlap == "skip" and not is_behind:
+        return Outcome("skipped", f"overlap: run {busy[0]} is unfinished")
+    return held if busy or is_behind else None
 
 
 def _record(tx: RunTransaction, command: FireEvent, outcome: Outcome) -> None:
@@ -74,8 +172,3 @@ def _record(tx: RunTransaction, command: FireEvent, outcome: Outcome) -> None:
             " WHERE schedule = ? AND event = ?",
             (outcome.kind, outcome.run, outcome.reason, command.at, *key),
         )
-    release_event(tx, command.event)
-    tx.emit(
-        TopicEventTaken, at=command.at, keep=False, schedule=command.schedule, event=command.event,
-        outcome=outcome.kind, made=outcome.run,
-    )  # fmt: skip

@@ -2,10 +2,12 @@
 
 An event gets a row `waiting` for each schedule that follows its topic, in the same transaction. So
 for each of these schedules, every event has either exactly one run, or a row with the reason why it
-has none. The data of the event is kept only until all of them have processed it.
+has none. Its data stays while one of them waits for it, or keeps it for a replay.
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
@@ -14,6 +16,7 @@ from grampus.domain.schedules.schedule_names import name_range, schedules_of, wo
 from grampus.ledger.apply_versions import (
     DATASET_VERSION,
     DELIVERY_VERSION,
+    KEPT_EVENT_VERSION,
     KEY_AGE_VERSION,
     RERUN_VERSION,
 )
@@ -136,6 +139,9 @@ def _count_bytes(tx: RunTransaction, change: int) -> int:
 
 def release_event(tx: RunTransaction, event: int) -> None:
     """Deletes the data of an event if all schedules have processed it."""
+    if tx.version >= KEPT_EVENT_VERSION:
+        _release_unless_kept(tx, event)
+        return
     waits = tx.db.one("SELECT 1 FROM event_start WHERE event = ? AND outcome = 'waiting'", (event,))
     if waits is None:
         request = "length(request)" if tx.version >= DELIVERY_VERSION else "0"
@@ -146,14 +152,38 @@ def release_event(tx: RunTransaction, event: int) -> None:
         if size is not None:
             _count_bytes(tx, -size - EVENT_OVERHEAD)
         if tx.version >= DATASET_VERSION:
-            tx.db.execute("DELETE FROM trial_event WHERE event = ?", (event,))
-            tx.db.execute("DELETE FROM trial_effect WHERE id = ?", (event_id(event),))
+            _forget_trial(tx, event)
 
 
-def follow_topics(tx: RunTransaction, at: int, workflow: str) -> None:
+def _release_unless_kept(tx: RunTransaction, event: int) -> None:
+    db = tx.db
+    sql = "SELECT max(is_charged) FROM event_start WHERE event = ? AND outcome = 'waiting'"
+    if charges := db.value(sql, (event,)):
+        return
+    sql = "SELECT length(data) + length(request) FROM topic_event WHERE revision = ? AND is_charged"
+    if (size := db.value(sql, (event,))) is not None:
+        _count_bytes(tx, -size - EVENT_OVERHEAD)
+    is_kept = db.one("SELECT 1 FROM event_start WHERE event = ? AND stage = 'kept'", (event,))
+    if charges is None and not is_kept:
+        db.execute("DELETE FROM topic_event WHERE revision = ?", (event,))
+        _forget_trial(tx, event)
+    elif size is not None:
+        db.execute("UPDATE topic_event SET is_charged = 0 WHERE revision = ?", (event,))
+
+
+def _forget_trial(tx: RunTransaction, event: int) -> None:
+    tx.db.execute("DELETE FROM trial_event WHERE event = ?", (event,))
+    tx.db.execute("DELETE FROM trial_effect WHERE id = ?", (event_id(event),))
+
+
+def follow_topics(
+    tx: RunTransaction,
+    at: int,
+    workflow: str,
+    set_aside: Callable[[RunTransaction, int, str, str], None],
+) -> None:
     """Stores which topics the schedules of a workflow follow, from its newest version. Only later
-    events start runs. Unprocessed events of a topic that a schedule no longer follows get one
-    common row with the reason."""
+    events start runs. `set_aside` gets each schedule that has lost its topic, and the reason."""
     db = tx.db
     version = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
     known = {} if version is None else schedules_of(tx.definition(workflow, version))
@@ -168,14 +198,15 @@ def follow_topics(tx: RunTransaction, at: int, workflow: str) -> None:
     for name, topic in before.items():
         if topics.get(name) != topic:
             db.execute("DELETE FROM topic_schedule WHERE schedule = ?", (name,))
-            _leave_out_waiting(tx, at, name, f"{name} does not follow {topic} any more")
+            set_aside(tx, at, name, f"{name} does not follow {topic} any more")
     db.executemany(
         "INSERT INTO topic_schedule (schedule, topic) VALUES (?, ?)",
         [(name, topic) for name, topic in topics.items() if before.get(name) != topic],
     )
 
 
-def _leave_out_waiting(tx: RunTransaction, at: int, schedule: str, reason: str) -> None:
+def leave_out_waiting(tx: RunTransaction, at: int, schedule: str, reason: str) -> None:
+    """Below apply version 13, the waiting events get one common row with the reason."""
     waiting = list(
         tx.db.query(
             "SELECT event, topic, received FROM event_start WHERE schedule = ?"

@@ -10,7 +10,12 @@ from msgspec import Struct
 
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
-from grampus.ledger.apply_versions import DELIVERY_VERSION, LOG_VERSION, TOPIC_VERSION
+from grampus.ledger.apply_versions import (
+    DELIVERY_VERSION,
+    KEPT_EVENT_VERSION,
+    LOG_VERSION,
+    TOPIC_VERSION,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -76,13 +81,23 @@ def schedules_of_topic(queries: RunQueries, topic: str) -> list[str]:
     return [schedule for (schedule,) in found]
 
 
+def _ready(queries: RunQueries) -> str:
+    """Returns a subquery for the events that wait for the leader."""
+    if not queries.has_version(KEPT_EVENT_VERSION):
+        return "(SELECT * FROM event_start WHERE outcome = 'waiting')"
+    return (
+        "(SELECT * FROM event_start INDEXED BY event_start_ready"
+        " WHERE outcome = 'waiting' AND stage != 'held')"
+    )
+
+
 def waiting_schedules(queries: RunQueries) -> list[str]:
     """Returns the names of the workflows whose schedules have unprocessed events."""
     if not queries.has_version(TOPIC_VERSION):
         return []
     found = queries.database.query(
-        "SELECT schedule FROM topic_schedule t WHERE EXISTS (SELECT 1 FROM event_start e"
-        " WHERE e.schedule = t.schedule AND e.outcome = 'waiting') ORDER BY schedule"
+        f"SELECT schedule FROM topic_schedule t WHERE EXISTS (SELECT 1 FROM {_ready(queries)} e"
+        " WHERE e.schedule = t.schedule) ORDER BY schedule"
     )
     return [schedule for (schedule,) in found]
 
@@ -96,14 +111,43 @@ def next_events(queries: RunQueries, schedule: str, limit: int) -> list[WaitingE
             return []
         request = ", t.request" if queries.has_version(DELIVERY_VERSION) else ""
         rows = db.query(
-            f"SELECT e.event, e.received, t.data{request} FROM event_start e JOIN topic_event t"
-            " ON t.revision = e.event WHERE e.schedule = ? AND e.outcome = 'waiting'"
-            " ORDER BY e.event LIMIT ?",
+            f"SELECT e.event, e.received, t.data{request} FROM {_ready(queries)} e CROSS JOIN"
+            " topic_event t ON t.revision = e.event WHERE e.schedule = ? ORDER BY e.event LIMIT ?",
             (schedule, limit),
         )
         return [
             WaitingEvent(schedule, view.version, view.schedule, view.params, *row) for row in rows
         ]
+
+
+class KeptRange(Struct, frozen=True):
+    """The numbers of the events that a replay covers."""
+
+    first: int
+    last: int
+    #: The first few events after `first` that have a run, with that run, and how many there are.
+    newer: list[tuple[int, str]]
+    newer_count: int
+
+
+def read_kept_range(queries: RunQueries, schedule: str, event: int | None) -> KeptRange | None:
+    """Returns None if the schedule has kept no event, or not this one."""
+    if not queries.has_version(KEPT_EVENT_VERSION):
+        return None
+    db = queries.database
+    first, last = db.one(
+        "SELECT min(event), max(event) FROM event_start INDEXED BY event_start_kept"
+        " WHERE schedule = ? AND stage = 'kept' AND event = coalesce(?, event)",
+        (schedule, event),
+    )
+    if first is None:
+        return None
+    later, key = (
+        "FROM event_start WHERE schedule = ? AND event > ? AND run != ''",
+        (schedule, first),
+    )
+    newer = db.query(f"SELECT event, run {later} ORDER BY event LIMIT 10", key)
+    return KeptRange(first, last, list(newer), db.value(f"SELECT count(*) {later}", key))
 
 
 class KeptEvent(Struct, frozen=True):

@@ -19,10 +19,10 @@ from grampus.ids import run_id_of_key
 from grampus.ledger.apply_versions import TEMPLATE_WARNING_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import WarnRun
-from grampus.ledger.runs.events import SchedulePlanned, WorkflowApplied
+from grampus.ledger.runs.events import EventsReady, SchedulePlanned, WorkflowApplied
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.topics.commands import FireEvent
+from grampus.ledger.topics.commands import FireEvent, FireInGroup
 from grampus.ledger.topics.events import TopicEventPublished
 from grampus.ledger.topics.packing import unpack_event
 from grampus.ledger.topics.queries import WaitingEvent, next_events, waiting_schedules
@@ -44,7 +44,8 @@ TURN_MS = 1_000
 RETRY_S = 1.0
 #: After this many seconds without an event, the process that evaluates them ends.
 IDLE_S = 60.0
-_WAKING = (TopicEventPublished, SchedulePlanned, WorkflowApplied)
+_WAKING = (TopicEventPublished, EventsReady, SchedulePlanned, WorkflowApplied)
+_Command = FireEvent | FireInGroup | WarnRun
 
 
 class EventDriver:
@@ -98,7 +99,7 @@ class EventDriver:
         TURN_MS. All events are of one schedule. Returns False if some have to wait."""
         if not has_time_zone(events[0].schedule.tz):
             return False
-        commands, end = list[FireEvent | WarnRun](), self._clock.ticks() + TURN_MS
+        commands, end = list[_Command](), self._clock.ticks() + TURN_MS
         try:
             for event in events:
                 commands += await self._commands(epoch, event)
@@ -111,7 +112,7 @@ class EventDriver:
             return False
         return not await propose_as_leader(self._proposer, commands, RETRY_S)
 
-    async def _commands(self, epoch: int, event: WaitingEvent) -> list[FireEvent | WarnRun]:
+    async def _commands(self, epoch: int, event: WaitingEvent) -> list[_Command]:
         question = EventQuestion(
             event.schedule,
             event.params,
@@ -128,8 +129,9 @@ class EventDriver:
             self._clock.now(), epoch, event.name, event.version, event.event,
             run_id_of_key(f"event:{event.name}:{event.event}"), params, start.outcome, start.reason,
         )  # fmt: skip
+        command = FireInGroup(fire.at, start.group, fire) if start.group else fire
         if not start.warnings:
-            return [fire]
+            return [command]
         if await self._reads.query_with_retries(RunQueries.has_version, TEMPLATE_WARNING_VERSION):
-            return [fire, WarnRun(fire.at, fire.run, None, start.warnings)]
-        return [fire]
+            return [command, WarnRun(fire.at, fire.run, None, start.warnings)]
+        return [command]

@@ -22,6 +22,7 @@ class Tick(Struct, frozen=True, kw_only=True):
     `at`: when the outcome was decided.
     `event`, `topic`: number and topic of the event; None and "" for a planned tick.
     `outdated`: why it is outdated, or "".
+    `kept`: whether the event stays for a replay. `group`: its value of `overlap_by`.
     """
 
     tick: datetime
@@ -35,6 +36,8 @@ class Tick(Struct, frozen=True, kw_only=True):
     event: int | None = None
     topic: str = ""
     outdated: str = ""
+    kept: bool = False
+    group: str = ""
 
 
 class PlannedTick(Struct, frozen=True, kw_only=True):
@@ -75,6 +78,7 @@ class ScheduleInfo(Struct, frozen=True, kw_only=True):
     `deadline`: the fields that the workflow declares, or None if nobody is told when it is late.
     `held`: why no schedule of the cluster starts runs at present, or "".
     `outdated`: how many of its ticks are outdated.
+    `kept`: how many of its events stay for a replay.
     """
 
     name: str
@@ -91,6 +95,7 @@ class ScheduleInfo(Struct, frozen=True, kw_only=True):
     held: str = ""
     deadline: dict[str, Any] | None = None
     outdated: int = 0
+    kept: int = 0
 
 
 class HookInfo(Struct, frozen=True, kw_only=True):
@@ -172,3 +177,22 @@ class ResumedSchedule(Struct, frozen=True, kw_only=True):
     due: int = 0
     outlook: str = ""
     notes: tuple[str, ...] = ()
+
+
+class NewerEvent(Struct, frozen=True, kw_only=True):
+    """An event that got its run before an older one was replayed."""
+
+    event: int
+    run: str
+
+
+class SettledEvents(Struct, frozen=True, kw_only=True):
+    """The result of replaying or discarding `count` events.
+
+    `newer`: the first ten events that came after the oldest of them, and already have a run.
+    `newer_count`: how many such events there are.
+    """
+
+    count: int
+    newer: list[NewerEvent] = []
+    newer_count: int = 0

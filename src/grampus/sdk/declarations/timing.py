@@ -130,6 +130,7 @@ def on_event(
     where: str | None = None,
     params: Mapping[str, Any] | None = None,
     overlap: str | None = None,
+    overlap_by: str | None = None,
     tz: str | None = None,
     name: str | None = None,
 ) -> Timing:
@@ -146,10 +147,20 @@ def on_event(
     `params`: the run's params. Templates in them can use `event`, and `tick` for the event's time.
     `overlap`: what happens while another run is active. "queue" (default) starts the next run
         afterwards, "allow" starts it right away, and "cancel_old" cancels the active run first.
+    `overlap_by`: a template such as "{{ event.customer }}". `overlap` then applies within each
+        group of events with the same value, and can also be "latest" or "skip".
     `tz`: the time zone for `tick`. Default: "UTC".
     `name`: names the schedule if a workflow has several, as in `cron`.
     """
-    return Timing(event=topic, where=where, params=params, overlap=overlap, tz=tz, name=name)
+    return Timing(
+        event=topic,
+        where=where,
+        params=params,
+        overlap=overlap,
+        overlap_by=overlap_by,
+        tz=tz,
+        name=name,
+    )
 
 
 def after(

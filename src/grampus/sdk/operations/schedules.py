@@ -8,6 +8,7 @@ from datetime import datetime
 import msgspec
 
 from grampus.sdk.answers import PlannedTick, ResumedSchedule, ScheduleInfo, Tick, UpcomingTick
+from grampus.sdk.answers.schedules import SettledEvents
 from grampus.sdk.http.naming import segment, utc_text
 from grampus.sdk.operations.base import Operations
 
@@ -60,6 +61,17 @@ class ScheduleOperations(Operations):
         date = utc_text(last_run) if isinstance(last_run, datetime) else last_run
         path = f"/schedules/{segment(name)}/resume"
         return self._api.post(path, ResumedSchedule, query={"last_run": date})
+
+    def replay_events(self, name: str, event: int | None = None) -> SettledEvents:
+        """Runs a schedule's events that a pause or an error has stopped, each once and in their
+        order, with the newest version. `event`: the number of one. Default: all."""
+        path = f"/schedules/{segment(name)}/replay"
+        return self._api.post(path, SettledEvents, query={"event": event})
+
+    def discard_events(self, name: str, event: int | None = None) -> SettledEvents:
+        """Drops the events that `replay_events` would run, so that their groups go on."""
+        path = f"/schedules/{segment(name)}/discard"
+        return self._api.post(path, SettledEvents, query={"event": event})
 
     def trust_clock(self) -> str:
         """Confirms that the server's clock is correct after a jump, which releases the scheduled

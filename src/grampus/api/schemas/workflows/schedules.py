@@ -32,6 +32,8 @@ class TickAnswer(Answer):
     event: int | None = Field(description="Number of the event; null for a planned tick.")
     topic: str = Field(description="Topic of the event; empty for a planned tick.")
     outdated: str = Field(default="", description="Why the tick is outdated; empty if it isn't.")
+    kept: bool = Field(default=False, description="Whether the event stays for a replay.")
+    group: str = Field(default="", description="The event's value of `overlap_by`.")
 
 
 class TickPage(Answer):
@@ -102,6 +104,7 @@ class ScheduleAnswer(Answer):
         " are not."
     )
     outdated: int = Field(default=0, description="How many of its ticks are outdated.")
+    kept: int = Field(default=0, description="How many of its events stay for a replay.")
 
 
 class ClockTrusted(Answer):
@@ -128,3 +131,16 @@ class ScheduleResumed(SchedulePaused):
     notes: list[str] = Field(
         default=[], description="The past dates that its waits will need, and how to accept them."
     )
+
+
+class NewerEvent(Answer):
+    event: int
+    run: RunIdText
+
+
+class SettledEvents(Answer):
+    count: int = Field(description="How many events were replayed or discarded.")
+    newer: list[NewerEvent] = Field(
+        description="The first ten events that came after the oldest of them, and have a run."
+    )
+    newer_count: int = Field(description="How many such events there are.")

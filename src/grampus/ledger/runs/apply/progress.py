@@ -14,6 +14,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.flow.workflow_calls import foreign_pickle
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
+from grampus.domain.schedules.schedule_names import has_groups
 from grampus.domain.workflow import Shell, StartWorkflow, Wait
 from grampus.ledger.apply_versions import (
     BOUND_CALL_VERSION,
@@ -32,6 +33,7 @@ from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import Overlapping, count_overlapping, overlapping
+from grampus.ledger.runs.apply.rows.event_rows import leave_group
 from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, is_held, pause_held
 from grampus.ledger.runs.apply.rows.partial_rows import (
     copy_exception,
@@ -256,6 +258,8 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
     if tx.version < FLOW_VERSION:
         return
     end_hold_of(tx, row.id)
+    if (graph := tx.find_graph(row.workflow, row.version)) and has_groups(graph.workflow):
+        leave_group(tx, at, row.id)
     if state == RunState.SUCCEEDED and tx.version >= LARGE_VALUE_VERSION:
         _plan_expiry(tx, at, row)
     waiting = _find_waiting(tx, row.id)

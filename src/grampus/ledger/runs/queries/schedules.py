@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.schedule_names import find_schedule, name_range, workflow_of
+from grampus.ledger.apply_versions import KEPT_EVENT_VERSION
 from grampus.ledger.runs.dag_rows import count_room, read_last_run
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.views import DagScheduleView, ScheduleView, TickView
@@ -18,7 +21,7 @@ FROM schedule s JOIN workflow w ON w.name = substr(s.workflow, 1, instr(s.workfl
 """
 _TICK = "SELECT tick, last, count, outcome, run, reason, at FROM tick WHERE workflow = ?"
 _EVENT = """
-SELECT received, received, count, outcome, run, reason, at, event, topic FROM event_start
+SELECT received, received, count, outcome, run, reason, at, event, topic{stage} FROM event_start
 WHERE schedule = ?
 """
 
@@ -65,10 +68,21 @@ def read_event_starts(
     """Returns the outcomes of events for a schedule, beginning before the revision `before`, the
     newest first."""
     rows = db.query(
-        _EVENT + " AND event < ? ORDER BY event DESC LIMIT ?",
+        _EVENT.format(stage=", stage, grp" if _has_stages(db) else ", '', ''")
+        + " AND event < ? ORDER BY event DESC LIMIT ?",
         (workflow, 2**62 if before is None else before, limit),
     )
-    return [_tick(row) for row in rows]
+    return [replace(_tick(row), kept=row[-2] == "kept", group=row[-1]) for row in rows]
+
+
+def _has_stages(db: Database) -> bool:
+    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return version >= KEPT_EVENT_VERSION
+
+
+def _count_kept(db: Database, schedule: str) -> int:
+    sql = "SELECT count FROM event_backlog WHERE schedule = ? AND stage = 'kept'"
+    return (db.value(sql, (schedule,)) or 0) if _has_stages(db) else 0
 
 
 def has_event_starts_before(db: Database, before: int) -> bool:
@@ -101,7 +115,7 @@ def _view(db: Database, graphs: GraphCache, row: tuple[Any, ...]) -> ScheduleVie
         params=graph.workflow.params, paused=bool(paused), paused_by=paused_by,
         workflow_paused=bool(workflow_paused), next_tick=next_tick, since=since,
         last=newest[0] if newest else None, deadline=graph.workflow.deadline, revision=revision,
-        dag=dag,
+        dag=dag, kept=0 if schedule.event is None else _count_kept(db, name),
     )  # fmt: skip
 
 

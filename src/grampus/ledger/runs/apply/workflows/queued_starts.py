@@ -28,9 +28,10 @@ def start_or_queue(
     *,
     planned: bool = False,
     event: tuple[int, str] | None = None,
+    group: str = "",
 ) -> Outcome | Refusal:
     """Creates the run of a schedule, and queues it if its `overlap` requires that. `planned` and
-    `event` are those of `create_run`.
+    `event` are those of `create_run`. For an event with a `group`, the caller applies `overlap`.
 
     Returns a Refusal while too many runs are queued. Then the event or success has to wait, too."""
     workflow = submit.workflow
@@ -50,11 +51,13 @@ def start_or_queue(
     definition = find_schedule(graph.workflow, schedule)
     assert definition is not None
     others = Overlapping(schedule, overlapping(tx))
-    if definition.overlap == "cancel_old":
+    if group:
+        tx.db.execute("INSERT INTO event_group_run VALUES (?, ?, ?)", (submit.run, schedule, group))
+    elif definition.overlap == "cancel_old":
         cancel_overlapping(tx, submit.at, others, submit.run)
         if tx.version >= PLACE_VERSION:
             waiting = check_queue(tx, workflow)
-    alone = 0 if definition.overlap == "allow" else alone_of(schedule)
+    alone = 0 if group or definition.overlap == "allow" else alone_of(schedule)
     reason = waiting.reason
     if alone and not reason and (busy := others.find_unfinished(tx)):
         reason = f"overlap: waits for run {busy[0]}"

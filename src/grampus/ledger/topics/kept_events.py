@@ -1,0 +1,136 @@
+"""Keeps the events that a pause or an error has stopped, until they are replayed or dropped.
+Needs apply version 13."""
+
+from __future__ import annotations
+
+from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows.event_rows import (
+    Stage,
+    advance_group,
+    backlog_size,
+    recount,
+    set_stage,
+)
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.workflows.schedules import Outcome
+from grampus.ledger.runs.events import EventsReady
+from grampus.ledger.topics.commands import MAX_SETTLED, SettleEvents
+from grampus.ledger.topics.events import TopicEventTaken
+from grampus.ledger.topics.publishing import EVENT_OVERHEAD, release_event
+
+#: The size of a schedule's kept events, and that of its held ones. Beyond it, the oldest kept ones
+#: are dropped, while held ones go on counting towards the limit that refuses senders.
+MAX_BACKLOG_BYTES = 32 * 1024 * 1024
+_SIZE = f"length(data) + length(request) + {EVENT_OVERHEAD}"
+_SIZE_OF_ROW = f"(SELECT {_SIZE} FROM topic_event WHERE revision = event_start.event)"
+_KEPT = """
+SELECT event FROM event_start INDEXED BY event_start_kept
+WHERE schedule = ? AND stage = 'kept' AND event BETWEEN ? AND ? ORDER BY event LIMIT ?
+"""
+#: The events that a schedule has kept, and for which no other schedule waits.
+_NO_LONGER_CHARGED = """
+is_charged AND revision IN (SELECT event FROM event_start WHERE schedule = ? AND stage = 'kept')
+AND NOT EXISTS (SELECT 1 FROM event_start s WHERE s.event = revision AND s.outcome = 'waiting'
+    AND s.is_charged)
+"""
+
+
+def set_aside(tx: RunTransaction, at: int, schedule: str, event: int, outcome: Outcome) -> None:
+    """Holds an event whose outcome is `waiting`, and keeps any other."""
+    stage = Stage.HELD if outcome.kind == "waiting" else Stage.KEPT
+    is_charged = stage is Stage.HELD and backlog_size(tx, schedule, stage) >= MAX_BACKLOG_BYTES
+    tx.db.execute(
+        f"UPDATE event_start SET outcome = ?, reason = ?, at = ?, size = {_SIZE_OF_ROW},"
+        " is_charged = is_charged AND ? WHERE schedule = ? AND event = ?",
+        (outcome.kind, outcome.reason, at, is_charged, schedule, event),
+    )
+    set_stage(tx, schedule, event, stage)
+    if stage is Stage.KEPT:
+        _make_room(tx, at, schedule)
+
+
+def _make_room(tx: RunTransaction, at: int, schedule: str) -> None:
+    why = (
+        f"dropped without a run, because the kept events exceed {MAX_BACKLOG_BYTES >> 20} MiB. To"
+        f" run the others: grampus schedule replay {schedule}"
+    )
+    oldest = 0
+    for _ in range(MAX_SETTLED):
+        if backlog_size(tx, schedule, Stage.KEPT) <= MAX_BACKLOG_BYTES:
+            break
+        oldest = tx.db.value(_KEPT, (schedule, 0, tx.batch.revision, 1))
+        _drop(tx, at, schedule, oldest, Outcome("failed", why))
+    if oldest:
+        _alert(tx, at, schedule, oldest)
+
+
+def settle_events(tx: RunTransaction, command: SettleEvents) -> list[int] | Refusal:
+    db, at, schedule = tx.db, command.at, command.name
+    if not command.discards:
+        if not db.one("SELECT 1 FROM topic_schedule WHERE schedule = ?", (schedule,)):
+            return Refusal("conflict", f"{schedule} follows no topic: give it an `event` first")
+        if db.value("SELECT paused FROM schedule WHERE workflow = ?", (schedule,)):
+            text = f"{schedule} is paused. Resume it first: grampus schedule resume {schedule}"
+            return Refusal("conflict", text)
+    events = [x for (x,) in db.query(_KEPT, (schedule, command.first, command.last, MAX_SETTLED))]
+    for event in events:
+        if command.discards:
+            _drop(tx, at, schedule, event, Outcome("skipped", f"discarded by {command.by}"))
+        else:
+            _set_outcome(tx, at, schedule, event, Outcome("waiting"))
+    tx.emit(EventsReady, at=at, keep=False, schedule=schedule)
+    return events
+
+
+def expire_events(tx: RunTransaction, at: int, before: int) -> None:
+    """Drops some of the events that were kept before that time."""
+    expired = tx.db.query(
+        "SELECT schedule, event FROM event_start INDEXED BY event_start_kept"
+        " WHERE stage = 'kept' AND at < ? ORDER BY schedule, event LIMIT ?",
+        (before, MAX_SETTLED),
+    )
+    why = "expired without a run, because nobody replayed it for as long as runs are kept"
+    for schedule, event in expired:
+        _drop(tx, at, schedule, event, Outcome("failed", why))
+    for schedule, newest in dict(expired).items():
+        _alert(tx, at, schedule, newest)
+
+
+def keep_waiting(tx: RunTransaction, at: int, schedule: str, reason: str) -> None:
+    """Keeps all events that wait for a schedule, which has lost its topic."""
+    db = tx.db
+    sql = "SELECT max(event) FROM event_start WHERE schedule = ? AND outcome = 'waiting'"
+    if (newest := db.value(sql, (schedule,))) is None:
+        return
+    db.execute(
+        "UPDATE event_start SET outcome = 'failed', reason = ?, at = ?, stage = 'kept',"
+        f" is_charged = 0, size = {_SIZE_OF_ROW} WHERE schedule = ? AND outcome = 'waiting'",
+        (reason, at, schedule),
+    )
+    recount(tx, schedule)
+    size = f"SELECT coalesce(sum({_SIZE}), 0) FROM topic_event WHERE {_NO_LONGER_CHARGED}"
+    db.execute(f"UPDATE meta SET value = value - ({size}) WHERE key = 'topic_bytes'", (schedule,))
+    db.execute(f"UPDATE topic_event SET is_charged = 0 WHERE {_NO_LONGER_CHARGED}", (schedule,))
+    _alert(tx, at, schedule, newest)
+
+
+def _drop(tx: RunTransaction, at: int, schedule: str, event: int, outcome: Outcome) -> None:
+    group = _set_outcome(tx, at, schedule, event, outcome)
+    release_event(tx, event)
+    advance_group(tx, at, schedule, group)
+
+
+def _set_outcome(tx: RunTransaction, at: int, schedule: str, event: int, outcome: Outcome) -> str:
+    """Returns the event's group."""
+    set_stage(tx, schedule, event, Stage.NONE)
+    group: str = tx.db.value(
+        "UPDATE event_start SET outcome = ?, reason = ?, at = ? WHERE schedule = ? AND event = ?"
+        " RETURNING grp",
+        (outcome.kind, outcome.reason, at, schedule, event),
+    )
+    return group
+
+
+def _alert(tx: RunTransaction, at: int, schedule: str, event: int) -> None:
+    """`alerts.start_alerts` reports the event's reason."""
+    tx.emit(TopicEventTaken, at=at, keep=False, schedule=schedule, event=event, outcome="failed")
