@@ -119,9 +119,10 @@ class History(Book):
         rows = db.query("SELECT event FROM event_start WHERE outcome = 'waiting' ORDER BY event")
         waiting = {event for (event,) in rows}
         kept = list(db.query("SELECT revision, length(data) FROM topic_event ORDER BY revision"))
-        assert {revision for revision, _ in kept} == waiting
+        rows = db.query("SELECT event FROM event_start WHERE outcome IN ('paused', 'failed')")
+        assert {revision for revision, _ in kept} == waiting | {event for (event,) in rows}
         meta = dict(db.query("SELECT key, value FROM meta WHERE key LIKE 'topic%' ORDER BY key"))
-        assert meta["topic_bytes"] == sum(size + EVENT_OVERHEAD for _, size in kept)
+        assert meta["topic_bytes"] == sum(size + EVENT_OVERHEAD for x, size in kept if x in waiting)
         assert meta["topic_keys"] == db.value("SELECT count(*) FROM topic_key") == len(self.keys)
 
 

@@ -208,7 +208,7 @@ def test_one_of_them_can_follow_events(world: Reports) -> None:
     world.publish(eu=at_two("eu"))
     newest, _ = world.queries().event_starts("report/push", 10)
     assert (newest.outcome, newest.reason) == (
-        "skipped", "report/push does not follow orders any more"
+        "failed", "report/push does not follow orders any more"
     )  # fmt: skip
 
 
