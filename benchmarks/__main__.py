@@ -58,6 +58,7 @@ NAMES = (
     "experiments",
     "experiment_pages",
     "datasets",
+    "partition_rows",
     "large_datasets",
     "dataset_readers",
 )

@@ -11,10 +11,12 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.workflow import Schedule, StartWorkflow, Task
 from grampus.ledger.datasets.commands import DeleteDataset, PutPartitions
+from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.datasets.partition_sweep import KEEP_STAGED_MS
 from grampus.ledger.datasets.queries import find_own_blobs, read_version
 from grampus.ledger.links.queries import count_outdated_by
 from grampus.ledger.runs.commands import DeleteRun
+from grampus.ledger.runs.partition_rows import MANY_PARTITIONS
 from tests.unit.datasets_site import blob, change, without_undo  # noqa: F401
 from tests.unit.runs_book import refused
 from tests.unit.table_site import ITEM, TODAY, YESTERDAY, TableSite, reads, writes
@@ -290,3 +292,16 @@ def test_the_advice_for_damage_names_the_partition(site):
     error = describe_damage("sales", 3, blob("lost"), "is missing")
     site.end(run := site.play("week", 1), state=FAILED, error=error)
     assert error_of(site, run).endswith("grampus dataset put sales/day=1 sales@2")
+
+
+def test_reports_leave_the_event_loop_while_a_run_uses_a_large_table(site):
+    site.end(site.play("week", 1))
+    report = site.log[-1]
+    run = site.play("week", 2)
+    assert site.ledger.is_light(report)
+    site.put_some({f"day={day}": "rows" for day in range(MANY_PARTITIONS + 1)})
+    assert (site.ledger.is_light(report), LargeTables(site.db).users) == (False, {run})
+    site.end(run)
+    assert site.ledger.is_light(report)
+    site.play("week", 3)
+    assert not site.ledger.is_light(report)

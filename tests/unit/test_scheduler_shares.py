@@ -143,7 +143,9 @@ def test_a_worker_without_isolation_is_named():
 def test_a_worker_that_reconnects_gets_no_task_without_its_team(level, sent):
     """It may be back by the time that the blobs of its assignment are stored."""
     workers = Mock(registrations={1: SimpleNamespace(isolation=level)} if level else {})
-    builder = Mock(team_of=lambda run: "a*", build=lambda _, team: team, store_blobs=AsyncMock())
+    builder = Mock(
+        team_of=lambda run: "a*", build=lambda _, team, __: team, store_blobs=AsyncMock()
+    )
     driver = SchedulerDriver(Mock(), Mock(), builder, workers, Mock())
     asyncio.run(driver._send_messages((Mock(SendAssign, session=1),)))
     assert [call.args[1] for call in workers.send.call_args_list] == sent

@@ -23,3 +23,5 @@ class Batch:
         #: Revision of the newest event.
         self.revision = revision
         self.events: list[object] = []
+        #: The datasets with many partitions that the entry has written, for `LargeTables`.
+        self.large_tables: set[str] = set()

@@ -29,6 +29,7 @@ from grampus.ledger.batch import Batch
 from grampus.ledger.calls.commands import is_few_calls
 from grampus.ledger.checksum import checksum
 from grampus.ledger.commands import COMMAND_TYPES, RaiseVersion, ReportChecksum, TakeChecksum
+from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.keys.commands import is_small_key_command
 from grampus.ledger.keys.keyspace import Keyspace, forget_history
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -123,6 +124,7 @@ class Ledger:
             )
         if why := meta.get("diverged"):
             raise Diverged(why)
+        self._large_tables = LargeTables(self._db)
 
     def _check_wal(self) -> None:
         """After a crash, SQLite keeps the WAL up to its first damaged frame. If a checkpoint has
@@ -204,6 +206,7 @@ class Ledger:
             )
         self._applied = index
         self._revision = batch.revision
+        self._large_tables.follow(batch)
         if version != self._version:
             self._version = version
             self.on_reconfigured()
@@ -375,6 +378,8 @@ class Ledger:
         be small. Can be called on any thread."""
         budget = MAX_LIGHT_COMMANDS * SMALL_CHANGES_PER_COMMAND
         for given in commands:
+            if self._large_tables.users and not is_small_key_command(without_actor(given)):
+                return False
             if is_attempt_command(given):
                 budget -= SMALL_CHANGES_PER_COMMAND
             elif is_submit_command(data := without_actor(given)):

@@ -303,7 +303,12 @@ class LeaderServices:
                 lambda: self.workers.definitions,
             )
             return SchedulerDriver(
-                self.proposer, state_loader, assignments, self.workers, self.clock
+                self.proposer,
+                state_loader,
+                assignments,
+                self.workers,
+                self.clock,
+                connections.run_readers,
             )
 
         return Leadership(

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from grampus.domain.access.isolation import NONE
 from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState
@@ -35,6 +35,8 @@ from grampus.ledger.runs.events import (
     WorkflowDeleted,
 )
 from grampus.ledger.runs.flow_commands import DecideTasks
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.story import listed
 from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.vault.events import VaultChanged
@@ -64,7 +66,9 @@ from grampus.scheduler.state_loader import StateLoader
 from grampus.scheduler.trusted_clock import TrustedClock
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.connections import WorkerConnections
+from grampus.scheduler.workers.given_datasets import AssignedDatasets
 from grampus.system.deadline_timer import DeadlineTimer
+from grampus.system.side_work import contained
 
 log = logging.getLogger("grampus.master")
 
@@ -87,7 +91,13 @@ class SchedulerDriver:
         assignments: AssignmentBuilder,
         workers: WorkerConnections,
         clock: TrustedClock,
+        reads: RunReaders | None = None,
     ) -> None:
+        """Without `reads`, all assignments are built on the event loop."""
+        self._reads = reads
+        #: The assignments that wait for a list of partitions, each with its query.
+        self._long: dict[SendAssign, Callable[[RunQueries], AssignedDatasets]] = {}
+        self._has_long = asyncio.Event()
         self._proposer = proposer
         self._state_loader = state_loader
         self._assignments = assignments
@@ -280,13 +290,44 @@ class SchedulerDriver:
         return starts
 
     async def _send_messages(self, messages: tuple[SchedulerMessage, ...]) -> None:
-        built = [(message.session, self._build(message)) for message in messages]
+        built = [
+            (message.session, self._build(message))
+            for message in messages
+            if not self._defer(message)
+        ]
         await self._assignments.store_blobs()
         for session, message in built:
             if message is not None:
                 self._workers.send(session, message)
 
-    def _build(self, message: SchedulerMessage) -> Message | None:
+    def _defer(self, message: SchedulerMessage) -> bool:
+        if self._reads is None or not isinstance(message, SendAssign):
+            return False
+        if query := self._assignments.find_long_query(message):
+            self._long[message] = query
+            self._has_long.set()
+        return query is not None
+
+    async def send_long_assignments(self) -> None:
+        """Runs beside `run`, so that neither elections nor leases wait for lists of partitions.
+        If one fails, its worker asks for it again after the next Sync."""
+        while self._reads is not None and await self._has_long.wait():
+            order, query = next(iter(self._long.items()))
+            with contained("assigning partitions"):
+                assigned = await self._reads.query(query) if self._is_live(order) else None
+                if self._is_live(order) and (message := self._build(order, assigned)):
+                    await self._assignments.store_blobs()
+                    self._workers.send(order.session, message)
+            del self._long[order]
+            if not self._long:
+                self._has_long.clear()
+
+    def _is_live(self, order: SendAssign) -> bool:
+        return self.scheduler is not None and order.n in self.scheduler.live.get(order.session, {})
+
+    def _build(
+        self, message: SchedulerMessage, assigned: AssignedDatasets | None = None
+    ) -> Message | None:
         """Returns the message for the worker, or None if there is nothing to send."""
         if not isinstance(message, SendAssign | RequestEnvironment):
             return message
@@ -297,7 +338,7 @@ class SchedulerDriver:
                 self._workers.unisolated.add(message.session, team)
                 team = ""
         if isinstance(message, SendAssign):
-            return self._assignments.build(message, team)
+            return self._assignments.build(message, team, assigned)
         return self._assignments.build_environment(message, team)
 
     def _on_events(self, events: list[SchedulerInput]) -> None:

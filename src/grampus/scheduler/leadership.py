@@ -222,6 +222,7 @@ class Leadership:
                     group.create_task(service.run(epoch))
                 for background_task in self._background_tasks:
                     group.create_task(background_task())
+                group.create_task(driver.send_long_assignments())
                 await driver.run()
         finally:
             self.held.clear()

@@ -45,7 +45,12 @@ from grampus.ledger.runs.apply.datasets.versions import Source
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import find_key, latest_key
-from grampus.ledger.runs.partition_rows import as_json, read_content_ids, read_shape
+from grampus.ledger.runs.partition_rows import (
+    MANY_PARTITIONS,
+    as_json,
+    read_content_ids,
+    read_shape,
+)
 from grampus.ledger.runs.story import listed
 from grampus.ledger.subject import Subject, after
 
@@ -93,6 +98,8 @@ def offer_partitions(tx: RunTransaction, command: OfferPartitions) -> None:
     stage = tx.db.value(_OPEN_STAGE, (command.name, attempt_stage(*attempt), command.at))
     sql = "UPDATE partition_stage SET depth = ?, count = ? WHERE id = ?"
     tx.db.execute(sql, (command.depth, command.count, stage))
+    if command.count > MANY_PARTITIONS:
+        tx.batch.large_tables.add(command.name)
     change = Change(command.name, None, added=command.added)
     offer_change(tx, OfferChange(command.at, *attempt, change))
 

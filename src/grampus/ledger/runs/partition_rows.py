@@ -25,6 +25,8 @@ from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_given,
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
+#: More partitions than this are never handled on the event loop.
+MANY_PARTITIONS = 100
 #: SQL condition for the states `p` that belong to the version ?3.
 IN_VERSION = "p.first <= ?3 AND (p.last IS NULL OR p.last >= ?3)"
 _STATE = ", ".join(f"p.{column}" for column in PartitionState._fields)

@@ -8,6 +8,7 @@ an assignment become blobs, which are stored on a thread before the assignment i
 
 from __future__ import annotations
 
+import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -72,7 +73,12 @@ from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
-from grampus.scheduler.workers.given_datasets import read_datasets, read_warnings, with_format
+from grampus.scheduler.workers.given_datasets import (
+    AssignedDatasets,
+    may_get_many,
+    read_assigned,
+    with_format,
+)
 from grampus.scheduler.workers.given_dates import DatesReader
 from grampus.scheduler.workers.given_homes import GivenHomes
 from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
@@ -160,6 +166,7 @@ class AssignmentBuilder:
         self._keep_blob = keep_blob
         #: Blobs of built assignments that are not stored yet, by hash.
         self._new_blobs: dict[str, bytes] = {}
+        self._storing = asyncio.Lock()
         self._contexts = contexts
         self._vault = vault
         #: None if it has to be read again.
@@ -177,7 +184,20 @@ class AssignmentBuilder:
         #: Values that were read since the last change of the vault, by workflow and names.
         self._secrets: dict[tuple[str, SecretNames], dict[str, str]] = {}
 
-    def build(self, order: SendAssign, team: str = "") -> Assign | None:
+    def find_long_query(self, order: SendAssign) -> Callable[[RunQueries], AssignedDatasets] | None:
+        """Returns the query for an attempt's datasets, if it has to run on another thread."""
+        run = self._run(order.run)
+        if run is None or not run.graph.has_datasets:
+            return None
+        if not may_get_many(self._queries, run.graph, order.run, order.index):
+            return None
+        return lambda queries: read_assigned(
+            queries, run.graph, order.run, order.index, run.is_trial
+        )
+
+    def build(
+        self, order: SendAssign, team: str = "", assigned: AssignedDatasets | None = None
+    ) -> Assign | None:
         """Returns the assignment of an attempt, or None if it cannot be sent.
 
         That is the case if the run was deleted, because then the attempt has ended already, and if
@@ -255,14 +275,13 @@ class AssignmentBuilder:
             files, member_files = {}, {}
             refusal = f"it would get the files of more than {MAX_ARCHIVES:,} elements"
         datasets: tuple[GivenDataset, ...] = ()
-        if run.graph.has_datasets:
-            datasets, unknown = read_datasets(
-                self._queries, run.graph, order.run, order.index, self._new_blobs
-            )
-            refusal = refusal or unknown
         dataset_warnings: tuple[str, ...] = ()
-        if (task.reads or task.writes) and not run.is_trial:
-            dataset_warnings = read_warnings(self._queries, run.graph, order.run, order.index)
+        if run.graph.has_datasets:
+            datasets, unknown, dataset_warnings, new_blobs = assigned or read_assigned(
+                self._queries, run.graph, order.run, order.index, run.is_trial
+            )
+            self._new_blobs.update(new_blobs)
+            refusal = refusal or unknown
         api = None
         if isinstance(task.action, (Shell, Python, Notebook)):
             api = self._contexts.make_access(order.run, order.token, self._knows_users())
@@ -360,7 +379,9 @@ class AssignmentBuilder:
     async def store_blobs(self) -> None:
         """Stores the blobs of all assignments that were built. Each takes an `fsync`, which must
         not hold up the event loop."""
-        if self._new_blobs:
+        if not (self._new_blobs or self._storing.locked()):
+            return
+        async with self._storing:  # Another caller may be storing a blob that this one needs.
             blobs, self._new_blobs = self._new_blobs, {}
             await run_on_thread(lambda: [self._keep_blob(data) for data in blobs.values()])
 

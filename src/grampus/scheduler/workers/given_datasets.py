@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.partition_names import depth_of, is_pattern
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
@@ -29,12 +31,53 @@ from grampus.ledger.runs.dataset_rows import (
     why_read_only,
 )
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.partition_rows import read_depth, read_given_partitions
+from grampus.ledger.runs.partition_rows import (
+    MANY_PARTITIONS,
+    read_depth,
+    read_given_partitions,
+    read_shape,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import Assign
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
 MAX_INLINE_BYTES = 32 * 1024
+
+
+class AssignedDatasets(NamedTuple):
+    given: tuple[GivenDataset, ...] = ()
+    #: Why the attempt has to fail, or "".
+    refusal: str = ""
+    warnings: tuple[str, ...] = ()
+    #: What has to be stored first, by hash.
+    new_blobs: Mapping[str, bytes] = {}
+
+
+def read_assigned(
+    queries: RunQueries, graph: Graph, run: str, index: int, is_trial: bool
+) -> AssignedDatasets:
+    if not graph.datasets_of(index):
+        return AssignedDatasets()
+    new_blobs: dict[str, bytes] = {}
+    with queries.database.transaction():
+        given, refusal = read_datasets(queries, graph, run, index, new_blobs)
+        warnings = () if is_trial else read_warnings(queries, graph, run, index)
+    return AssignedDatasets(given, refusal, warnings, new_blobs)
+
+
+def may_get_many(queries: RunQueries, graph: Graph, run: str, index: int) -> bool:
+    """Returns True if listing an attempt's partitions could hold up the event loop."""
+    db = queries.database
+    for name in graph.datasets_of(index):
+        owner = index if name in graph.task(index).writes else reader_index(graph, index)
+        key = read_given(db, run, owner, name)
+        if key is not None and (shape := read_shape(db, key)):
+            selectors = read_selectors(db, run, index, name)
+            if not 0 < len(selectors) <= MANY_PARTITIONS:
+                return True
+            if any(is_pattern(each) or depth_of(each) < shape.depth for each in selectors):
+                return True
+    return False
 
 
 def read_datasets(

@@ -36,6 +36,7 @@ from grampus.ledger.runs.dataset_rows import (
 )
 from grampus.ledger.runs.partition_rows import (
     IN_VERSION,
+    MANY_PARTITIONS,
     Shape,
     as_json,
     query_states,
@@ -179,7 +180,10 @@ def add_partitions(tx: RunTransaction, commit: Commit, source: Source) -> int | 
     depth, count, since = shape or (0, 0, key.version)
     if commit.goes_back or not depth:
         depth = commit.depth
-    row = *key, depth, count + _count_added(before, commit.changes), since
+    count += _count_added(before, commit.changes)
+    if count > MANY_PARTITIONS:
+        tx.batch.large_tables.add(key.name)
+    row = *key, depth, count, since
     db.execute("INSERT INTO partitioned_version VALUES (?, ?, ?, ?, ?, ?)", row)
     _add_states(tx, source.at, key, commit, differences)
     if commit.goes_back and not key.trial:
