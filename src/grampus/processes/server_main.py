@@ -30,6 +30,7 @@ from grampus.processes.folder_guard import FolderGuard
 from grampus.processes.server import ClusterNode
 from grampus.rpc import file_limits
 from grampus.server.bootstrap.assembly import Assembly
+from grampus.server.bootstrap.last_options import remember_options
 from grampus.server.bootstrap.peer_start import ensure_member
 from grampus.server.bootstrap.startup import (
     StartOptions,
@@ -112,6 +113,7 @@ async def _run_member(
                     config, identity, encryption, rollback_detector, group, opened, guard.ledger,
                     options.peers,
                 )  # fmt: skip
+                remember_options(config)
                 if options.peers is not None:
                     assembly = Assembly(identity.me, options.peers, waits)
                     group.create_task(assembly.watch(identity.cluster, ready.was_called))

@@ -36,7 +36,12 @@ class SupervisedTasks:
         self.failure: Exception | None = None
 
     def start(self, *works: Coroutine[Any, Any, None]) -> list[asyncio.Task[None]]:
-        return [self._group.create_task(self._run(work)) for work in works]
+        return [self._start(work) for work in works]
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = self._group.create_task(self._run(work))
+        task.add_done_callback(lambda _: work.close())  # It may be cancelled before its first step.
+        return task
 
     async def _run(self, work: Coroutine[Any, Any, None]) -> None:
         try:

@@ -55,7 +55,9 @@ async def resolve(host: str, *, encrypted: bool) -> list[str]:
             raise UsageError(
                 f"{host!r} is {number}, which other machines can reach, and without TLS the"
                 " traffic between nodes is not encrypted: use 127.0.0.1, or found the cluster with"
-                " TLS"
+                " TLS. A `grampus up` node takes workers only on its own machine. For others, stop"
+                " it, and run there: grampus server start --init --data DATA --listen ADDRESS:8470."
+                " Then join with a token from: grampus cluster token --role worker"
             )
     return numbers
 

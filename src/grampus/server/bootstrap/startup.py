@@ -37,6 +37,7 @@ from grampus.server.bootstrap.assembly import PeerOptions
 from grampus.server.bootstrap.founding import found_cluster, raft_id, read_member_state
 from grampus.server.bootstrap.identity import ServerIdentity, read_identity, with_public_key
 from grampus.server.bootstrap.joining import join_cluster
+from grampus.server.bootstrap.last_options import with_last_options
 from grampus.server.bootstrap.restored_node import forget_founder, read_founder
 from grampus.server.bootstrap.second_cluster_check import check_no_other_cluster
 from grampus.storage.data_folder import ENTROPY, DataFolder, read_node_id
@@ -88,10 +89,13 @@ def open_folder(path: Path) -> DataFolder:
 def with_known_address(config: Config, folder: DataFolder) -> Config:
     """Returns the configuration with the name and address by which the cluster knows this server,
     unless they are configured. So a restart needs only the data folder."""
+    config = with_last_options(config)
     known = _known_member(folder.path, folder.identity.node) or read_founder(folder.path)
     if known is None:
         return config
     known_values = {"name": known.name, "listen": Listen(known.host, known.port)}
+    if is_everywhere(config.listen.host):
+        known_values["advertise"] = known.host
     defaults = {key for key in known_values if config.sources[key] == "default"}
     return replace(config, **{key: known_values[key] for key in defaults})
 
