@@ -14,6 +14,7 @@ from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.errors import FolderCopied, FolderError
 from grampus.server.bootstrap.founding import found_cluster, raft_id
+from grampus.server.bootstrap.last_options import remember_options
 from grampus.server.bootstrap.startup import open_folder, with_known_address
 from grampus.storage.data_folder import ENTROPY, DataFolder
 from grampus.storage.wal.disk import Disk
@@ -91,3 +92,18 @@ def test_the_advice_for_a_copy_replaces_no_server_that_is_not_a_member(tmp_path:
 def test_a_copy_of_a_lone_node_is_refused_as_before(tmp_path: Path) -> None:
     with take(tmp_path / "a") as folder:
         assert isinstance(refusal_of_copy(folder), FolderCopied)
+
+
+def test_a_restart_listens_where_the_last_start_did(tmp_path: Path) -> None:
+    def start(**flags):
+        config = with_known_address(settings(folder, **flags), folder)
+        remember_options(config)
+        return str(config.listen), config.advertise, config.tls_names
+
+    with take(tmp_path / "s1") as folder:
+        asyncio.run(found_cluster(folder.path, me(folder), folder.identity.history))
+        for host in ("0.0.0.0", "10.0.0.1"):
+            first = start(listen=f"{host}:8480", advertise="office", tls_names=["other"])
+            assert first == start() == start() == (f"{host}:8480", "office", ("other",))
+        assert start(listen="10.0.0.1:9000")[:2] == ("10.0.0.1:9000", "office")
+        assert start(listen="10.0.0.2:8480")[:2] == start()[:2] == ("10.0.0.2:8480", None)
