@@ -33,6 +33,10 @@ class ValuePickler(pickle.Pickler):
         if kind is FunctionType:
             return NotImplemented if _is_importable(value) else self._code().reduce_function(value)
         if issubclass(kind, type):
+            if value.__module__ == "pathlib._local":  # Only Python 3.13 has paths there.
+                from pkgutil import resolve_name
+
+                return resolve_name, (f"pathlib:{value.__qualname__}",)
             return NotImplemented if _is_importable(value) else self._code().reduce_class(value)
         if self._local_code is not None or kind in _NEED_CLOUDPICKLE:
             return self._code().reduce_other(value)
