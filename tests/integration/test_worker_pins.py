@@ -12,6 +12,7 @@ from importlib.metadata import version
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.clock import SystemClock
 from grampus.domain.definition.project_lines import project_line
@@ -357,3 +358,19 @@ def test_a_pinned_package_comes_from_the_index_that_its_project_names(cluster, t
             file.write(f'[[tool.uv.index]]\nname = "corp"\nurl = "{corp.url}"\nexplicit = true\n')
         cluster.deploy("./pyproject.toml")
         assert cluster.run("a") == {"seal-1+cpu"}
+
+
+@pytest.mark.parametrize("case", ["later", "at the same time", "without that version"])
+def test_another_platform_gets_the_same_versions_where_it_can(cluster, tmp_path, case):
+    async def from_arm(message, timeout_s):
+        if message.pins is not None or case != "at the same time":
+            assert await cluster.take("a") == FIRST
+        return await cluster.request(replace(message, platform="arm"), timeout_s)
+
+    with serve_index(tmp_path / "mirror") as mirror:
+        for version in "12":
+            mirror.release("whale", version, requires="krill")
+        for version in "2" if case == "without that version" else "12":
+            mirror.release("krill", version)
+        cluster.worker("b", mirror, from_arm)
+        assert cluster.run("b") == (SECOND if case == "without that version" else FIRST)

@@ -35,8 +35,12 @@ class PinPackages(Struct, frozen=True, array_like=True, tag="pin-packages"):
     #: `NAME/VERSION`, or "".
     model: _Label = ""
     pins: Pins | None = None
+    #: True if `pins` were resolved without `PackagesPinned.preferred`, and may be sent back.
+    may_yield: bool = False
 
 
 class PackagesPinned(Struct, frozen=True, array_like=True, tag="packages-pinned"):
     #: None if no worker of this platform has resolved the requirements yet.
     pins: Pins | None
+    #: Without `pins`: the versions that another group or platform has pinned, by name.
+    preferred: dict[str, str] = {}

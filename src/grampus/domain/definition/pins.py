@@ -6,7 +6,7 @@ The patterns leave no room for a URL, a credential or an option of an installer.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Annotated
 
 import msgspec
@@ -50,3 +50,12 @@ def decode_pins(data: bytes) -> Pins:
 
 def digest_of(pins: Pins) -> str:
     return hashlib.sha256(msgspec.msgpack.encode(pins)).hexdigest()[:32]
+
+
+def public_versions(pins: Pins) -> dict[str, str]:
+    """Leaves out what names a build, such as `+cpu`, and packages without a version."""
+    return {pin.name: pin.version.partition("+")[0] for pin in pins if pin.version}
+
+
+def agrees_with(pins: Pins, preferred: Mapping[str, str]) -> bool:
+    return all(preferred.get(name, own) == own for name, own in public_versions(pins).items())

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from grampus.domain.definition.pins import Pins, decode_pins
+from grampus.domain.definition.pins import Pins, decode_pins, public_versions
 from grampus.ledger.apply_versions import GROUP_PINS_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -93,6 +93,17 @@ def read_pins(db: Database, key: ListKey, requirements: str, platform: str) -> P
         (*key, requirements, platform),
     )
     return None if data is None else decode_pins(data)
+
+
+def read_preferred(db: Database, key: ListKey, requirements: str) -> dict[str, str]:
+    """Returns the versions that any group and platform has pinned for a list first. Only numbers
+    pass between groups, so each still takes the files from its own index."""
+    data = db.value(
+        "SELECT pins FROM package_resolution JOIN package_set USING (digest) WHERE workflow = ?"
+        " AND generation = ? AND list = ? AND requirements = ? ORDER BY at, platform LIMIT 1",
+        (key.workflow, key.generation, key.list, requirements),
+    )
+    return {} if data is None else public_versions(decode_pins(data))
 
 
 def read_project_pins(

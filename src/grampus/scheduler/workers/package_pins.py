@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from msgspec.structs import replace
 
 from grampus.clock import Clock
-from grampus.domain.definition.pins import Pins
+from grampus.domain.definition.pins import Pins, agrees_with
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run_warnings import within_limits
 from grampus.errors import NotFound, Refused
@@ -17,6 +19,7 @@ from grampus.ledger.packages.queries import (
     read_digests,
     read_generation,
     read_pins,
+    read_preferred,
     read_project_pins,
 )
 from grampus.ledger.proposer import Proposer
@@ -49,9 +52,22 @@ def _list_key(queries: RunQueries, run: str, index: int) -> ListKey | None:
 class PackagePins:
     def __init__(self, proposer: Proposer, queries: RunQueries, clock: Clock) -> None:
         self._proposer, self._queries, self._clock = proposer, queries, clock
+        self._recording = asyncio.Lock()
 
     async def answer(self, worker: str, asked: PinPackages) -> PackagesPinned:
         """Raises NotFound, Refused, and the errors of `propose`."""
+        async with self._recording:  # Of two groups that resolve at once, one has to be first.
+            await self._record(worker, asked)
+        await self._proposer.read_barrier()
+        key = _list_key(self._queries, asked.run, asked.index)
+        if key is None:
+            raise NotFound(f"there is no run {asked.run} with such a task")
+        db = self._queries.database
+        if (pins := read_pins(db, key, asked.requirements, asked.platform)) is not None:
+            return PackagesPinned(pins)
+        return PackagesPinned(None, read_preferred(db, key, asked.requirements))
+
+    async def _record(self, worker: str, asked: PinPackages) -> None:
         if (pins := self._pins_to_record(asked)) is not None:
             command = RecordPins(
                 self._clock.now(), worker, asked.run, asked.index, asked.requirements,
@@ -60,18 +76,16 @@ class PackagePins:
             (answer,) = await self._proposer.propose(command)
             if isinstance(answer, Refusal) and answer.code != "not-found":
                 raise Refused(answer.reason)
-        await self._proposer.read_barrier()
-        key = _list_key(self._queries, asked.run, asked.index)
-        if key is None:
-            raise NotFound(f"there is no run {asked.run} with such a task")
-        db = self._queries.database
-        return PackagesPinned(read_pins(db, key, asked.requirements, asked.platform))
 
     def _pins_to_record(self, asked: PinPackages) -> Pins | None:
         if (key := _list_key(self._queries, asked.run, asked.index)) is None:
             return asked.pins
         found = read_project_pins(self._queries, key, asked.run, asked.requirements, asked.platform)
-        return asked.pins if found is None else found
+        preferred = read_preferred(self._queries.database, key, asked.requirements)
+        if found is not None and agrees_with(found, preferred):
+            return found
+        yields = asked.may_yield and not agrees_with(asked.pins or (), preferred)
+        return None if yields else asked.pins
 
     def warn_if_pinned(self, worker: str, report: Report) -> Report:
         """Adds a warning to the report of a worker that is too old to follow its task's pins."""

@@ -53,6 +53,7 @@ log = logging.getLogger("grampus.worker")
 #: The first version of pip that can install into another environment.
 _PIP_FOR_OTHERS = (22, 3)
 _LOG, _LIST, _PINS, _URLS = "install.log", "requirements.txt", "pins.txt", "urls.txt"
+_RESOLVED = "resolved.txt"
 _FROZEN = "frozen.txt"
 #: These override the settings of a worker or project that would change the output.
 _COMPILE_OPTIONS = ("--no-universal", "--no-annotate", "--no-strip-extras", "--strip-markers")
@@ -121,11 +122,13 @@ class Build:
         for step in syncs:
             await self._run(step)
 
-    async def resolve(self, is_refresh: bool) -> Pins | None:
+    async def resolve(self, is_refresh: bool, preferred: Pins = ()) -> Pins | None:
         """Returns what `install` would install, or None if only installing can tell: with pip, and
         on top of a lock file. A refresh doesn't trust uv's cached copy of an index."""
         if not self._steps.has_uv or len(self._steps.first) > 1:
             return None
+        if preferred:  # uv keeps the versions in its output file, wherever they fit.
+            self._write(_RESOLVED, (f"{pin.name}=={pin.version}" for pin in preferred))
         options = ["--generate-hashes", *(self._refresh() if is_refresh else [])]
         try:
             lines = await self._compile(*options)
@@ -202,7 +205,7 @@ class Build:
         argv[argv.index("install")] = "compile"
         if editable:
             argv.append(str(self._write("editable.txt", editable)))
-        output = self._folder / "resolved.txt"
+        output = self._folder / _RESOLVED
         await self._run([*argv, *_COMPILE_OPTIONS, *options, f"--output-file={output}"])
         text = output.read_text()
         output.unlink()

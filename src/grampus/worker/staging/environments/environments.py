@@ -245,14 +245,15 @@ class Environments:
         waiter: Waiter,
         label: str,
         is_refresh: bool,
+        preferred: Pins = (),
     ) -> Pins:
-        """Like `make`, for the newest versions, which it returns. Calls with the same `label`
-        share one installation, and its failure."""
+        """Like `make`, for the `preferred` or else the newest versions, which it returns. Calls
+        with the same `label` share one installation, and its failure."""
 
         async def fill(build: Build, folder: Path) -> Pins:
-            pins = await build.resolve(is_refresh)
+            pins = await build.resolve(is_refresh, preferred)
             if pins is None:
-                await build.install(None, is_refresh)
+                await build.install(preferred or None, is_refresh)
                 return await asyncio.to_thread(checked_pins, installed_pins(folder))
             if not self.has(requires, digest_of(pins)):
                 await build.install(pins)

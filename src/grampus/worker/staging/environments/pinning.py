@@ -1,7 +1,8 @@
 """Gives a task the packages that the cluster has pinned, and proposes pins if there are none.
 
 A worker proposes only what it has installed, so a release that can't be built is never pinned. If
-another worker was first, it installs that one's pins before any task starts.
+another worker was first, it installs that one's pins before any task starts. Other groups and
+platforms have their own pins, which keep the first ones' versions wherever those can be installed.
 """
 
 from __future__ import annotations
@@ -9,14 +10,15 @@ from __future__ import annotations
 import asyncio
 import sys
 import sysconfig
-from collections.abc import Sequence
-from functools import cache
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import cache, partial
 from pathlib import Path
 from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
-from grampus.domain.definition.pins import Pin, Pins, digest_of
+from grampus.domain.definition.pins import Pin, Pins, agrees_with, digest_of
 from grampus.domain.definition.requirements import environment_key
 from grampus.errors import GrampusError, InvalidInput, NotFound, ProtocolError, ServerUnreachable
 from grampus.protocol import PackagesPinned, PinPackages, PinScope
@@ -86,11 +88,14 @@ class Pinning:
             # All workflows of the project share this environment. Its pins are only for showing.
             await self._environments.make(requires, source, waiter)
         async with self._turns.setdefault((scope.workflow, scope.generation, key), asyncio.Lock()):
-            pins = await self._ask(question)
-            if pins is None:
-                proposed = await self._resolve(requires, scope, source, waiter)
-                pins = await self._ask(replace(question, pins=proposed))
-            if pins is None:
+            answer = await self._ask(question)
+            for _ in range(2):  # Another group may pin its versions during the first try.
+                if answer.pins is None:
+                    preferred = answer.preferred
+                    proposed = await self._resolve(requires, scope, source, waiter, preferred)
+                    question = replace(question, pins=proposed, may_yield=not preferred)
+                    answer = await self._ask(question)
+            if (pins := answer.pins) is None:
                 raise ProtocolError("the servers have not recorded the versions of its packages")
             try:
                 variant = "" if locked else await self._install(requires, pins, source, waiter)
@@ -104,18 +109,37 @@ class Pinning:
         return replace(scope, digests={f"{key}/{this_platform()}": digest})
 
     async def _resolve(
-        self, requires: Sequence[str], scope: PinScope, source: Path | None, waiter: Waiter
+        self,
+        requires: Sequence[str],
+        scope: PinScope,
+        source: Path | None,
+        waiter: Waiter,
+        preferred: Mapping[str, str],
     ) -> Pins:
-        environments = self._environments
+        present = await self._find_present(requires, scope, source)
+        if present is not None and (agrees_with(present, preferred) or is_locked(source, requires)):
+            return present
+        resolve = partial(self._environments.resolve, requires, source, waiter)
+        is_refresh = scope.generation > 0
+        if preferred:
+            wanted = tuple(Pin(name, version) for name, version in sorted(preferred.items()))
+            with suppress(EnvironmentFailed):  # Then this platform has to differ.
+                return await resolve(f"like{digest_of(wanted)}", is_refresh, wanted)
+        if present is not None:
+            return present
+        return await resolve(f"generation{scope.generation}", is_refresh)
+
+    async def _find_present(
+        self, requires: Sequence[str], scope: PinScope, source: Path | None
+    ) -> Pins | None:
         # A workflow that was deployed before the cluster could pin keeps what it has run with.
         may_keep = not scope.generation or is_locked(source, requires)
-        if may_keep and (pins := await environments.read_pins(requires)) is not None:
+        if may_keep and (pins := await self._environments.read_pins(requires)) is not None:
             return pins
         await self._installed.check(requires)
         if (versions := self._installed.versions(requires)) is not None:
             return checked_pins(Pin(name, version) for name, version in versions.items())
-        label = f"generation{scope.generation}"
-        return await environments.resolve(requires, source, waiter, label, scope.generation > 0)
+        return None
 
     async def _install(
         self, requires: Sequence[str], pins: Pins, source: Path | None, waiter: Waiter
@@ -128,7 +152,7 @@ class Pinning:
         await self._environments.make(requires, source, waiter, pins)
         return digest_of(pins)
 
-    async def _ask(self, question: PinPackages) -> Pins | None:
+    async def _ask(self, question: PinPackages) -> PackagesPinned:
         """Repeats the request through elections and outages, which is safe: the first pins win."""
         delays, reason = retry_delays(), "no server has answered"
         try:
@@ -146,7 +170,7 @@ class Pinning:
             raise ServerUnreachable(f"the versions of its packages are unknown: {reason}") from None
         if not isinstance(answer, PackagesPinned):
             raise ProtocolError(f"PinPackages got the unexpected response {type(answer).__name__}")
-        return answer.pins
+        return answer
 
 
 def versions_of(pins: Pins) -> dict[str, str]:
