@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import queue
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 from unittest import mock
@@ -131,8 +132,23 @@ class _LockstepThread:
         result: T = self._to_thread.get()()
         return result
 
+    def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        self.call(coroutine)
+
+    def wait_for_started(self, leaving: int = 0) -> None:
+        """They have all ended within `start`."""
+
     def progress(self, step: Step, done: int, total: int) -> None:
         """No virtual time passes, so there is nothing to report."""
+
+
+@contextmanager
+def threads_in_lockstep() -> Iterator[None]:
+    with (
+        mock.patch.object(filling, "CopyThread", _LockstepThread),
+        mock.patch.object(committing, "CopyThread", _LockstepThread),
+    ):
+        yield
 
 
 def _returning(value: T) -> Callable[[], T]:
@@ -162,10 +178,7 @@ class Datasets(WorkerFleet):
         self._seen: dict[tuple[str, str, str], list[str]] = {}
 
     def run(self) -> None:
-        with (
-            mock.patch.object(filling, "CopyThread", _LockstepThread),
-            mock.patch.object(committing, "CopyThread", _LockstepThread),
-        ):
+        with threads_in_lockstep():
             super().run()
 
     def _execute(self, launch: Launch) -> None:
