@@ -391,6 +391,10 @@ class WorkflowFunction(HasTarget):
             warnings=within_limits(trace.run_warnings),
             **trace.reader.read_fields(head, "", HEAD),
         )
+        if head["overlap"] or workflow.max_active_runs:
+            from grampus.sdk.tracing.overlap_warnings import in_python, warn_about_overlap
+
+            warn_about_overlap(trace.reader, workflow, in_python, has_overlap=bool(head["overlap"]))
         if trace.is_full:
             workflow = Workflow(self.name, ())
         elif not problems or trace.tasks:
@@ -524,6 +528,7 @@ def workflow(
     `max_active_runs`: how many runs can be active at once. Default: no limit.
     `overlap`: what happens to a run over that limit. "queue" (default) makes it wait, "skip"
         refuses it, "cancel_old" cancels the oldest active run, and "allow" starts it anyway.
+        A schedule has its own `overlap`, which decides first: see `cron`.
     `timeout`: the time limit for a whole run, counted from its start, in seconds or as a string
         such as "2h". Default: no limit.
     `description`: defaults to the first line of the docstring.

@@ -74,6 +74,8 @@ class FieldReader:
         self.written: Mapping[str, str] = {}
         #: Warnings: things that are probably a mistake.
         self.notes: list[Problem] = []
+        #: The paths of the schedules whose `overlap` is written out.
+        self.chosen_overlaps: set[str] = set()
 
     def as_written(self, value: Any, field: str) -> Any:
         """Returns `value` with the original texts of the file in place of numbers, true, false and

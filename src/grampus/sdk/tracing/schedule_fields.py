@@ -93,6 +93,8 @@ def _read(reader: FieldReader, raw: object, field: str) -> Schedule | None:
         return Schedule(cron=str(reader.as_written(raw, field)))
     found = reader.read_mapping(raw, field, _ALLOWED)
     fields = reader.read_fields(found, field, FIELDS)
+    if "overlap" in fields:
+        reader.chosen_overlaps.add(field)
     if "event" in fields or "after" in fields:
         # A tick may be skipped, but no event and no success of another workflow.
         fields.setdefault("overlap", "queue")

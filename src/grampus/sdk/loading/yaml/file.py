@@ -272,6 +272,10 @@ def _read_workflow(
         imported_from=raw.get("imported_from", ""),
         **{name: raw[name] for name in HEAD if name in raw},
     )
+    if "overlap" in raw or workflow.max_active_runs:
+        from grampus.sdk.tracing.overlap_warnings import in_yaml, warn_about_overlap
+
+        warn_about_overlap(reader, workflow, in_yaml, has_overlap="overlap" in raw)
     return workflow, raw.get("include", ())
 
 
