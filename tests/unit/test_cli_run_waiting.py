@@ -127,12 +127,12 @@ def test_a_run_with_many_tasks_is_asked_whether_it_stands() -> None:
 
 def test_a_running_task_is_asked_about_ever_less_often_until_it_uploads() -> None:
     told: list[WaitingTask] = []
-    servers: Any = Servers(*[explanation("no-free-slot")] * 5, explanation("pool-full", "storage"))
+    servers: Any = Servers(*[explanation("no-free-slot")] * 7, explanation("pool-full", "storage"))
     run = watched(RunState.RUNNING, TaskState.RUNNING, attempt=AttemptState.RUNNING)
     waits: Any = WaitWatch(servers, run, told.append, interval_s=10)
-    waits._over = Mock(is_set=bool, wait=Mock(side_effect=[False] * 22 + [True]))
+    waits._over = Mock(is_set=bool, wait=Mock(side_effect=[False] * 14 + [True]))
     asked_at = []
     servers.copy = lambda: asked_at.append(10 * waits._over.wait.call_count) or servers
     waits._follow()
-    assert asked_at == [10, 20, 40, 80, 140, 200, 210, 220]
+    assert asked_at == [10, 20, 30, 40, 50, 70, 90, 120, 130, 140]
     assert [each.code for each in told] == ["storage"]

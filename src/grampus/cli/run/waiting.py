@@ -123,7 +123,7 @@ class WaitWatch:
             if seen != self._events:
                 continue  # The answer is outdated.
             self._found = found, seen
-            ask_at_s = quiet_s + (0 if found else min(quiet_s, MAX_INTERVAL_S))
+            ask_at_s = quiet_s + (0 if found else min(quiet_s / 4, MAX_INTERVAL_S))
             if found and (found.task, found.code) not in told:
                 told.add((found.task, found.code))
                 self._tell(found)
