@@ -26,7 +26,7 @@ def loaded(folder, text, name="flow.yaml"):
 def one_task(folder, fields):
     action = (
         ""
-        if fields.startswith(("http", "wait", "approve", "workflow", "python", "notebook"))
+        if fields.startswith(("http", "wait", "approve", "workflow", "python", "notebook", "score"))
         else "shell: ls, "
     )
     return loaded(folder, f"workflow: w\ntasks:\n  a: {{{action}{fields}}}\n")
@@ -76,6 +76,8 @@ def test_read_only_survives_an_export(tmp_path):
         ("reads: {shop: data}, cwd: /srv", "remove `cwd`"),
         ("reads: {shop: data}, cwd: '{{ tick.date }}'", "remove `cwd`"),
         ("http: 'http://x', reads: {shop: data}", "remove it from this http task"),
+        ("score: {model: m, in: a, out: b}, writes: {shop/d=1: b}", "add `replace: true`"),
+        ("score: {model: m, in: a, out: b, parts: 2}, writes: {shop: b}", "remove `parts`"),
         ("wait: {file: /x}, reads: {shop: data}", "remove it from this wait task"),
         ("notebook: {path: a.ipynb, folder: read}, reads: {shop: data}", "remove `folder`"),
         ("approve: ok, writes: {shop: data}", "not for an approval"),

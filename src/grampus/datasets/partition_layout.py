@@ -25,6 +25,8 @@ from grampus.errors import TooLarge, UsageError
 
 #: How many files and folders one writer can leave, in all its partitions together.
 MAX_ENTRIES = 5_000_000
+#: Where `score` tasks note which results are done.
+_SCORING_PROGRESS = ".grampus/done/"
 
 
 class Tree(NamedTuple):
@@ -200,6 +202,8 @@ def _place_loose_files(layout: Layout, files: list[str], tree: Tree, writer: Wri
     for file in files:
         if writer.has_whole_dataset and ("/" not in file or _is_in_hidden(file)):
             layout.paths[LOOSE] = LOOSE
+        elif file.startswith(_SCORING_PROGRESS):
+            continue
         elif _is_marker(file) and not _is_in_hidden(file.rpartition("/")[0]):
             if _has_content(file, tree):
                 layout.dropped.append(file)

@@ -199,6 +199,10 @@ def _names_version(workflow: Workflow) -> bool:
     return any(isinstance(t.action, Score) and t.action.version_column for t in workflow.tasks)
 
 
+def _scores_datasets(task: Task) -> bool:
+    return isinstance(task.action, Score) and bool(task.reads or task.writes)
+
+
 def _marks_bad_rows(workflow: Workflow) -> bool:
     actions = (task.action for task in workflow.tasks)
     return any(isinstance(action, Score) and action.on_error != "fail" for action in actions)
@@ -461,6 +465,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("reuse=run", "`reuse: run`", lambda task: task.reuse == "run", 13),
     Feature(13, "Workflow.why_unshared", "`reuse: run`", lambda w: bool(w.why_unshared)),
     _task("reads=options", "partitions or `read_only` for datasets", has_read_options, 13),
+    _task("reads=score", "datasets for `score` tasks", _scores_datasets, 13),
     _task("writes=options", "partitions or `replace` for datasets", has_write_options, 13),
     Feature(13, "Template.call=trailing", "`trailing`", lambda w: _mentions(w, _TRAILING)),
     Feature(12, "Workflow.atomic", "`atomic`", lambda workflow: workflow.atomic),

@@ -26,6 +26,7 @@ from grampus.domain.workflow import (
     Approve,
     Notebook,
     Python,
+    Score,
     Shell,
     Sql,
     StartWorkflow,
@@ -35,7 +36,7 @@ from grampus.domain.workflow import (
 from grampus.errors import Problem
 from grampus.ids import is_name
 
-#: The kinds of tasks that have a working directory.
+#: The kinds of tasks that get datasets from `defaults`. A `score` task can name its own.
 KINDS_WITH_DATASETS = (Shell, Python, Notebook, Sql)
 _MAX_PATH = 200
 _INSERTION = re.compile(r"\{\{.*?\}\}", re.DOTALL)
@@ -66,7 +67,18 @@ def check_datasets(task: Task) -> Iterator[Fault]:
     for use in uses:
         if use.partitions and (text := _partition_fault(task, use)):
             yield f"{use.option}.{use.dataset}", text, None, None
+        if use.is_write and isinstance(task.action, Score):
+            yield from _check_scores(task.action, use)
     yield from _check_other_options(task, given[-1])
+
+
+def _check_scores(score: Score, use: DatasetUse) -> Iterator[Fault]:
+    field = f"writes.{use.dataset}"
+    if score.parts > 1:
+        yield field, "only tasks on a shared disk can divide the files: remove `parts`", None, None
+    if use.writes_partitions and not use.replaces:
+        text = "earlier results could stay beside the new ones: add `replace: true`"
+        yield field, text, None, None
 
 
 def _why_no_folder(task: Task) -> str:
@@ -74,9 +86,11 @@ def _why_no_folder(task: Task) -> str:
         return "is for the tasks of workflows. A service can call Client().datasets.get() instead"
     if task.airflow is not None:
         return "isn't available for the tasks of an Airflow DAG: remove it"
-    if not isinstance(task.action, KINDS_WITH_DATASETS):
+    if not isinstance(task.action, (*KINDS_WITH_DATASETS, Score)):
         kind = task.action.__struct_config__.tag
-        return f"is for shell, python, notebook and sql tasks: remove it from this {kind} task"
+        return (
+            f"is for shell, python, notebook, sql and score tasks: remove it from this {kind} task"
+        )
     if isinstance(task.action, Notebook) and task.action.folder in ("read", "write"):
         return "needs the cells to start in the task's working directory: remove `folder`"
     return ""

@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -36,7 +37,9 @@ def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     source = [render(text, scope, quote=False) for text in action.source]
     target = render(action.target, scope, quote=False)
-    if task.cwd is None:
+    if task.reads or task.writes:
+        _check_kept(target, task)
+    elif task.cwd is None:
         for path in map(os.path.expanduser, (*source, target)):
             if not os.path.isabs(path):
                 raise TaskFailure(
@@ -50,3 +53,14 @@ def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
     action = replace(action, params=evaluate(action.params, scope))
     version = "@".join(os.environ.get(f"GRAMPUS_MODEL_{each}", "") for each in ("NAME", "VERSION"))
     return score_tables(action, folder, source, target, scope["run"]["id"], task.name, version)
+
+
+def _check_kept(target: str, task: Task) -> None:
+    from grampus.domain.datasets.options import write_folders
+
+    path = Path(os.path.normpath(os.path.expanduser(target)))
+    if not path.is_absolute() and not any(map(path.is_relative_to, write_folders(task).values())):
+        raise TaskFailure(
+            f"the results in {target} would be deleted with this attempt's folder. Name a folder of"
+            " `writes`, or give a full path"
+        )
