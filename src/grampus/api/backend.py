@@ -115,8 +115,11 @@ class BlobStore(Protocol):
         counts as new, so the cleanup of unused blobs keeps it for a day. Raises NoQuorum."""
         ...
 
-    async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None:
-        """Stores a blob durably. Storing an existing blob again has no effect.
+    async def put(
+        self, hash: str, pieces: AsyncIterator[bytes], *, for_bucket: bool = False
+    ) -> None:
+        """Stores a blob durably. Storing an existing blob again has no effect. With `for_bucket`,
+        even a small one goes to the bucket, if there is one.
 
         Raises InvalidInput if the bytes have another hash, and any error of `pieces`. After an
         error or a cancellation, nothing is kept."""

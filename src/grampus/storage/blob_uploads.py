@@ -38,7 +38,9 @@ class BlobFiles:
     async def least_spare_bytes(self) -> tuple[str, int]:
         return "", await on_blob_thread(self._blobs.spare_bytes)
 
-    async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None:
+    async def put(
+        self, hash: str, pieces: AsyncIterator[bytes], *, for_bucket: bool = False
+    ) -> None:
         await self._store(hash, pieces)
 
     async def add(self, pieces: AsyncIterator[bytes]) -> tuple[str, int]:

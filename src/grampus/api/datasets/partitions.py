@@ -25,7 +25,7 @@ from grampus.api.schemas.datasets import StagePartitionsRequest
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.entries import CHUNK_BYTES, DIGEST_BYTES, PLACE
 from grampus.datasets.folder_selection import select_folders
-from grampus.datasets.index import MAX_INDEX_BLOB, Index
+from grampus.datasets.index import MAX_INDEX_BLOB, Index, Pack
 from grampus.datasets.partitioned import OpenPartition, join_partitions
 from grampus.domain.datasets.formats import FIRST_FORMAT, cache_key_of
 from grampus.domain.datasets.partition_names import (
@@ -167,7 +167,11 @@ async def check_uploaded(
     partitions = [Partition(x.path, x.hash, x.size, x.files, b"") for x in asked.stored]
     _check_names([*(each.path for each in partitions), *asked.deleted])
     changes = [PartitionChange(name_of(path), None) for path in asked.deleted]
-    require, needed, packs = partial(require_usable, uploads, name, sender), list[str](), []
+    require, needed, packs = (
+        partial(require_usable, uploads, name, sender),
+        list[str](),
+        list[Pack](),
+    )
     with refusing_upload(name):
         async for partition, index in _open(uploads.backend, partitions, require):
             fingerprint = bytes.fromhex(cache_key_of(index.content))

@@ -54,11 +54,11 @@ class Lanes:
 
         return {x.partition.name: x for x in self._threads.map(open_one, partitions) if x}
 
-    def store(self, hash: str, data: bytes) -> None:
+    def store(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
         if len(self._uploads) >= self._parts.lanes:
             self._uploads.popleft().result()
         upload = self._parts.send if len(data) < _SMALL_BYTES else self._parts.store
-        self._uploads.append(self._threads.submit(upload, hash, data))
+        self._uploads.append(self._threads.submit(upload, hash, data, for_bucket))
 
     def announce(self, packs: list[Pack]) -> None:
         self._announced.extend(packs)

@@ -119,7 +119,7 @@ class PartitionUpload:
                 lost.update(self.parts.missing(blobs[at : at + MAX_BLOBS]))
             changes, added, _ = commit_partitions(
                 root, layout, bases, lanes.store, lost=lost, on_skipped=warn_of_skipped,
-                progress=self._progress,
+                store_pack=partial(lanes.store, for_bucket=True), progress=self._progress,
             )  # fmt: skip
         for piece in _in_pieces(changes):
             self._send(piece)

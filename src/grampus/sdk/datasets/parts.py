@@ -73,14 +73,15 @@ class Parts:
                 with suppress(NotFound):
                     self._request("GET", error.blob, query=query, headers=headers)
 
-    def store(self, hash: str, data: bytes) -> None:
+    def store(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
         """Uploads a part, unless an interrupted `put` has done so."""
         if self.missing([hash]):
-            self.send(hash, data)
+            self.send(hash, data, for_bucket)
 
-    def send(self, hash: str, data: bytes) -> None:
+    def send(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
         headers = {"Content-Type": "application/octet-stream"}
-        self._request("PUT", hash, content=data, headers=headers)
+        query = {"for_bucket": "true"} if for_bucket else None
+        self._request("PUT", hash, query=query, content=data, headers=headers)
 
     def missing(self, hashes: Iterable[str]) -> list[str]:
         api, path = Documents(self._transport), f"{self._path}/missing-parts"

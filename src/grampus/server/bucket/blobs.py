@@ -60,10 +60,11 @@ class TieredBlobs:
         #: Set by the owner in a cluster.
         self.relay: Relay = no_relay
 
-    async def replicate(self, hash: str) -> None:
+    async def replicate(self, hash: str, *, for_bucket: bool = False) -> None:
         """Makes a local blob durable."""
         transfers = self._transfers
-        setting = await transfers.setting() if self._local.size(hash) > SMALL_BYTES else None
+        for_bucket = for_bucket or self._local.size(hash) > SMALL_BYTES
+        setting = await transfers.setting() if for_bucket else None
         if setting is None or not setting.active:
             await self._disks.replicate(hash)
         elif await transfers.renew(setting, hash) < 0:
@@ -120,9 +121,11 @@ class TieredBlobs:
             sizes[hash] = each.size if await self.has(hash) else -1
         return sizes
 
-    async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None:
+    async def put(
+        self, hash: str, pieces: AsyncIterator[bytes], *, for_bucket: bool = False
+    ) -> None:
         await self._files.put(hash, pieces)
-        await self.replicate(hash)
+        await self.replicate(hash, for_bucket=for_bucket)
 
     async def add(self, pieces: AsyncIterator[bytes]) -> tuple[str, int]:
         hash, size = await self._files.add(pieces)

@@ -418,12 +418,21 @@ async def find_missing(
     responses=responses("malformed", "request-timeout", "too-large", "conflict"),
     openapi_extra={"requestBody": {"required": True, "content": BYTES}},
 )
-async def put_part(uploads: TheUploads, name: Name, hash: Hash, request: Request) -> None:
+async def put_part(
+    uploads: TheUploads,
+    name: Name,
+    hash: Hash,
+    request: Request,
+    for_bucket: Annotated[
+        bool, Query(description="If there is a bucket, use it even for a small part.")
+    ] = False,
+) -> None:
     length = request.headers.get("content-length", "")
     size = min(int(length), MAX_PACK_BYTES) if length.isdecimal() else MAX_PACK_BYTES
     await require_dataset_room(uploads.backend, size)
     with full_disk_refused():
-        await uploads.backend.blobs.put(hash, read_body(request, MAX_PACK_BYTES, "a part"))
+        body = read_body(request, MAX_PACK_BYTES, "a part")
+        await uploads.backend.blobs.put(hash, body, for_bucket=for_bucket)
     await uploads.record(hash)
 
 
