@@ -116,6 +116,7 @@ def show(
             return
         found = client.datasets.version(version, run=run)
         address, run = address.at(found.version), (found.trial or None) if run else None
+        partitions = []
         if found.depth is not None and address.selector:
             partitions = _find_partitions(client.datasets, address, run)
             if [each.name for each in partitions] != [address.selector]:
@@ -125,7 +126,8 @@ def show(
     if output is Format.json:
         print_json({**msgspec.to_builtins(found), "entries": files})
     else:
-        _print_files(found, files)
+        _print_partitions(partitions) if partitions else _print_version(found)
+        _print_files(files)
     if len(files) == MAX_FILES < found.files:
         note(f"these are the first {MAX_FILES:,} files. To see others, name their partition")
 
@@ -398,12 +400,15 @@ def _print_versions(dataset: DatasetInfo) -> None:
         note(f"to list its partitions: grampus dataset show '{dataset.name}/*'{run}")
 
 
-def _print_files(version: DatasetVersion, files: list[DatasetFile]) -> None:
+def _print_version(version: DatasetVersion) -> None:
     print_line(f"version   {version.name}@{_number(version)}")
     print_line(f"size      {_contents(version)}, {short_size(version.added)} new")
     print_line(f"written   {_age(version)} by {_written_by(version)}")
     for reader in version.readers:
         print_line(f"read by   {_task(reader)}")
+
+
+def _print_files(files: list[DatasetFile]) -> None:
     if files:
         print()
     for file in files:  # Not a table, which would cut long paths.
