@@ -16,6 +16,7 @@ CHAPTERS = [
     "serving/services serving/models serving/updates serving/serving serving/scoring",
     "scheduling/schedules scheduling/backfill scheduling/events workflows/sensors data/datasets"
     " workflows/secrets running/alerts operations/users",
+    "data/partitions",
     pytest.param("workflows/packages", marks=pytest.mark.peers),  # It needs a package index.
 ]
 #: These only read, and what they show may take a moment to come true.

@@ -6,7 +6,7 @@ import pytest
 from cli_node import caller, found
 
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
+from grampus.domain.workflow import DatasetWrite, Schedule, Shell, StartWorkflow, Task, Workflow
 from grampus.errors import Refused
 from grampus.ledger.datasets.commands import OfferChange
 from grampus.ledger.runs.commands import (
@@ -93,3 +93,14 @@ def test_a_writer_that_waits_for_another_writer_of_its_dataset_fails(node, gramp
         client.wait(other, timeout=30)
     code, _, err = grampus("run", "wait", other, "--timeout", "30s")
     assert (code, cycle in " ".join(err.split())) == (4, True), err
+
+
+def test_a_backfill_of_partitions_says_whether_it_replaces_them(node, grampus):
+    for replaces, text in ((True, "replaces the partitions"), (False, "unless it has `replace")):
+        entry = DatasetWrite("data", ("day={{ tick.date }}",), replaces)
+        load = Task("load", Shell("true"), writes={"shop": entry})
+        publish(node, Workflow("days", (load,), schedule=DAILY))
+        dates = "--from", "2026-01-01", "--to", "2026-01-03"
+        _, out, err = grampus("backfill", "start", "days", *dates, "--dry-run")
+        assert text in out + err
+        assert "take turns" not in out + err

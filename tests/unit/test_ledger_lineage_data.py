@@ -35,6 +35,7 @@ from tests.unit.datasets_site import (
     writer,
 )
 from tests.unit.runs_book import Book
+from tests.unit.table_site import TODAY, TableSite, reads, writes
 from tests.unit.test_ledger_dataset_runs import decide, fill, from_task, put_from
 from tests.unit.test_ledger_models import add_command
 
@@ -324,3 +325,23 @@ def test_a_cluster_at_apply_version_10_records_no_inputs():
     book = Book(Task("train", Shell("x")), version=10)
     book.submit("fit")
     assert record_input(book.queries, 1, "fit", SourceInput("folder", "shared")) is None
+
+
+@pytest.mark.usefixtures("without_undo")
+def test_partitions_lead_to_their_own_writers_and_keep_their_version():
+    site = TableSite()
+    site.publish("load", writes(TODAY))
+    site.publish("fit", reads("day=1", "day=2", name="train"))
+    first, second, _ = (site.play("load", day, {f"day={day}": f"r{day}"}) for day in (1, 2, 3))
+    fit = site.play("fit", 3, None)
+    assert set(data_of(register(site, fit))) == {
+        (fit, ("sales@3/day=1 and 1 more",), ()),
+        (first, (), ("sales@1/day=1",)),
+        (second, (), ("sales@2/day=2",)),
+    }
+    site.do(SetModelAlias(site.now, "m", "prod", 1, None, "ann"))
+    for number in range(5):
+        site.put_some({"day=1": f"fixed{number}"})
+    site.now += 30 * DAY
+    site.tidy()
+    assert site.table(3)["day=1"] == "r1"

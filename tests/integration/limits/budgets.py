@@ -22,6 +22,7 @@ ATOMIC = {
     ),
     *("applyWorkflow", "applyWorkflows", "deploy", "planDeployment", "rollBackDeployment"),
     *("deleteRun", "deleteModel", "moveNote", "deleteNote", "reserveGroups"),
+    *("putDatasetPartitions", "dropDatasetPartitions"),
 }
 #: Their threads work in a library that releases the interpreter's lock: scrypt, or SQLite's copy.
 WITHOUT_LOCK = {"login", "changePassword", "getSnapshot"}
@@ -30,7 +31,8 @@ WITHOUT_LOCK = {"login", "changePassword", "getSnapshot"}
 def exceeded(measured, tolerance=1):
     """Returns the names of the budgets that a request has exceeded."""
     operation = measured.operation
-    budgets = {"loop": LOOP, "apply": ATOMIC_APPLY if operation in ATOMIC else APPLY}
+    is_atomic = operation in ATOMIC or "/restore?partitions=" in measured.address
+    budgets = {"loop": LOOP, "apply": ATOMIC_APPLY if is_atomic else APPLY}
     if operation not in WITHOUT_LOCK:
         budgets["threads"] = (
             THREADS + PER_MEBIBYTE * measured.mebibytes + PER_PIECE * measured.pieces

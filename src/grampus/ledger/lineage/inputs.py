@@ -16,7 +16,6 @@ from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.queries import UseView, read_trial, read_uses
 from grampus.ledger.lineage.commands import RecordRead
 from grampus.ledger.lineage.handlers import MAX_READS
-from grampus.ledger.lineage.partitions import read_source_versions
 from grampus.ledger.runs.queries.queries import RunQueries
 
 INPUT = "(input)"
@@ -100,6 +99,8 @@ class DatasetUses:
     def writers(self) -> Iterator[tuple[str, str]]:
         """Yields the run and the task that wrote each version that was read. The task is "" if the
         ledger no longer knows it."""
+        from grampus.ledger.lineage.partitions import read_source_versions
+
         for use in self._read[:MAX_TASKS]:
             # One more than a lineage takes, so that it can tell that there are more.
             for version in read_source_versions(self._queries, self._run, use)[: MAX_RUNS + 1]:
