@@ -343,7 +343,7 @@ REMOVALS = {
     "dates advance": (5, "runs.dataset_flow.selection.advance", lambda *x: max(x[1]).key),
     "reruns keep versions": (5, "runs.apply.reruns.reused_tasks.copy_left", lambda *_: None),
     "reused calls keep versions": (23, "runs.apply.reruns.offers.copy_left", lambda *_: None),
-    "latest": (0, "runs.graph.latest_of", lambda _: set()),
+    "latest": (0, "runs.graph.Graph.latest_of", lambda *_: set()),
     "retention": (25, "datasets.expiry.read_expected", lambda *_: set()),
     "warnings": (10, "runs.dataset_flow.selection._why_mixed", lambda *_: ""),
     "turns": (0, "datasets.turns._take", lambda *_: set()),

@@ -12,7 +12,7 @@ from grampus.domain.workflow import Schedule
 from grampus.ledger.datasets.commands import ExpireEarly
 from grampus.ledger.links.queries import read_outdated
 from grampus.ledger.runs.commands import Refusal
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_rows import read_selectors
 from tests.examples import examples
 from tests.unit.partition_oracle import Read, Table, only, rows
 from tests.unit.table_site import ITEM, TODAY, YESTERDAY, TableSite, reads, writes

@@ -5,7 +5,7 @@ import pytest
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import DatasetRead, Shell, Task
 from grampus.ledger.runs.commands import DeleteRun, PauseRun, RetryRun
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
+from grampus.ledger.runs.dataset_rows import read_selectors
 from grampus.scheduler.core.inputs import WorkerConnected
 from tests.unit.datasets_site import reader
 from tests.unit.test_ledger_dataset_runs import cycle, reasons

@@ -138,7 +138,7 @@ def _with_plain_keys(entries: Mapping[str, Entry]) -> dict[str, Entry]:
         name, slash, selector = key.partition("/")
         if selector.endswith(LATEST):
             name, selector = dataset_in(key) + LATEST, selector.removesuffix(LATEST)
-        first = merged.get(name, entry)
+        first: Entry = merged.get(name, entry)
         if not slash or name in entries or replace(first, partitions=()) != entry:
             merged[key] = entry
         else:

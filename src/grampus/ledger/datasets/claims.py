@@ -9,8 +9,7 @@ from grampus.domain.run import RunState
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
-from grampus.ledger.runs.dataset_rows import trial_of
+from grampus.ledger.runs.dataset_rows import read_selectors, trial_of
 from grampus.ledger.runs.events import (
     AttemptFinished,
     AttemptStarted,

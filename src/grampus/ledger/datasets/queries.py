@@ -19,7 +19,6 @@ from grampus.ledger.runs.dataset_flow.drafts import (
     read_drafts,
     read_replaced_rounds,
 )
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_rows import (
     DRAFT_SIGN,
     PUT_THROUGH_API,
@@ -30,6 +29,7 @@ from grampus.ledger.runs.dataset_rows import (
     latest_key,
     read_blobs,
     read_content,
+    read_selectors,
     read_writer,
     trial_of,
     trial_of_line,

@@ -11,9 +11,8 @@ from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, DATASET_VERSION
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.turns import Hold, Turns
-from grampus.ledger.runs.dataset_rows import has_claims, read_writer, trial_of
+from grampus.ledger.runs.dataset_rows import has_claims, read_selectors, read_writer, trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 

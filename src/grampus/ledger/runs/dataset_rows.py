@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
+import msgspec
+
 from grampus.domain.airflow.tasks import limit_claims
 from grampus.domain.datasets.claims import writer_claims
 from grampus.domain.datasets.versions import Content
@@ -32,6 +34,7 @@ SELECT part, session, n FROM partition_claim c INDEXED BY partition_claim_held
 CROSS JOIN attempt a USING (session, n)
 WHERE name = ? AND trial = ? AND c.state = 'held' AND a.ended IS NULL
 """
+_BY_DATASET = msgspec.json.Decoder(dict[str, tuple[str, ...]])
 
 
 class VersionKey(NamedTuple):
@@ -156,6 +159,17 @@ def reader_index(graph: Graph, index: int) -> int:
     """Returns the index under which a reader's versions are fixed. The elements of a `map` share
     them, whereas each call of a dynamic run is a task of its own."""
     return index if graph.is_dynamic else task_index(index)
+
+
+def read_selectors(db: Database, run: str, index: int, name: str) -> tuple[str, ...]:
+    """Returns the normal selectors of a task, element or call, or none for a bare name. They are
+    known once it is ready. The task of a `map` only has those that don't depend on `item`.
+    Needs apply version 13."""
+    sql = "SELECT selectors FROM task_selectors WHERE run = ? AND idx IN (?, ?)"
+    for (stored,) in db.query(sql, (run, index, task_index(index))):
+        if selectors := _BY_DATASET.decode(stored).get(name):
+            return selectors
+    return ()
 
 
 def read_given(db: Database, run: str, index: int, name: str) -> VersionKey | None:

@@ -20,8 +20,13 @@ from grampus.domain.datasets.partition_selection import (
 )
 from grampus.domain.datasets.partitions import Partition
 from grampus.ledger.apply_versions import PARTITION_VERSION
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
-from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_given, reader_index
+from grampus.ledger.runs.dataset_rows import (
+    VersionKey,
+    latest_key,
+    read_given,
+    read_selectors,
+    reader_index,
+)
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 

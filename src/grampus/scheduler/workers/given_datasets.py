@@ -17,7 +17,6 @@ from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.viewpoints import describe_surprises
 from grampus.ledger.runs.dataset_formats import choose_format, needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
@@ -26,6 +25,7 @@ from grampus.ledger.runs.dataset_rows import (
     latest_key,
     read_content,
     read_given,
+    read_selectors,
     reader_index,
     trial_of,
     why_read_only,

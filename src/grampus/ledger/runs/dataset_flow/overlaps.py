@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.datasets.partition_names import LOOSE, select
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, Level
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
-from grampus.ledger.runs.dataset_rows import VersionKey
+from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors
 from grampus.ledger.runs.partition_rows import query_states, read_histories, read_shape
 from grampus.storage.sqlite import Database
 

@@ -13,9 +13,8 @@ from grampus.domain.datasets.partition_selection import (
     select_states,
 )
 from grampus.ledger.runs.dataset_flow.inputs import Inputs
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.writes import has_date
-from grampus.ledger.runs.dataset_rows import read_given, reader_index
+from grampus.ledger.runs.dataset_rows import read_given, read_selectors, reader_index
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import has_partitions, read_histories, read_viewpoint
 from grampus.ledger.runs.story import listed

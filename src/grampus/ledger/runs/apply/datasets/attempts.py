@@ -35,7 +35,6 @@ from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_l
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.selection import choose, is_about_order
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
@@ -45,6 +44,7 @@ from grampus.ledger.runs.dataset_rows import (
     is_draft,
     latest_key,
     read_given,
+    read_selectors,
     read_writer,
     reader_index,
     trial_of,

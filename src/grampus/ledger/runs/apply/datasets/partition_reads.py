@@ -16,10 +16,9 @@ from grampus.domain.flow.elements import element_index
 from grampus.ledger.runs.apply.datasets.partition_links import link_reader
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, Level, read_levels
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
 from grampus.ledger.runs.dataset_flow.writes import has_date
-from grampus.ledger.runs.dataset_rows import VersionKey
+from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
     as_json,

@@ -10,8 +10,7 @@ from grampus.domain.datasets.partition_names import takes_all
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit, why_unfit
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
-from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.dataset_rows import latest_key, read_selectors
 from grampus.ledger.runs.partition_rows import read_shape
 from grampus.storage.sqlite import Database
 

@@ -11,10 +11,9 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
-from grampus.ledger.runs.dataset_flow.selectors import read_selectors
 from grampus.ledger.runs.dataset_flow.skipped_writers import before_later_dates
 from grampus.ledger.runs.dataset_flow.writes import has_date
-from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_selectors
 from grampus.ledger.runs.former_names import workflow_of_run
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_histories, read_shape
