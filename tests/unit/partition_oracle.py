@@ -78,7 +78,9 @@ class Table:
             parts = {part for part in each.changes if is_named(part, read.selectors)}
             if each.run == read.writer:
                 taken |= parts
-            elif each.number > read.left and parts & taken:
+            elif each.number <= read.left:
+                taken -= parts
+            elif parts & taken:
                 found.append(each)
                 taken |= parts
         return found

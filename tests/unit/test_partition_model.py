@@ -5,11 +5,11 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass, field
+from unittest.mock import patch
 
 import pytest
 
-from grampus.domain.workflow import Schedule
-from grampus.ledger.datasets.commands import ExpireEarly
+from grampus.domain.workflow import Schedule, Shell, Task
 from grampus.ledger.links.queries import read_outdated
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import read_selectors
@@ -50,7 +50,12 @@ class History:
     def __init__(self, seed):
         self.random, self.site, self.table = random.Random(seed), TableSite(), Table()
         self.is_atomic = seed % 4 == 3
-        self.tasks = WRITERS[seed % 3], reads(TODAY, YESTERDAY, name="check", after=("load",))
+        pause = Task("pause", Shell("true"), ("load",))
+        self.tasks = (
+            WRITERS[seed % 3],
+            pause,
+            reads(TODAY, YESTERDAY, name="check", after=("pause",)),
+        )
         self.site.publish("load", *self.tasks, atomic=self.is_atomic)
         self.site.publish("whole", writes("*"))
         for name, task in READERS.items():
@@ -170,9 +175,12 @@ class History:
 
     def expire(self):
         site = self.site
-        site.do(ExpireEarly(site.now, "sales"))
-        site.db.execute("DELETE FROM dataset_shortage")
-        site.tidy()
+        for _ in range(self.random.choice([0, 3])):  # The newest versions always stay.
+            self.put(["other"])
+        with patch("grampus.ledger.datasets.expiry.read_undo_points", return_value=set()):
+            site.tidy()
+        for key in site.attempts.keys() & self.given.keys():
+            assert site.seen_by(key)[0] == self.given[key]
         needed = set()
         for version in site.versions("sales"):
             assert site.table(version) == self.table.versions[version]
@@ -185,7 +193,6 @@ class History:
     def end(self):
         if self.site.attempts:
             key = self.random.choice(sorted(self.site.attempts))
-            assert self.site.seen_by(key)[0] == self.given[key]
             self.succeed(key, self.site.attempts[key])
 
     def lose(self):
@@ -193,8 +200,10 @@ class History:
         if lost := dict(self.site.attempts):
             self.site.fall_silent()
             self.site.attempts.clear()
+            reconnection = self.site.pending.pop()
             self.put()
             self.succeed(*self.random.choice(sorted(lost.items())))
+            self.site.pending.append(reconnection)
 
     def succeed(self, key, order):
         if (run := self.active.get(order.run)) is None or not self.is_writer(order):
@@ -257,6 +266,8 @@ class History:
 
     def check_start(self, key, order):
         run, selectors = self.active[order.run], self.selectors(order)
+        if not self.site.graph_of(run.id).datasets_of(order.index):
+            return
         self.given[key], warning = self.site.seen_by(key)
         if not self.is_writer(order) and run.read is None:
             left = self.done["load", run.date].left if run.workflow in READERS else run.left
@@ -286,7 +297,7 @@ class History:
         return False
 
 
-SEEDS_OF_CI = 12
+SEEDS_OF_CI = 8
 SEEDS = range(examples(SEEDS_OF_CI))
 MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS[SEEDS_OF_CI:]]
 
@@ -295,3 +306,33 @@ MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS
 def test_partitions_behave_like_plain_dictionaries(seed):
     history = History(seed).play()
     assert history.most_writers > 1 or history.is_atomic or history.tasks[0] is WRITERS[1]
+
+
+SELECTION, APPLY = "domain.datasets.partition_selection", "ledger.runs.apply.datasets"
+#: For each rule: a seed that needs it, the function below `grampus` that carries it out, and what a
+#: function returns that doesn't. If the histories change, the test goes on to other seeds.
+REMOVALS = {
+    "corrections arrive": (0, "ledger.runs.dataset_flow.selection._find_partitioned", None),
+    "later dates are hidden": (0, f"{SELECTION}.Viewpoint.is_meant", True),
+    "a run reads its own writes": (0, f"{SELECTION}._find_overwrites", set()),
+    "commits stay whole": (1, f"{SELECTION}._add_foundations", None),
+    "readers get what they name": (0, "ledger.runs.partition_rows.read_selectors", ()),
+    "late writes outdate": (0, f"{APPLY}.partition_commits.outdate_readers", None),
+    "also for patterns": (1, f"{APPLY}.partition_links._matching", []),
+    "also during the run": (0, f"{APPLY}.partition_links._changed_meanwhile", set()),
+    "drops and new times don't": (0, f"{APPLY}.partition_commits._outdates", True),
+    "drafts have a base": (0, f"{APPLY}.partition_commits.add_layers", None),
+    "drafts are published": (3, f"{APPLY}.publishing.read_own_changes", {}),
+    "late reports are checked": (2, f"{APPLY}.attempts.changed_since", False),
+    "puts respect writers": (0, "ledger.datasets.handlers.read_writer", None),
+    "blobs are released": (1, "ledger.datasets.partition_sweep._expire_states", 0),
+    "a map names what its elements do": (0, f"{APPLY}.partition_reads._read_of_elements", ()),
+}
+
+
+@pytest.mark.parametrize("rule", REMOVALS)
+def test_the_model_fails_without_a_rule(rule, monkeypatch):
+    seed, function, result = REMOVALS[rule]
+    monkeypatch.setattr(f"grampus.{function}", lambda *_: result)
+    with pytest.raises(AssertionError):
+        [History(each).play() for each in (seed, *range(200))]

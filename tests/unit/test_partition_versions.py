@@ -305,3 +305,30 @@ def test_reports_leave_the_event_loop_while_a_run_uses_a_large_table(site):
     assert site.ledger.is_light(report)
     site.play("week", 3)
     assert not site.ledger.is_light(report)
+
+
+def test_a_later_date_between_two_writers_stays_hidden(site):
+    site.publish("w", writes("a"), writes("b", name="second", after=("load",)), reads())
+    site.publish("mail", reads(), schedule=Schedule(after=("w",)))
+    site.end(run := site.play("w", 1, {"a": "a1"}), state=FAILED)
+    site.end(site.play("w", 2, {"a": "a2"}), state=FAILED)
+    run = site.rerun(run, "+unfinished")
+    site.lead()
+    site.succeed(site.attempt_of(run), {"b": "b1"})
+    assert site.seen(run) == ({"a": "a1", "b": "b1"}, "")
+    site.end(run)
+    assert site.seen(site.start("mail", 1)) == ({"a": "a1", "b": "b1"}, "")
+
+
+@pytest.mark.usefixtures("without_undo")
+def test_a_running_reader_keeps_the_later_date_that_a_correction_has_brought(site):
+    site.publish("w", writes("*"))
+    site.publish("mail", reads("a", "b"), schedule=Schedule(after=("w",)))
+    for date, parts in ((1, "ab"), (2, "ab"), (3, "b")):
+        site.play("w", date, {part: f"{part}{date}" for part in parts})
+    site.put_some({"a": "fixed"})
+    run = site.play("mail", 1)
+    for text in "xyz":
+        site.put_some({"other": text})
+    site.tidy()
+    assert site.seen(run)[0] == {"a": "fixed", "b": "b2"}

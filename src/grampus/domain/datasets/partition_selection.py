@@ -37,7 +37,8 @@ Histories = Mapping[str, Sequence[PartitionState]]
 
 
 class Awaited(NamedTuple):
-    """The last date of a workflow that a reader comes after, and the version that this has left."""
+    """The last date of a workflow that a reader comes after, and the version up to which all of
+    that workflow's writes count."""
 
     date: int
     version: int
@@ -50,6 +51,8 @@ class Viewpoint(Struct, frozen=True, omit_defaults=True):
     workflow: str = ""
     #: If its run writes the dataset: that run, and those whose writers it reuses.
     own_runs: tuple[str, ...] = ()
+    #: The last of their versions that comes before the reader.
+    left: int = 0
     #: Its run has just written, as opposed to reusing a writer.
     is_fresh: bool = False
     is_dated: bool = True
@@ -67,7 +70,9 @@ class Viewpoint(Struct, frozen=True, omit_defaults=True):
         awaited = self.awaited.get(state.workflow)
         if awaited is None or state.first <= awaited.version:
             return True
-        return state.top not in self.own_runs and (state.date or 0) <= awaited.date
+        if state.top in self.own_runs:
+            return state.first <= self.left
+        return (state.date or 0) <= awaited.date
 
 
 class Selected(NamedTuple):
@@ -110,10 +115,11 @@ _Commits = Mapping[int, Sequence[tuple[str, PartitionState]]]
 def _find_overwrites(view: Viewpoint, commits: _Commits) -> set[int]:
     """Returns the commits on top of what the reader's own run has left for it."""
     hidden, own, covered = set(view.hidden), set[str](), set[str]()
-    newest_input = max(each.version for each in view.awaited.values())
+    newest_input = max(view.left, *(each.version for each in view.awaited.values()))
     for version in sorted(commits):
         parts, writer = {part for part, _ in commits[version]}, commits[version][0][1]
         if version <= newest_input:
+            own -= parts
             own.update(parts if writer.top in view.own_runs else ())
             continue
         # Without dates, nothing says that another run of the workflow corrects this one.

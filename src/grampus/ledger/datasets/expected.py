@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from functools import cache
 
 from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS, KEPT_FAILURES
-from grampus.domain.datasets.partition_selection import Awaited, Viewpoint
+from grampus.domain.datasets.partition_selection import Viewpoint
 from grampus.domain.flow.elements import task_index
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.datasets.expected_partitions import read_needed
@@ -18,7 +18,7 @@ from grampus.ledger.runs.dataset_flow.ordering import (
     read_ordering,
 )
 from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
-from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
+from grampus.ledger.runs.dataset_flow.viewpoints import as_awaited, find_viewpoint
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, trial_of_line
 from grampus.ledger.runs.partition_rows import has_partitions, read_shape
 from grampus.storage.sqlite import Database
@@ -101,7 +101,8 @@ def _handed_on(db: Database, inputs: Collection[Input], latest: VersionKey) -> I
     if inputs:
         yield advance(db, inputs, latest)
         yield max(each.key for each in inputs)
-        yield Viewpoint({each.workflow: Awaited(each.tick, each.key.version) for each in inputs})
+        if read_shape(db, latest):
+            yield Viewpoint({each.workflow: as_awaited(db, each) for each in inputs})
 
 
 def _of_dates(db: Database, find_graph: FindGraph, latest: VersionKey, now: int) -> Iterator[_Need]:

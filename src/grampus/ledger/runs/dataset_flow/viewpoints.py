@@ -12,7 +12,7 @@ from grampus.domain.datasets.partition_selection import (
     find_passed_over,
     select_states,
 )
-from grampus.ledger.runs.dataset_flow.inputs import Inputs
+from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import read_given, read_selectors, reader_index
 from grampus.ledger.runs.graph import Graph
@@ -24,24 +24,35 @@ _WROTE_IN_THIS_ROUND = """
 SELECT 1 FROM run r CROSS JOIN dataset_write w INDEXED BY dataset_write_by_top
 ON w.name = ? AND w.top = r.id AND w.round = r.round WHERE r.id = ? LIMIT 1
 """
+_LATER_DATE_BETWEEN = """
+SELECT min(version) FROM dataset_write WHERE name = ?1 AND workflow = ?2 AND tick > ?3 AND top != ?4
+AND version <= ?5 AND version > (SELECT min(base) FROM dataset_left WHERE run = ?4 AND name = ?1)
+"""
+
+
+def as_awaited(db: Database, left: Input) -> Awaited:
+    """A later date can come between a run's writers, for example before a retry."""
+    name, _, version = left.key
+    later = db.value(_LATER_DATE_BETWEEN, (name, left.workflow, left.tick, left.top, version))
+    return Awaited(left.tick, later - 1 if later else version)
 
 
 def find_viewpoint(db: Database, inputs: Inputs, name: str) -> Viewpoint | None:
     """Returns None if nothing ties the reader to a version."""
     awaited = {
-        workflow: Awaited(each.tick, each.key.version)
-        for workflow, each in inputs.last_dates.get(name, {}).items()
+        workflow: as_awaited(db, each) for workflow, each in inputs.last_dates.get(name, {}).items()
     }
     earlier, run = inputs.before.get(name, {}).get(inputs.workflow), inputs.top.run
     own = earlier if earlier and earlier.writer else inputs.bases.get(name)
     if own is None or own.key.trial:
         return Viewpoint(awaited) if awaited else None
-    awaited[inputs.workflow] = Awaited(inputs.top.tick, own.key.version)
+    awaited[inputs.workflow] = as_awaited(db, own)
     reused = db.query("SELECT top FROM dataset_left WHERE run = ? AND name = ?", (run, name))
     return Viewpoint(
         awaited,
         inputs.workflow,
         tuple(sorted({run, *(top for (top,) in reused)})),
+        own.key.version,
         is_fresh=own is earlier and db.one(_WROTE_IN_THIS_ROUND, (name, run)) is not None,
         is_dated=has_date(db, run),
     )

@@ -207,16 +207,21 @@ def _add_states(
     groups: dict[tuple[int | None, bool], dict[str, int]] = {}
     for each in differences:
         date = tick if is_dated or not top else each.old_date
-        if each.content == ABSENT:  # Unless a date takes back its own rows, that is a drop.
-            outdates = commit.goes_back or (is_dated and tick == each.old_date)
-        else:
-            outdates = each.old.fingerprint != each.new.fingerprint and not commit.converts
-        groups.setdefault((date, outdates and each.part != LOOSE), {})[each.part] = each.content
+        outdates = _outdates(commit, each, tick if is_dated else None)
+        groups.setdefault((date, outdates), {})[each.part] = each.content
     db.execute(_CLOSE, (*key, as_json([each.part for each in differences])))
     for (date, outdates), ids in groups.items():
         db.execute(_INSERT, (*key, as_json(ids), at, workflow, top, date, is_dated, outdates))
         if outdates and not key.trial:
             outdate_readers(tx, key.name, ids, date, (workflow, tick))
+
+
+def _outdates(commit: Commit, change: _Difference, date: int | None) -> bool:
+    if change.part == LOOSE or commit.converts:
+        return False
+    if change.content == ABSENT:  # Unless a date takes back its own rows, that is a drop.
+        return commit.goes_back or date == change.old_date
+    return change.old.fingerprint != change.new.fingerprint
 
 
 def plan_going_back(
