@@ -9,7 +9,7 @@ from warden_ground import until
 from warm_house import tell
 
 from grampus.tasks.cache import watcher
-from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
+from grampus.tasks.startup.import_variables import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.worker.process.warden_messages import LaunchSecrets, Limits
 from grampus.worker.warm_pool.libraries import find_unsafe_release
 

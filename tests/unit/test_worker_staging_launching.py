@@ -10,8 +10,8 @@ from grampus.domain.run import Value
 from grampus.domain.workflow import Http, Python, Shell, Task
 from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, TaskFailure
-from grampus.tasks.startup.attempt_host import IMPORT_REPORT
 from grampus.tasks.startup.import_check import ImportReport
+from grampus.tasks.startup.import_variables import IMPORT_REPORT
 from grampus.tasks.startup.libraries import FOLDER, SHARED, SLOW, UNSHARED
 from grampus.worker.staging.environments.dependencies import Dependencies
 from grampus.worker.staging.launching import import_reports, steps

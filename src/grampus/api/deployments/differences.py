@@ -16,7 +16,6 @@ from grampus.api.definitions.code import TEXT_LIMIT, Code, read_code
 from grampus.api.responses import definition_fields
 from grampus.api.schemas.workflows.sources import FileDiff
 from grampus.domain.workflow import Workflow
-from grampus.sdk.loading.yaml.dump import dump
 from grampus.system.allowance import ITEM, JSON_BYTE, spend
 
 #: Maximum number of characters that one request compares.
@@ -33,6 +32,8 @@ _Entry = tuple[int, int, bool] | None
 def definition_text(workflow: Workflow | None) -> str:
     """Returns a definition as YAML, with passwords hidden."""
     spend(0 if workflow is None else _YAML_BYTE * len(msgspec.json.encode(workflow)))
+    from grampus.sdk.loading.yaml.dump import dump
+
     return "" if workflow is None else dump(msgspec.convert(definition_fields(workflow), Workflow))
 
 

@@ -18,7 +18,6 @@ from grampus.ledger.runs.views import WorkerView
 from grampus.protocol import GetDiagnostics, Message
 from grampus.protocol.diagnostics import Describe
 from grampus.scheduler.workers.connections import WorkerConnections
-from grampus.server.diagnostics.archive import pack
 from grampus.server.diagnostics.questions import NODE_TIMEOUT_S, Node, ask_all
 
 if TYPE_CHECKING:
@@ -54,6 +53,8 @@ class Collector:
         nodes.sort(key=lambda node: (node.role, node.name))
         if self._collecting.locked():
             raise Overloaded("this server is already collecting diagnostics: try again in a minute")
+        from grampus.server.diagnostics.archive import pack
+
         async with self._collecting:
             outcomes = await ask_all([node for node in nodes if not only or node.name in only])
             secrets = [self.token.text, *await self.read_secrets()]

@@ -14,10 +14,8 @@ from grampus.domain.workflow import Python
 from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
 from grampus.tasks.spec import Spec
+from grampus.tasks.startup.import_variables import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.tasks.startup.libraries import Preloaded
-
-#: If the worker wants an `ImportCheck`: the path of the report, and the imports to check.
-IMPORT_REPORT, CHECKED_IMPORTS = "GRAMPUS_IMPORT_REPORT", "GRAMPUS_CHECKED_IMPORTS"
 
 
 class AttemptHost(Host):

@@ -29,7 +29,7 @@ from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import memfd_create
 from grampus.tasks import runner, tracker
 from grampus.tasks.spec import Input, Spec, decode_spec, encode_spec
-from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
+from grampus.tasks.startup.import_variables import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.tasks.startup.libraries import Preloaded
 from grampus.worker.process.containment import Containment
 from grampus.worker.process.limits.spawn import fork_into

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.workflow import Python
 from grampus.tasks.launch import Plan, Process
-from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.tasks.startup.import_check import ImportReport
+from grampus.tasks.startup.import_variables import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.tasks.startup.libraries import FOLDER, SLOW, is_read_on_load, package_of
 from grampus.worker.process.warden_messages import WarmLibraries
 from grampus.worker.staging.launching.preloading import find_imports

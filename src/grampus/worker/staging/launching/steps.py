@@ -39,7 +39,7 @@ from grampus.tasks.launch import (
     prepare,
 )
 from grampus.tasks.run_warnings import append_warning
-from grampus.tasks.startup.attempt_host import IMPORT_REPORT
+from grampus.tasks.startup.import_variables import IMPORT_REPORT
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
