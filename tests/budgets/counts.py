@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import sys
 from collections import Counter
@@ -33,6 +34,10 @@ def add_column(before):
     columns = before or []
     return [*columns, numpy.full(9 << 20, len(columns), "uint8")]
 """
+
+
+#: These run once in the life of a data folder, so no workflow pays for them.
+SCHEMA_CHANGE = re.compile(r"^\s*(CREATE|ALTER|DROP) ", re.MULTILINE)
 
 
 def chain(length, task):
@@ -90,7 +95,8 @@ class CountedNode:
         report = self.report()
         statements = {text for kind, text in report["events"] if kind == "statement"}
         yield "node_modules", len(report["modules"])
-        yield "node_different_statements", len(statements)
+        once = {text for text in statements if SCHEMA_CHANGE.search(text)}
+        yield "node_different_statements", len(statements - once)
         if sys.version_info[:2] == (3, 11):  # Other versions have other objects.
             yield "node_memory_blocks", report["blocks"]
 
