@@ -301,6 +301,7 @@ class LeaderServices:
                 self.clock.now,
                 self.vault,
                 lambda: self.workers.definitions,
+                lambda: self.workers.registrations,
             )
             return SchedulerDriver(
                 self.proposer,

@@ -171,6 +171,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     splits_columns: bool = False
     #: With `reuse: run`: no later step of the run can share its process.
     is_last_step: bool = False
+    #: For a gang: each distinct `Register.path` of its workers.
+    worker_paths: tuple[str, ...] = ()
 
     @property
     def dated_bundle(self) -> str | None:

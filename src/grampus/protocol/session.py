@@ -104,6 +104,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     isolation_gap: str = "it runs an earlier release. Upgrade it"
     #: From its `Config.misplaced`.
     misplaced_settings: Annotated[tuple[str, ...], Meta(max_length=MAX_MISPLACED)] = ()
+    #: The real path of its folder.
+    path: Annotated[str, Meta(max_length=4_096)] = ""
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

@@ -115,6 +115,12 @@ def main(
     # A warm or reused process doesn't call the functions of `atexit` after each attempt.
     if metrics := sys.modules.get("grampus.tasks.tracking.metric_writer"):
         metrics.flush()
+    if code and spec.task.nodes > 1:
+        import faulthandler
+
+        # An exit handler may wait for the other members, which wait for this one. This timer needs
+        # no GIL, and shows where the process was stuck.
+        faulthandler.dump_traceback_later(max(spec.task.grace, 1) / 1000, exit=True, file=2)
     return code
 
 

@@ -214,6 +214,7 @@ class Worker:
             self._reregister,
             self._on_registered,
             on_lost=workspace.areas.on_lost,
+            path=bytes(folder.resolve()).decode(errors="replace"),
             folder_id=folder_id,
             leased=leased,
             ticks=self._clock.ticks,

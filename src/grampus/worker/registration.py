@@ -91,6 +91,7 @@ class Registration:
         results: Callable[[], list[int]] = list,
         checkpoint_folder: str = "",
         site: str = "",
+        path: str = "",
         runs_images: Callable[[], bool] = bool,
         isolation_gap: Callable[[], str | None] = lambda: None,
         surprises: Callable[[], list[str]] = list,
@@ -128,7 +129,7 @@ class Registration:
         #: Its answer in the last `Register`.
         self._offered_images = False
         self._checkpoint_folder = checkpoint_folder
-        self._site = site
+        self._site, self._path = site, path
         #: Warden instance in the last `Register`.
         self._instance = ""
         #: When the newest confirmed keep-alive was sent, in ms since boot.
@@ -180,6 +181,7 @@ class Registration:
             draining=self.is_draining,
             runs_images=self._offered_images,
             takes_member_files=True,
+            path=self._path,
             isolation=level.name,
             isolation_gap=". ".join(filter(None, (level.gap, *self._surprises()))),
             takes_visits=self._visits is not None,

@@ -19,7 +19,13 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.flow.calls import input_name
-from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT, element_number, task_index
+from grampus.domain.flow.elements import (
+    FIRST_ELEMENT,
+    ITEM_INPUT,
+    element_index,
+    element_number,
+    task_index,
+)
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
@@ -68,7 +74,7 @@ from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_before_resume
-from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles
+from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles, Register
 from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
@@ -158,11 +164,12 @@ class AssignmentBuilder:
         now: Callable[[], int],
         vault: SecretReader | None = None,
         worker_versions: Callable[[], Mapping[int, int]] = dict,
+        registrations: Callable[[], Mapping[int, Register]] = dict,
     ) -> None:
         """`keep_blob` stores bytes durably in the blob store and returns their hash. Without a
         `vault` there are no secrets. `now` returns the wall time in ms."""
         self._now, self._worker_versions = now, worker_versions
-        self._queries = queries
+        self._queries, self._registrations = queries, registrations
         self._keep_blob = keep_blob
         #: Blobs of built assignments that are not stored yet, by hash.
         self._new_blobs: dict[str, bytes] = {}
@@ -369,12 +376,23 @@ class AssignmentBuilder:
             replace(assign.invocation, **found._asdict()),
             run.graph.task(order.index),
         )
+        if task.nodes > 1:
+            invocation = replace(invocation, worker_paths=self._worker_paths(order))
         if found.checkpoints and (task.files or task.mlflow or max_kept(task.env)):
             archive, lost = files_before_resume(
                 self._queries, order.run, order.index, found.checkpoints, found.checkpoint_origin
             )
             invocation = replace(invocation, earlier_files=archive, lost_attempts=lost)
         return replace(assign, invocation=invocation)
+
+    def _worker_paths(self, order: SendAssign) -> tuple[str, ...]:
+        gang, known = task_index(order.index), self._registrations()
+        sessions = self._queries.database.query(
+            "SELECT session FROM attempt WHERE run = ? AND attempt = ?"
+            " AND (task = ? OR task >= ? AND task < ?)",
+            (order.run, order.attempt, gang, element_index(gang, 0), element_index(gang + 1, 0)),
+        )
+        return tuple(sorted({known[each].path for (each,) in sessions if each in known} - {""}))
 
     async def store_blobs(self) -> None:
         """Stores the blobs of all assignments that were built. Each takes an `fsync`, which must

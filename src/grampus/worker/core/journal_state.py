@@ -86,6 +86,8 @@ class FolderRecord(Struct, frozen=True, array_like=True):
     #: With datasets: the path at which the attempt sees the directory, and their folders in it.
     shown: str = ""
     datasets: tuple[str, ...] = ()
+    #: As in `Invocation`.
+    worker_paths: tuple[str, ...] = ()
 
 
 class Launched(Struct, frozen=True, array_like=True, tag="launched"):

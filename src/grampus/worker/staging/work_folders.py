@@ -52,6 +52,10 @@ class WorkFolders:
         self._history = history
         self._tasks: set[asyncio.Task[None]] = set()
 
+    def on_workers(self, own: Path, others: Iterable[str]) -> list[str]:
+        """Returns where other workers have theirs, given the folders of this worker and those."""
+        return [os.path.join(other, os.path.relpath(self._folder, own)) for other in others]
+
     def remove_old(self, in_use: Iterable[str] = ()) -> None:
         """Removes the folders of each earlier process that has made none of `in_use`."""
         kept = {self._current.name, *(Path(folder).parent.name for folder in in_use)}
@@ -113,7 +117,8 @@ class WorkFolders:
 
     def _next(self) -> str:
         """Returns the path for the next folder. Raises OSError."""
-        self._current.mkdir(mode=0o700, parents=True, exist_ok=True)
+        # The sticky bit tells it from a folder that a task has created (`stray_writes.py`).
+        self._current.mkdir(mode=0o1700, parents=True, exist_ok=True)
         self._count += 1
         return f"{self._current}/{self._count}"
 

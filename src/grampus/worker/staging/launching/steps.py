@@ -272,6 +272,7 @@ class LaunchSteps:
             result_is_read=invocation.result_is_read,
             files_are_read=invocation.files_are_read,
             holds_leftovers=invocation.holds_leftovers,
+            worker_paths=invocation.worker_paths,
         )
         if text := bare_submit_warning(attempt.task):
             append_warning(path, text)

@@ -45,6 +45,8 @@ class Code(Need):
     _bundle: str | None = None
     #: True if the working directory shows whether its function writes files.
     _shows_habit = False
+    #: For a gang's member that has succeeded: when it started, in wall ms.
+    _member_since: int | None = None
 
     def take_now(self) -> bool:
         staged, folders = self.staged, self.stores.work_folders
@@ -112,10 +114,25 @@ class Code(Need):
             self._shows_habit = ended.cause == "exit" and self._bundle is not None
         if staged.module is not None and staged.unpacked is not None:
             self.has_more = not staged.unpacked.check_now(EVER)
+        if staged.folder_record.worker_paths and ended.exit == 0:
+            self.has_more, self._member_since = True, ended.at - (ended.took or 0)
 
     async def settle(self) -> Sequence[str]:
+        return (*await self._check_bundle(), *await self._check_other_members())
+
+    async def _check_other_members(self) -> Sequence[str]:
+        stores, record = self.stores, self.staged.folder_record
+        if self._member_since is None or record is None:
+            return ()
+        from grampus.worker.staging.booked.stray_writes import describe_stray_writes
+
+        parents = stores.work_folders.on_workers(stores.folder, record.worker_paths)
+        on_disk = stores.view.on_disk if stores.view else str
+        return await asyncio.to_thread(describe_stray_writes, parents, self._member_since, on_disk)
+
+    async def _check_bundle(self) -> Sequence[str]:
         """A fork of a shared module can change the bundle itself."""
-        bundle = self.staged.unpacked
+        bundle = self.staged.unpacked if self.staged.module is not None else None
         if not self.has_more or bundle is None or await asyncio.to_thread(bundle.check, EVER):
             return ()
         self.stores.work_folders.record(bundle.path, self.staged.function, has_written=True)
