@@ -11,6 +11,7 @@ import ipaddress
 import re
 import socket
 from collections.abc import Sequence
+from typing import Any
 
 import psutil
 
@@ -49,9 +50,16 @@ async def resolve(host: str, *, encrypted: bool) -> list[str]:
     """
     # A look-up waits for a thread, and a slow disk may keep all of them busy. Servers with numeric
     # addresses reach each other even then.
-    numbers = [host] if _is_number(host) else await _look_up(host)
+    numbers = [host] if is_number(host) else await _look_up(host)
+    if not encrypted:
+        require_loopback(host, numbers)
+    return numbers
+
+
+def require_loopback(host: str, numbers: Sequence[str]) -> None:
+    """Raises UsageError if other machines can reach one of the addresses of `host`."""
     for number in numbers:
-        if not encrypted and not is_loopback(number):
+        if not is_loopback(number):
             raise UsageError(
                 f"{host!r} is {number}, which other machines can reach, and without TLS the"
                 " traffic between nodes is not encrypted: use 127.0.0.1, or found the cluster with"
@@ -59,10 +67,9 @@ async def resolve(host: str, *, encrypted: bool) -> list[str]:
                 " it, and run there: grampus server start --init --data DATA --listen ADDRESS:8470."
                 " Then join with a token from: grampus cluster token --role worker"
             )
-    return numbers
 
 
-def _is_number(host: str) -> bool:
+def is_number(host: str) -> bool:
     try:
         return str(ipaddress.ip_address(host)) == host and "%" not in host
     except ValueError:
@@ -75,6 +82,11 @@ async def _look_up(host: str) -> list[str]:
         found = await loop.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
         raise CannotResolve(f"the host {host!r} has no address: {error}") from error
+    return addresses_in(found)
+
+
+def addresses_in(found: Sequence[tuple[Any, ...]]) -> list[str]:
+    """Returns the IP addresses in a result of `getaddrinfo`, IPv4 first."""
     return list(dict.fromkeys(str(info[4][0]) for info in sorted(found, key=lambda i: i[0])))
 
 

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from grampus.errors import GrampusError, ProtocolError, ServerUnreachable
-from grampus.rpc.address import address, resolve
 from grampus.rpc.connection import Connection, Handler
+from grampus.rpc.dialer import DIRECT, Dialer, describe
 from grampus.rpc.limits import Limits
 from grampus.rpc.tls_errors import is_foreign, tls_fault
 from grampus.rpc.wire.calls import ConnectionLost
 from grampus.rpc.wire.codec import Codec
-from grampus.rpc.wire.send_buffer import LINGER_S
 
 if TYPE_CHECKING:
     from grampus.rpc.tls import Tls
@@ -99,9 +97,11 @@ async def connect(
     limits: Limits = Limits(),  # noqa: B008, a frozen value
     tls: Tls | None = None,
     patient: bool = False,
+    dialer: Dialer = DIRECT,
 ) -> tuple[Connection[M], M]:
     """Connects to a server, sends `hello`, and returns the connection and the answer, within
     `timeout` seconds. If it is `patient`, it waits at least BEGUN_TIMEOUT_S after a TLS handshake.
+    Looking up the name doesn't count.
 
     `accept(answer)` returns the longest frame, in bytes, that may be sent over the connection; or
     it raises, for example Refused after a Goodbye, and that error is raised here. The Hello and its
@@ -111,21 +111,18 @@ async def connect(
     With `tls` the Hello is sent only to a server that `tls` trusts; without it, only to a loopback
     address (UsageError). Raises ServerUnreachable, which names the address, when no server answers.
     """
-    where = address(host, port)
+    call = await dialer.prepare(host, port, encrypted=tls is not None)
     exchange: HelloExchange[M] = HelloExchange(hello, accept)
     loop = asyncio.get_running_loop()
     connection: Connection[M] | None = None
     try:
         async with asyncio.timeout(timeout) as limit:
-            number = (await resolve(host, encrypted=tls is not None))[0]
             identify = tls.callee if tls is not None else None
-            _, connection = await loop.create_connection(
+            connection = await call.open(
                 lambda: Connection(codec, handler, exchange, tasks, limits, hello_limit, identify),
-                number,
-                port,
-                ssl=tls.client if tls is not None else None,
-                ssl_shutdown_timeout=LINGER_S if tls is not None else None,
+                tls.client if tls is not None else None,
             )
+            connection.route = call.route
             if patient and tls is not None and not limit.expired():
                 timeout = max(timeout, BEGUN_TIMEOUT_S)
                 limit.reschedule(loop.time() + timeout)
@@ -134,15 +131,16 @@ async def connect(
         if connection is not None:
             connection.close("it was not admitted")
         if isinstance(error, TimeoutError):
-            why = f"no response within {timeout:g} s"
+            step = "in the TLS handshake" if connection is None else "to the Hello"
+            why = call.late(timeout, step)
         elif isinstance(error, ConnectionLost):
             hint = "; its log says why" if tls is not None else ""
             why = f"the connection ended before the Hello was answered: {error}{hint}"
         elif isinstance(error, OSError) and tls is not None:
             why = tls_fault(error)
         elif isinstance(error, OSError):
-            why = os.strerror(error.errno) if error.errno else str(error)
+            why = describe(error)
         else:
             raise
         kind = ForeignServer if is_foreign(error) else ServerUnreachable
-        raise kind(f"no server responds at {where}: {why}") from error
+        raise kind(call.fail(why)) from error

@@ -109,6 +109,8 @@ class Connection(asyncio.Protocol, Generic[M]):
         self.host = "?"
         #: Address of this side, without the port; "" if unknown.
         self.local_host = ""
+        #: On the connecting side: see `Call.route`.
+        self.route = ""
         #: Subject of the other side's certificate; None without a certificate, and without TLS.
         self.subject: Subject | None = None
         #: The first message of the other side: its Hello, or the response to ours.

@@ -18,9 +18,10 @@ from msgspec.structs import replace
 
 from grampus.cluster.streams.jobs import STALL_S, Job, Report
 from grampus.cluster.streams.movers import Arrival, Movers
-from grampus.errors import NotFound, ProtocolError
+from grampus.errors import NotFound, ProtocolError, ServerUnreachable
 from grampus.protocol import Message, OpenStream, StreamGrant
-from grampus.rpc.address import CannotResolve, address, resolve
+from grampus.rpc.address import address
+from grampus.rpc.dialer import DIRECT, Dialer
 from grampus.rpc.wire.tickets import TICKET_MARK
 from grampus.storage.blob_threads import on_blob_thread
 
@@ -51,7 +52,8 @@ class StreamClient:
     """Its methods raise what `Remote.request` raises. Another call then resumes the transfer. Make
     only one call at a time for the same blob and receiver."""
 
-    def __init__(self, movers: Movers) -> None:
+    def __init__(self, movers: Movers, dialer: Dialer = DIRECT) -> None:
+        self._dialer = dialer
         self.movers, self._blobs = movers, movers.blobs
         self._pulls = asyncio.Semaphore(MAX_PULLS)
         self._pushes: dict[tuple[str, int], asyncio.Semaphore] = {}
@@ -85,7 +87,7 @@ class StreamClient:
             async with self._turn_to_push(remote):
                 asked = OpenStream(arrival.hash, arrival.size, uploads=True, is_forwarded=True)
                 if (grant := await _wait_for_grant(remote, asked, lambda: None)) is not None:
-                    await _use(remote, asked, grant, send)
+                    await _use(self._dialer, remote, asked, grant, send)
         finally:
             self._arriving[remote.address] -= 1
 
@@ -129,7 +131,7 @@ class StreamClient:
                 problem = report.error or "the server didn't store the bytes"
                 await self._give_up(remote, asked, problem, pauses=furthest < 0)
                 return
-            report = await _use(remote, asked, grant, move)
+            report = await _use(self._dialer, remote, asked, grant, move)
             if not asked.uploads and not report.error:
                 return
             failures = 0 if report.position > furthest else failures + 1
@@ -173,12 +175,13 @@ async def _wait_for_grant(
     return None
 
 
-async def _use(remote: Remote, asked: OpenStream, grant: StreamGrant, move: _Move) -> Report:
+async def _use(
+    dialer: Dialer, remote: Remote, asked: OpenStream, grant: StreamGrant, move: _Move
+) -> Report:
     try:
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            connection = await _connect(*remote.address, grant.ticket)
-    except (OSError, CannotResolve) as error:
-        return Report(is_final=True, error=f"it can't connect: {str(error) or 'timed out'}")
+        connection = await _connect(dialer, remote, grant.ticket)
+    except (OSError, ServerUnreachable) as error:
+        return Report(is_final=True, error=f"it can't connect: {error}")
     job = Job(
         hash=asked.hash, size=asked.size, sends=asked.uploads, secret=grant.secret, stall_s=STALL_S
     )
@@ -186,13 +189,10 @@ async def _use(remote: Remote, asked: OpenStream, grant: StreamGrant, move: _Mov
         return await move(job, connection)
 
 
-async def _connect(host: str, port: int, ticket: bytes) -> socket.socket:
+async def _connect(dialer: Dialer, remote: Remote, ticket: bytes) -> socket.socket:
     loop = asyncio.get_running_loop()
-    number = (await resolve(host, encrypted=True))[0]
-    connection = socket.socket(socket.AF_INET6 if ":" in number else socket.AF_INET)
+    connection = await dialer.open_socket(*remote.address, CONNECT_TIMEOUT_S)
     try:
-        connection.setblocking(False)
-        await loop.sock_connect(connection, (number, port))
         await loop.sock_sendall(connection, TICKET_MARK + ticket)
     except BaseException:
         connection.close()

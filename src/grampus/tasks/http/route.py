@@ -9,10 +9,10 @@ from __future__ import annotations
 import os
 import ssl
 from collections.abc import Mapping
-from ipaddress import ip_address, ip_network
 
 import httpx
 
+from grampus.system.http_proxy import proxy_url
 from grampus.tasks.failure import TaskFailure, one_line
 
 #: The files in which distributions keep the certificate authorities of the system. The OpenSSL of a
@@ -54,39 +54,8 @@ def authorities(environ: Mapping[str, str]) -> ssl.SSLContext:
 def proxy_for(url: httpx.URL, environ: Mapping[str, str]) -> str | None:
     """Returns the proxy for `url` from `http_proxy`, `https_proxy` or `all_proxy`. Returns None
     without one, or if `no_proxy` excludes the host."""
-    if _is_direct(url, _variable(environ, "no_proxy")):
-        return None
-    proxy = _variable(environ, f"{url.scheme}_proxy") or _variable(environ, "all_proxy")
+    port = url.port or {"http": 80, "https": 443}.get(url.scheme)
+    proxy = proxy_url(url.scheme, url.host, port, environ)
     if not proxy:
         return None
     return proxy if "://" in proxy else f"http://{proxy}"
-
-
-def _variable(environ: Mapping[str, str], name: str) -> str:
-    """Returns a variable. The name in lower case takes precedence, even if its value is empty."""
-    return environ.get(name, environ.get(name.upper(), "")).strip()
-
-
-def _is_direct(url: httpx.URL, exceptions: str) -> bool:
-    """Returns True if `url` needs no proxy. `exceptions`: the value of `no_proxy`, which lists
-    hosts, domains with their subdomains, addresses and networks, or `*`."""
-    port = url.port or {"http": 80, "https": 443}.get(url.scheme)
-    for entry in exceptions.replace(",", " ").lower().split():
-        name, colon, number = entry.rpartition(":")
-        if colon and number.isdecimal() and (name.endswith("]") or ":" not in name):
-            if int(number) != port:
-                continue
-            entry = name
-        entry = entry.strip("[]").lstrip("*").lstrip(".") or entry
-        if entry == "*" or url.host == entry or url.host.endswith(f".{entry}"):
-            return True
-        if _is_within(url.host, entry):
-            return True
-    return False
-
-
-def _is_within(host: str, network: str) -> bool:
-    try:
-        return ip_address(host) in ip_network(network, strict=False)
-    except ValueError:
-        return False
