@@ -70,6 +70,7 @@ KINDS: dict[str, tuple[int, str]] = {
     "method-not-allowed": (405, "The method is not allowed for this address"),
     "not-acceptable": (406, "The requested format is not available"),
     "request-timeout": (408, "The request was not received in time"),
+    "upload-offset": (409, "The server has less of the upload than that"),
     "wrong-history": (409, "The cluster has a new history"),
     "conflict": (409, "The request conflicts with the present state"),
     "version-mismatch": (409, "Not every server supports this yet"),

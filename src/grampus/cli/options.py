@@ -15,6 +15,7 @@ from grampus.errors import UsageError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from grampus.cli.model.progress import ProgressLine
     from grampus.config import Config
     from grampus.http_client.address import Address
     from grampus.sdk.answers import Run
@@ -160,6 +161,7 @@ class Connect:
         client = Client(config=self.config(), stale=self._stale)
         client.on_silence(_print_silence)
         client.on_stale(_StaleNote())
+        client.on_upload(_UploadNote())
         return client
 
     def config(self) -> Config:
@@ -176,6 +178,22 @@ class Connect:
             config.state, config.server, token_file=config.token_file, ca=config.ca,
             cluster=config.cluster_servers,
         )  # fmt: skip
+
+
+class _UploadNote:
+    """Shows the progress of a project's upload."""
+
+    _line: ProgressLine | None = None
+
+    def __call__(self, size: int, sent: int) -> None:
+        from grampus.cli.model.progress import ProgressLine
+        from grampus.sdk.models.transfer import TransferProgress
+
+        self._line = self._line or ProgressLine()
+        self._line(TransferProgress("uploading", sent, size))
+        if sent == size:
+            self._line.__exit__()
+            self._line = None
 
 
 class _StaleNote:

@@ -56,7 +56,8 @@ class _ProblemDocument(msgspec.Struct):
     problems: list[Problem] | None = None
     #: Of `precondition-failed`: the key as it is; None when there is none.
     current: _Current | None = None
-    #: Of `compacted`: the first revision that can still be watched.
+    #: Of `compacted`: the first revision that can still be watched. Of `upload-offset`: the first
+    #: byte that is missing.
     first: int = 0
     #: The text of an error of the Open Inference Protocol, which has no other members.
     error: str = ""
@@ -86,6 +87,18 @@ class RefusedParts(Refused):
         super().__init__(message)
 
 
+class BodyTimedOut(Refused):
+    """The server has stopped waiting for the rest of a request. Nothing happened."""
+
+
+class UploadBehind(Refused):
+    """The server has only the first `offset` bytes of an upload."""
+
+    def __init__(self, message: str, offset: int) -> None:
+        self.offset = offset
+        super().__init__(message)
+
+
 def raise_problem(response: Response) -> NoReturn:
     """Raises the exception that the problem document of `response` describes."""
     try:
@@ -112,6 +125,8 @@ def raise_problem(response: Response) -> NoReturn:
             f"{text}\nthe token is read from --token-file, GRAMPUS_TOKEN, or the file that a node "
             "of this user writes"
         )
+    if status == 408:
+        raise BodyTimedOut(text)
     if status == 404:
         raise NotFound(text)
     if status in (400, 413, 415, 422):
@@ -136,6 +151,8 @@ def _specific_error(document: _ProblemDocument, text: str) -> GrampusError | Non
         case "precondition-failed" | "precondition-required":
             current = document.current
             return ConditionFailed(text, 0 if current is None else current.mod_revision)
+        case "upload-offset":
+            return UploadBehind(text, document.first)
         case "compacted":
             return Compacted(text, document.first)
         case "session-unknown":

@@ -125,6 +125,8 @@ class Transport:
         #: Called by streams: with a reason when no server has answered for a while, with "" when
         #: one does again.
         self.on_silence: Callable[[str], None] = lambda reason: None
+        #: Is told the size of a large bundle, and how many of its bytes have been sent.
+        self.on_upload: Callable[[int, int], object] = lambda size, sent: None
 
     def close(self) -> None:
         """Closes the idle connections. A request in progress ends by itself."""
@@ -278,7 +280,7 @@ class Transport:
                 tried.append(describe_failure(address, error))
                 continue
             try:
-                self._promote(address)
+                self.prefer(address)
                 self._read_headers(response)
                 if response.status_code == 401 and self._refresh_token():
                     response.close()
@@ -380,7 +382,7 @@ class Transport:
                         self._demote(address)
                         raise outcome_unknown_error(tried) from error
                     break
-                self._promote(address)
+                self.prefer(address)
                 self._read_headers(response)
                 return response
             # The time for which this server was allowed to delay its answer does not reduce the
@@ -443,7 +445,7 @@ class Transport:
         share = (deadline - self._clock.ticks()) / 1000 / addresses
         return min(max(share, 0.05), self._address_timeout)
 
-    def _promote(self, address: Address) -> None:
+    def prefer(self, address: Address) -> None:
         """Makes `address` the first one."""
         if self._addresses[0] != address:
             self._addresses = sorted(self._addresses, key=lambda each: each != address)

@@ -223,6 +223,10 @@ class Client(
         of `unheard`, in milliseconds."""
         self._transport.on_stale = call
 
+    def on_upload(self, callback: Callable[[int, int], object]) -> None:
+        """While a large project is uploaded, calls `callback` with its size and the bytes sent."""
+        self._transport.on_upload = callback
+
     def on_silence(self, call: Callable[[str], None]) -> None:
         """Registers a callback for when `logs`, `events` or a watch is waiting for a server.
 

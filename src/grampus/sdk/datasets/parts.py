@@ -10,11 +10,14 @@ from typing import IO, Any, TypeVar, cast
 
 from msgspec import Struct
 
+from grampus.clock import SystemClock
 from grampus.datasets.blobs import DAMAGED, MISSING, Damaged
 from grampus.domain.datasets.formats import FIRST_FORMAT, NEWEST_FORMAT
 from grampus.domain.datasets.versions import MAX_RANGE_BYTES
 from grampus.errors import GrampusError, NotFound
 from grampus.http_client.attempt_client import AttemptClient, is_outage
+from grampus.http_client.problems import BodyTimedOut
+from grampus.http_client.transfers import MAX_GAP_MS, upload
 from grampus.http_client.transport import Transport
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
@@ -23,8 +26,8 @@ T = TypeVar("T")
 
 #: Seconds that a server may need to get a part from another server or from the bucket.
 WORK_S = 120
-#: Seconds to wait before each repetition. Together they outlast an election or a restart.
-_PAUSES_S = (0.2, 1, 2, 4, 8)
+#: Seconds to wait before each repetition. Together they outlast a minute without a network.
+_PAUSES_S = (0.2, 1, 2, 4, *[8] * 7)
 
 
 class _Missing(Struct):
@@ -79,9 +82,9 @@ class Parts:
             self.send(hash, data, for_bucket)
 
     def send(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
-        headers = {"Content-Type": "application/octet-stream"}
+        path = f"{API}{self._path}/parts/{hash}"
         query = {"for_bucket": "true"} if for_bucket else None
-        self._request("PUT", hash, query=query, content=data, headers=headers)
+        self.patiently(lambda: upload(self._transport, path, data, query=query, work=WORK_S))
 
     def missing(self, hashes: Iterable[str]) -> list[str]:
         api, path = Documents(self._transport), f"{self._path}/missing-parts"
@@ -92,11 +95,13 @@ class Parts:
 
     def patiently(self, send: Callable[[], T]) -> T:
         """Repeats a request through a short outage, so that a long transfer survives it."""
+        give_up_at = SystemClock().ticks() + MAX_GAP_MS + 1000 * WORK_S
         for pause in () if isinstance(self._transport, AttemptClient) else _PAUSES_S:
             try:
                 return send()
             except GrampusError as error:
-                if not is_outage(error):
+                may_pass = is_outage(error) or isinstance(error, BodyTimedOut)
+                if not may_pass or SystemClock().ticks() > give_up_at:
                     raise
             time.sleep(pause)
         return send()

@@ -38,6 +38,7 @@ from grampus.sdk.answers.datasets import (
 from grampus.sdk.datasets import folders, moved_tables
 from grampus.sdk.datasets.addresses import read_address, read_unversioned
 from grampus.sdk.datasets.downloads import Download
+from grampus.sdk.datasets.lanes import Lanes
 from grampus.sdk.datasets.partition_upload import PartitionUpload, list_stored, warn_of_skipped
 from grampus.sdk.datasets.parts import WORK_S, Parts, dataset_path
 from grampus.sdk.datasets.records import download_records
@@ -213,17 +214,18 @@ class Datasets:
                 replaced = read_replaced(base, parts.fetch)
         # This also checks the name and your rights, before the folder is read.
         lost = parts.missing(base.blobs if base else ())
-        change = commit(
-            name,
-            source,
-            base,
-            parts.store,
-            format=parts.format,
-            lost=lost,
-            replaced=replaced,
-            on_skipped=warn_of_skipped,
-            progress=progress,
-        ).change
+        with Lanes(parts) as lanes:
+            change = commit(
+                name,
+                source,
+                base,
+                lanes.store,
+                format=parts.format,
+                lost=lost,
+                replaced=replaced,
+                on_skipped=warn_of_skipped,
+                progress=progress,
+            ).change
         content = change.content or (latest.content if latest else None)
         assert content is not None
         body = {

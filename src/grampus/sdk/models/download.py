@@ -10,6 +10,7 @@ import msgspec
 from grampus.domain.model import Manifest
 from grampus.domain.validation.model import check_manifest
 from grampus.errors import ProtocolError, Refused
+from grampus.http_client.transfers import download
 from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.answers.models import ModelVersion
@@ -20,7 +21,7 @@ from grampus.sdk.models.transfer import FILES, OnProgress, TransferProgress
 def read_parts(transport: Transport, hashes: Iterable[str]) -> Iterator[bytes]:
     """Yields the parts of a file. Raises Refused if one has arrived damaged."""
     for part in hashes:
-        data = transport.request("GET", f"{API}{FILES}/{part}").content
+        data = download(transport, f"{API}{FILES}/{part}")
         if content_hash(data) != part:
             raise Refused("part of the file was corrupted in transit: try again")
         yield data

@@ -14,6 +14,7 @@ from msgspec import Struct
 from grampus.domain.definition.canonical_forms import for_manifest
 from grampus.domain.model import PART_BYTES, Manifest, ModelFile
 from grampus.errors import InvalidInput, Problem
+from grampus.http_client.transfers import upload
 from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.http.documents import API
@@ -60,16 +61,19 @@ def upload_parts(
     it was hashed, and the errors of requests."""
     total = sum(parts[hash].size for hash in hashes)
     done = 0
-    on_progress(TransferProgress("uploading", done, total))
+
+    def on_sent(sent: int) -> None:
+        on_progress(TransferProgress("uploading", done + sent, total))
+
+    on_sent(0)
     for hash in sorted(hashes, key=lambda hash: (parts[hash].file.path, parts[hash].offset)):
         part = parts[hash]
         data = _read(part)
         if content_hash(data) != hash:
             raise _changed(part.file)
-        headers = {"Content-Type": "application/octet-stream"}
-        transport.request("PUT", f"{API}{FILES}/{hash}", content=data, headers=headers)
+        upload(transport, f"{API}{FILES}/{hash}", data, on_sent)
         done += part.size
-        on_progress(TransferProgress("uploading", done, total))
+        on_sent(0)
 
 
 def _parts(file: SourceFile) -> Iterator[tuple[int, bytes]]:

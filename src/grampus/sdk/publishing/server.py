@@ -68,11 +68,10 @@ class Server:
         """Uploads the bundles that the server does not have yet."""
         for bundle in dict.fromkeys(each.bundle for each in loaded):
             if bundle is not None and not self.has_bundle(hash := ids.content_hash(bundle)):
-                path, headers = (
-                    f"{API}/bundles/{hash}",
-                    {"Content-Type": "application/octet-stream"},
-                )
-                self._transport.request("PUT", path, content=bundle, headers=headers)
+                from grampus.http_client.transfers import upload
+
+                on_sent = partial(self._transport.on_upload, len(bundle))
+                upload(self._transport, f"{API}/bundles/{hash}", bundle, on_sent)
 
     def find_workflow(self, name: str) -> WorkflowInfo | None:
         """Returns the newest version of a workflow or service."""

@@ -179,7 +179,8 @@ class Areas:
             area.contact.on_lost()
 
     def trouble(self) -> str:
-        return next(filter(None, (area.preparation.trouble() for area in self)), "")
+        troubles = (area.preparation.trouble() or area.output.trouble() for area in self)
+        return next(filter(None, troubles), "")
 
     def states(self) -> dict[str, EnvironmentState]:
         return {

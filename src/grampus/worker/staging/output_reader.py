@@ -11,11 +11,12 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.cluster.copying import StillCopying
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.domain.values.hash_lists import unpack_hashes
-from grampus.errors import GrampusError
+from grampus.errors import GrampusError, NoQuorum, ServerUnreachable
 from grampus.system.disk_space import ROOM_TIMEOUT_S
 from grampus.worker.core.inputs import ResultRead, UploadFailed
 from grampus.worker.output.crashes import crash_warnings, has_died
@@ -37,6 +38,8 @@ log = logging.getLogger("grampus.worker")
 
 #: After uploads that took this long, the servers are asked for a result's columns again.
 RENEW_AFTER_S = 60.0
+#: After this many seconds, a failing upload is the worker's trouble.
+STUCK_UPLOAD_S = 30.0
 
 
 class OutputReader:
@@ -56,6 +59,8 @@ class OutputReader:
         """`set_waiting` gets the number of an attempt and what its report waits for, or ""."""
         self._set_waiting = set_waiting
         self._on_upload_failed = on_upload_failed
+        #: By attempt and blob: since when an upload has failed, and its last error.
+        self._stuck: dict[tuple[int, str], tuple[float, str]] = {}
         self._tracking, self._view = tracking, view
         self._datasets = datasets
         self._results = results
@@ -203,6 +208,28 @@ class OutputReader:
 
     async def _upload(self, staged: StagedAttempt, hash: str, is_column: bool = False) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""
+        try:
+            return await self._keep_uploading(staged, hash, is_column)
+        finally:
+            self._stuck.pop((staged.n, hash), None)
+
+    def trouble(self) -> str:
+        """Returns a text if uploads have failed for a while, although the leader is connected."""
+        for since, error in self._stuck.values():
+            if asyncio.get_running_loop().time() - since >= STUCK_UPLOAD_S:
+                return (
+                    "its uploads don't get through, although small messages do. Check its link for"
+                    f" a wrong MTU or a firewall: {error}"
+                )
+        return ""
+
+    def _note_stuck(self, key: tuple[int, str], error: GrampusError) -> None:
+        since, _ = self._stuck.pop(key, (asyncio.get_running_loop().time(), ""))
+        is_of_servers = isinstance(error, BucketUnavailable | NoQuorum | StillCopying)
+        if isinstance(error, ServerUnreachable) and not is_of_servers and self._transfer.leader():
+            self._stuck[key] = since, str(error)
+
+    async def _keep_uploading(self, staged: StagedAttempt, hash: str, is_column: bool) -> bool:
         delays = retry_delays()
         failing_since: float | None = None
         staged.blobs.add(hash)
@@ -212,6 +239,7 @@ class OutputReader:
                 return True
             except GrampusError as error:
                 self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")
+                self._note_stuck((staged.n, hash), error)
                 if not isinstance(error, StillCopying):
                     now = asyncio.get_running_loop().time()
                     failing_since = now if failing_since is None else failing_since

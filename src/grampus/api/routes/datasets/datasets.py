@@ -23,7 +23,8 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_room import full_disk_refused
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.author import TheAuthor
-from grampus.api.requests.bodies import json_body, read_body
+from grampus.api.requests.bodies import json_body
+from grampus.api.requests.resumed_bodies import read_resumable
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.responses import local_text
 from grampus.api.rights.rights import Rights, TheRights
@@ -431,7 +432,7 @@ async def put_part(
     size = min(int(length), MAX_PACK_BYTES) if length.isdecimal() else MAX_PACK_BYTES
     await require_dataset_room(uploads.backend, size)
     with full_disk_refused():
-        body = read_body(request, MAX_PACK_BYTES, "a part")
+        body = read_resumable(request, MAX_PACK_BYTES, "a part")
         await uploads.backend.blobs.put(hash, body, for_bucket=for_bucket)
     await uploads.record(hash)
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Annotated
 
-from fastapi import Path, Request, Response
+from fastapi import Header, Path, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.notes.note_room import require_spare
 from grampus.api.problems import responses
-from grampus.api.requests.bodies import read_body
+from grampus.api.requests.resumed_bodies import read_resumable
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.routes.runs.runs import RAW
 from grampus.domain.model import PART_BYTES
@@ -37,7 +37,7 @@ _BODY = {RAW: {"schema": {"type": "string", "format": "binary"}}}
 async def put_file(backend: TheBackend, uploads: TheUploads, hash: Hash, request: Request) -> None:
     length = request.headers.get("content-length", "")
     await require_spare(backend, min(int(length), PART_BYTES) if length.isdecimal() else PART_BYTES)
-    await backend.blobs.put(hash, read_body(request, PART_BYTES, "a part"))
+    await backend.blobs.put(hash, read_resumable(request, PART_BYTES, "a part"))
     await uploads.record(hash)
 
 
@@ -61,16 +61,23 @@ async def has_file(uploads: TheUploads, hash: Hash) -> Response:
     response_class=Response,
     responses={200: {"content": _BODY}, **responses("not-found")},
 )
-async def get_file(backend: TheBackend, uploads: TheUploads, hash: Hash) -> Response:
+async def get_file(
+    backend: TheBackend,
+    uploads: TheUploads,
+    hash: Hash,
+    grampus_offset: Annotated[int, Header(ge=0, description="Skip this many bytes.")] = 0,
+) -> Response:
     if await uploads.foreign([hash]):
         raise NotFound(f"there is no part {hash}")
     pieces = backend.blobs.open(hash)
     # Read before the answer begins, because it is 404 if there is no such part.
     first = await anext(pieces, b"")
-    return StreamingResponse(_all(first, pieces), media_type=RAW)
+    body, headers = _from(grampus_offset, first, pieces), {"Grampus-Offset": str(grampus_offset)}
+    return StreamingResponse(body, headers=headers, media_type=RAW)
 
 
-async def _all(first: bytes, others: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    yield first
-    async for piece in others:
-        yield piece
+async def _from(offset: int, first: bytes, others: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    piece: bytes | None = first
+    while piece is not None:
+        yield piece[offset:]
+        offset, piece = max(offset - len(piece), 0), await anext(others, None)

@@ -19,8 +19,9 @@ from grampus.api.problems import (
     unwrap_answer,
 )
 from grampus.api.requests import paging
-from grampus.api.requests.bodies import BUNDLE_LIMIT, WORKFLOW_LIMIT, json_body, read_body
+from grampus.api.requests.bodies import BUNDLE_LIMIT, WORKFLOW_LIMIT, json_body
 from grampus.api.requests.label_filter import Owners, Tags, read_label_filter
+from grampus.api.requests.resumed_bodies import read_resumable
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.reruns.outdated_views import count_by_workflow
 from grampus.api.responses import workflow_answer
@@ -215,7 +216,7 @@ async def delete_workflow(backend: TheBackend, name: Name) -> None:
 async def put_bundle(
     backend: TheBackend, uploads: TheUploads, hash: Hash, request: Request
 ) -> None:
-    await backend.blobs.put(hash, read_body(request, BUNDLE_LIMIT))
+    await backend.blobs.put(hash, read_resumable(request, BUNDLE_LIMIT, "a body here"))
     await uploads.record(hash)
 
 
