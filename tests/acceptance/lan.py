@@ -73,6 +73,17 @@ class Lan:
     def plug(self, name: str) -> None:
         ip("link", "set", self._cable(name), "up")
 
+    def limit(self, name: str, mbit: int) -> None:
+        """Sets the rate of a machine's link, in each direction."""
+        rule = ["root", "tbf", "rate", f"{mbit}mbit", "burst", "128k", "latency", "50ms"]
+        for where, link in (([], self._cable(name)), (["-n", self.space(name)], "eth0")):
+            subprocess.run(["tc", *where, "qdisc", "replace", "dev", link, *rule], check=True)
+
+    def traffic(self, name: str) -> int:
+        """Returns the bytes that a machine has sent and received."""
+        counters = Path("/sys/class/net", self._cable(name), "statistics")
+        return sum(int((counters / each).read_text()) for each in ("rx_bytes", "tx_bytes"))
+
     def cut(self, one: str, other: str) -> None:
         """These two send their packets for each other to a hardware address that nobody has."""
         for by, to in ((one, other), (other, one)):
