@@ -134,7 +134,9 @@ class DirectBlobHandler(BlobHandler):
         hash, asked = message.hash, message.direct
         # A worker only offers a small blob, with its size, if that belongs to a partition.
         is_small = not asked.size and 0 <= self._transfers.local.size(hash) <= SMALL_BYTES
-        if is_small or not (access := await self._access(worker, asked)):
+        if is_small and not await self._transfers.find(hash):
+            return await super().answer(message, worker, now)
+        if not (access := await self._access(worker, asked)):
             return await super().answer(message, worker, now)
         if isinstance(message, GetBlob):
             return await self._link(access, hash) or await super().answer(message, worker, now)
