@@ -103,8 +103,8 @@ class AttemptClient(Transport):
         known = dict.fromkeys([*self._given, *named])
         self._addresses = sorted(known, key=lambda address: address.url != self._last_url)
 
-    def _promote(self, address: Address) -> None:
-        super()._promote(address)
+    def prefer(self, address: Address) -> None:
+        super().prefer(address)
         AttemptClient._last_url = address.url
 
     def demote_first(self) -> None:

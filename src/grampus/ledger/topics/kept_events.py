@@ -85,8 +85,8 @@ def settle_events(tx: RunTransaction, command: SettleEvents) -> list[int] | Refu
 def expire_events(tx: RunTransaction, at: int, before: int) -> None:
     """Drops some of the events that were kept before that time."""
     expired = tx.db.query(
-        "SELECT schedule, event FROM event_start INDEXED BY event_start_kept"
-        " WHERE stage = 'kept' AND at < ? ORDER BY schedule, event LIMIT ?",
+        "SELECT schedule, event FROM event_start INDEXED BY event_start_kept_by_time"
+        " WHERE stage = 'kept' AND at < ? ORDER BY at, schedule, event LIMIT ?",
         (before, MAX_SETTLED),
     )
     why = "expired without a run, because nobody replayed it for as long as runs are kept"

@@ -11,6 +11,7 @@ CREATE INDEX event_start_ready ON event_start (schedule, event)
     WHERE outcome = 'waiting' AND stage != 'held';
 CREATE INDEX event_start_kept ON event_start (schedule, event) WHERE stage = 'kept';
 CREATE INDEX event_start_kept_of_event ON event_start (event) WHERE stage = 'kept';
+CREATE INDEX event_start_kept_by_time ON event_start (at) WHERE stage = 'kept';
 CREATE INDEX event_start_in_group ON event_start (schedule, grp, event) WHERE stage != '';
 
 -- The totals of a schedule's events in each stage but ''.

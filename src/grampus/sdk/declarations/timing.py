@@ -30,6 +30,7 @@ class Timing:
     tz: str | None = None
     missed: str | None = None
     overlap: str | None = None
+    overlap_by: str | None = None
     start: str | None = None
     end: str | None = None
     event: str | None = None

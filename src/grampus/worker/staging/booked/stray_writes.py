@@ -21,7 +21,7 @@ def describe_stray_writes(
     parents: Iterable[str], since: int, on_disk: Callable[[str], str | None]
 ) -> list[str]:
     """`parents` are the folders of the members' `WorkFolders`, and `since` is in wall ms."""
-    warnings = []
+    warnings: list[str] = []
     for parent in parents:
         with suppress(OSError), os.scandir(on_disk(parent) or "") as entries:
             warnings += (
