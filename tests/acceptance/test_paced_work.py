@@ -1,4 +1,4 @@
-"""Rates, delays and services without a port, on a real node."""
+"""Rates, delays, events and services without a port, on a real node."""
 
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -72,3 +72,47 @@ def test_a_service_without_a_port_is_updated_and_restarted(ground):
 def test_options_about_requests_need_a_port(option):
     _, problems = read_yaml(f"service: a\nshell: b\nport: false\n{option}", "f.yaml")
     assert "needs requests" in str(problems)
+
+
+ORDERS = """
+from grampus import after, on_event, shell, task, workflow
+
+@task
+def measure(order: dict, note: str):
+    return [len(order["lines"]), note]
+
+@workflow(
+    schedule=on_event(
+        "orders", overlap_by="{{ event.customer }}", followers=True,
+        params={"order": "{{ event }}", "note": "{{ event.note }}"},
+    )
+)
+def ship(order: dict, note: str):
+    measure(order, note)
+
+@workflow(schedule=after("ship"))
+def mail():
+    shell("true")
+"""
+
+
+def test_kept_events_of_any_size_reach_their_tasks_and_followers(ground):
+    sent = [[3_000_000, "large"], [1, f"<from an event: 1 bytes, {'0' * 64}>"]]
+    with ground.client() as client:
+        client.apply(ground.write("orders.py", ORDERS))
+        client.pause_schedule("ship")
+        events = [
+            client.send_event("orders", {"customer": 7, "lines": "x" * size, "note": note}).event
+            for size, note in [[1, "unwanted"], *sent]
+        ]
+        until(lambda: client.schedule("ship").kept == 3)
+        assert "3 events kept" in ground.cli("schedule", "resume", "ship").stderr
+        assert client.discard_events("ship", events[0]).count == 1
+        assert client.replay_events("ship").count == 2
+        until(lambda: len([tick for tick in client.ticks("mail") if tick.run]) == 2)
+        runs = [tick.run for tick in client.ticks("ship") if tick.run][::-1]
+        assert [client.result(run, "measure") for run in runs] == sent
+        again = client.wait(client.submit("ship", client.run(runs[0]).params), timeout=60)
+        assert client.result(again, "measure") == sent[0]
+        forged = client.wait(client.submit("ship", {"order": {}, "note": sent[1][1]}), timeout=60)
+        assert "names an event whose run is gone" in client.task(forged, "measure").reason

@@ -19,6 +19,10 @@ from grampus.domain.scalars.suggestions import (
     few_suggestions,
     list_names,
 )
+from grampus.domain.schedules.large_params import (
+    MAX_EVENT_PARAMS_BYTES,
+    read_placeholder,
+)
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, is_template, render
 from grampus.domain.workflow import Param, Schema
@@ -138,7 +142,11 @@ def default_value(param: Param, tick: Mapping[str, Any]) -> Any:
 
 
 def resolve_params(
-    params: Sequence[Param], given: Mapping[str, Any], tick_scope: Mapping[str, Any]
+    params: Sequence[Param],
+    given: Mapping[str, Any],
+    tick_scope: Mapping[str, Any],
+    *,
+    of_event: bool = False,
 ) -> dict[str, Any]:
     """Returns all params with their values, in declaration order.
 
@@ -154,7 +162,9 @@ def resolve_params(
                 problems.append(_problem(name, text, allowed=list_names(known) or "no params"))
     values: dict[str, Any] = {}
     for param in params:
-        if param.name in given:
+        if not of_event and read_placeholder(given.get(param.name)):  # It repeats an event's run.
+            values[param.name] = given[param.name]
+        elif param.name in given:
             value = given[param.name]
             try:
                 values[param.name] = normalize_value(param, value)
@@ -173,9 +183,10 @@ def resolve_params(
                 problems.append(_problem(param.name, f"the default cannot be used: {error}"))
     if len(unknown) > MAX_SUGGESTIONS:
         problems.append(more_problems(len(unknown) - MAX_SUGGESTIONS))
-    if not problems and (size := len(msgspec.json.encode(values))) > PARAMS_LIMIT:
+    most = MAX_EVENT_PARAMS_BYTES if of_event else PARAMS_LIMIT
+    if not problems and (size := len(msgspec.json.encode(values))) > most:
         text = "the params are too large; pass a path or a URL instead"
-        found, limit = f"{size} bytes", f"{PARAMS_LIMIT} bytes"
+        found, limit = f"{size} bytes", f"{most} bytes"
         problems.append(Problem(text, field="params", found=found, allowed=limit))
     if problems := problems or list(check_keys(params, values)):
         raise InvalidInput(problems)

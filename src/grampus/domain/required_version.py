@@ -394,6 +394,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         for name in REQUEST_ROOTS
     ),
     _schedule("Schedule.overlap_by", "`overlap_by`", lambda s: s.overlap_by is not None, 13),
+    _schedule("Schedule.followers", "`followers`", lambda each: each.followers, 13),
     _schedule("Schedule.not_on", "days without ticks", lambda schedule: bool(schedule.not_on)),
     Feature(5, "Workflow.schedules", "several schedules", lambda w: bool(w.schedules)),
     *(

@@ -700,6 +700,8 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     assets: AssetCondition | None = None
     #: A template over `event`. `overlap` then applies among the events with the same value.
     overlap_by: str | None = None
+    #: The run of each event counts as a tick, so that `after` follows it.
+    followers: bool = False
 
 
 AlertKind = Literal["failed", "succeeded", "recovered", "retry", "lost", "late", "warning"]

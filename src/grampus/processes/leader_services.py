@@ -350,7 +350,10 @@ class LeaderServices:
                 NotificationDriver(
                     self.proposer, connections.run_readers, self.clock, self.alert_sender
                 ),
-                EventDriver(self.proposer, connections.run_readers, self.clock),
+                EventDriver(
+                    self.proposer, connections.run_readers, self.clock,
+                    lambda hash, pieces: self._all_blobs.put(hash, pieces),
+                ),
                 BackfillDriver(self.proposer, connections.run_readers, self.clock),
                 FollowerDriver(self.proposer, connections.run_readers, self.clock),
                 LinkDriver(self.proposer, connections.run_readers, self.clock),

@@ -85,11 +85,14 @@ async def describe_followed(backend: Backend, workflow: Workflow) -> str:
             if view is None:
                 lines.append(f"{schedule} starts after {name}, and there is no such workflow yet")
             elif not any(
-                is_planned(each) or each.after for each in schedules_of(view.definition).values()
+                is_planned(each) or each.after or each.followers
+                for each in schedules_of(view.definition).values()
             ):
                 advice = "give it a schedule"
                 if not definition.per:
                     advice += f", or a tick by hand: grampus run start {name} --tick DATE"
+                    if any(each.event for each in schedules_of(view.definition).values()):
+                        advice = "to follow its events' runs, add `followers: true` to its schedule"
                 lines.append(
                     f"{schedule} starts after {name}, which has no planned ticks: {advice}"
                 )

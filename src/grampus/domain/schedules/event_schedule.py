@@ -56,8 +56,8 @@ def is_topic(text: str) -> bool:
 def check_event_schedule(schedule: Schedule) -> Iterator[Problem]:
     """Yields the problems of `event`, `where` and `overlap_by`."""
     if schedule.event is None:
-        for name in ("where", "overlap_by"):
-            if getattr(schedule, name) is not None:
+        for name in ("where", "overlap_by", "followers"):
+            if getattr(schedule, name) not in (None, False):
                 yield Problem(f"`{name}` is for a schedule with `event`", field=f"schedule.{name}")
         return
     if not is_topic(schedule.event):

@@ -97,7 +97,7 @@ def start_params(
             values[name] = convert_value(declared[name], evaluate(template, _naming(name, scope)))
         except (TemplateError, ValueError) as error:
             raise ValueError(f"params.{name}: {explain_error(error, template, scope)}") from None
-    return resolve_params(params, values, scope["tick"])
+    return resolve_params(params, values, scope["tick"], of_event="event" in scope)
 
 
 def _naming(name: str, scope: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -32,6 +32,7 @@ from grampus.ledger.topics.events import TopicEventTaken
 from grampus.ledger.topics.kept_events import set_aside
 from grampus.ledger.topics.publishing import release_event
 
+_MAX_SHIFT_MS = 100
 #: An event that is due doesn't hold up the others, because its group is known.
 _NEXT = """
 SELECT event, topic, received, grp, stage FROM event_start INDEXED BY event_start_ready
@@ -119,12 +120,31 @@ def _decide(
         return Outcome(command.outcome, command.reason)
     if waiting.group and (outcome := _apply_overlap(tx, command, waiting, definition.overlap)):
         return outcome
+    tick = _free_tick(tx, schedule, waiting.received) if definition.followers else waiting.received
     submit = SubmitRun(
         command.at, command.run, workflow_of(schedule), command.version, command.params,
-        f"event:{schedule}:{event}", 0, waiting.received,
+        f"event:{schedule}:{event}", 0, tick,
     )  # fmt: skip
     group = waiting.group if definition.overlap_by else ""
-    return start_or_queue(tx, submit, schedule, event=(event, waiting.topic), group=group)
+    return start_or_queue(
+        tx,
+        submit,
+        schedule,
+        event=(event, waiting.topic),
+        group=group,
+        planned=definition.followers,
+    )
+
+
+def _free_tick(tx: RunTransaction, schedule: str, tick: int) -> int:
+    """Followers run once for a tick, so events of the same millisecond each need their own."""
+    sql = "SELECT 1 FROM run_tick WHERE workflow = ? AND tick = ?"
+    for _ in range(_MAX_SHIFT_MS):
+        if not tx.db.one(sql, (workflow_of(schedule), tick)):
+            return tick
+        tick += 1
+    sql = "SELECT max(tick) + 1 FROM run_tick WHERE workflow = ?"
+    return int(tx.db.value(sql, (workflow_of(schedule),)))
 
 
 def _apply_overlap(

@@ -25,3 +25,11 @@ CREATE TABLE event_group_run (
     run TEXT PRIMARY KEY, schedule TEXT NOT NULL, grp TEXT NOT NULL
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX event_group_run_by_group ON event_group_run (schedule, grp);
+
+-- A run's params that are blobs (`large_params.py`). hash: NULL if its placeholder names none that the
+-- workflow has got from an event.
+CREATE TABLE large_param (
+    run TEXT NOT NULL, name TEXT NOT NULL, workflow TEXT NOT NULL, hash TEXT, size INTEGER NOT NULL,
+    PRIMARY KEY (run, name)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX large_param_by_hash ON large_param (hash, workflow);

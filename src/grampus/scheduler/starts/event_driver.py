@@ -8,15 +8,21 @@ leader has proposed the first one.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from grampus.clock import Clock
+from grampus.domain.params import PARAMS_LIMIT
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart
+from grampus.domain.schedules.large_params import (
+    set_large_aside,
+)
+from grampus.errors import GrampusError
 from grampus.ids import run_id_of_key
-from grampus.ledger.apply_versions import TEMPLATE_WARNING_VERSION
+from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, TEMPLATE_WARNING_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.events import EventsReady, SchedulePlanned, WorkflowApplied
@@ -51,7 +57,15 @@ _Command = FireEvent | FireInGroup | WarnRun
 class EventDriver:
     """Implements `LeaderService`. Its methods are called on the event loop."""
 
-    def __init__(self, proposer: Proposer, reads: RunReaders, clock: Clock) -> None:
+    def __init__(
+        self,
+        proposer: Proposer,
+        reads: RunReaders,
+        clock: Clock,
+        store: Callable[[str, AsyncIterator[bytes]], Awaitable[None]] | None = None,
+    ) -> None:
+        """`store` makes a blob durable, given its hash and its bytes."""
+        self._store = store
         self._proposer = proposer
         self._reads = reads
         self._clock = clock
@@ -105,12 +119,23 @@ class EventDriver:
                 commands += await self._commands(epoch, event)
                 if self._clock.ticks() >= end:
                     break
-        except EvaluationFailed as error:
+        except (EvaluationFailed, GrampusError, OSError) as error:
             log.warning("events of %s are tried again: %s", events[0].name, error)
             return False
         if self._wake.stopped:
             return False
         return not await propose_as_leader(self._proposer, commands, RETRY_S)
+
+    async def _encode(self, params: Mapping[str, object]) -> bytes:
+        shown, blobs = set_large_aside(params, PARAMS_LIMIT)
+        if not blobs:
+            return shown
+        can_refer = await self._reads.query_with_retries(RunQueries.has_version, KEPT_EVENT_VERSION)
+        if self._store is None or not can_refer:
+            return msgspec.json.encode(params)
+        for hash, data in blobs.items():
+            await self._store(hash, _in_one_piece(data))
+        return shown
 
     async def _commands(self, epoch: int, event: WaitingEvent) -> list[_Command]:
         question = EventQuestion(
@@ -124,7 +149,10 @@ class EventDriver:
             start = await self._evaluator.ask(question, EventStart)
         except ExpressionFailed as error:
             start = EventStart("failed", reason=f"`where` or `params`: {error}")
-        params = None if start.params is None else msgspec.json.encode(start.params)
+        params = None if start.params is None else await self._encode(start.params)
+        if params is not None and len(params) > PARAMS_LIMIT:
+            reason = f"the params are too large: {len(params)} bytes, of {PARAMS_LIMIT} at most"
+            params, start = None, replace(start, outcome="failed", reason=reason, warnings=())
         fire = FireEvent(
             self._clock.now(), epoch, event.name, event.version, event.event,
             run_id_of_key(f"event:{event.name}:{event.event}"), params, start.outcome, start.reason,
@@ -135,3 +163,7 @@ class EventDriver:
         if await self._reads.query_with_retries(RunQueries.has_version, TEMPLATE_WARNING_VERSION):
             return [command, WarnRun(fire.at, fire.run, None, start.warnings)]
         return [command]
+
+
+async def _in_one_piece(data: bytes) -> AsyncIterator[bytes]:
+    yield data

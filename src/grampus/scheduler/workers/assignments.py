@@ -28,6 +28,9 @@ from grampus.domain.flow.elements import (
 )
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
+from grampus.domain.schedules.large_params import (
+    MARK,
+)
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References
@@ -254,7 +257,7 @@ class AssignmentBuilder:
             if arguments is None:
                 return None
             inputs = self._inputs_of_call(arguments)
-        elif run.is_called and (
+        elif (run.is_called or MARK in run.params) and (
             passed := passed_inputs(self._queries, order.run, named.references)
         ):
             inputs = self._within_limit(inputs | passed)

@@ -30,7 +30,6 @@ class Timing:
     tz: str | None = None
     missed: str | None = None
     overlap: str | None = None
-    overlap_by: str | None = None
     start: str | None = None
     end: str | None = None
     event: str | None = None
@@ -43,6 +42,8 @@ class Timing:
     order_only: bool | None = None
     #: Name among several schedules of a workflow.
     name: str | None = None
+    overlap_by: str | None = None
+    followers: bool | None = None
 
     def fields(self) -> dict[str, Any]:
         """Returns all fields by name, without the name of the schedule."""
@@ -132,6 +133,7 @@ def on_event(
     params: Mapping[str, Any] | None = None,
     overlap: str | None = None,
     overlap_by: str | None = None,
+    followers: bool | None = None,
     tz: str | None = None,
     name: str | None = None,
 ) -> Timing:
@@ -150,6 +152,7 @@ def on_event(
         afterwards, "allow" starts it right away, and "cancel_old" cancels the active run first.
     `overlap_by`: a template such as "{{ event.customer }}". `overlap` then applies within each
         group of events with the same value, and can also be "latest" or "skip".
+    `followers`: True lets each success start the workflows that run `after` this one.
     `tz`: the time zone for `tick`. Default: "UTC".
     `name`: names the schedule if a workflow has several, as in `cron`.
     """
@@ -159,6 +162,7 @@ def on_event(
         params=params,
         overlap=overlap,
         overlap_by=overlap_by,
+        followers=followers,
         tz=tz,
         name=name,
     )

@@ -37,9 +37,10 @@ FIELDS: dict[str, Convert] = {
     "paused": boolean,
     "order_only": boolean,
     "overlap_by": text,
+    "followers": boolean,
 }
 #: These were valid names for a schedule before they became fields.
-_LATER_FIELDS = {"paused", "order_only", "overlap_by"}
+_LATER_FIELDS = {"paused", "order_only", "overlap_by", "followers"}
 _FIELD_NAMES = FIELDS.keys() - _LATER_FIELDS
 _ALLOWED = "a cron line, or " + ", ".join(FIELDS)
 _IN_EACH = "several schedules cannot share fields: repeat it in each of them"

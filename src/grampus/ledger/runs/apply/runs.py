@@ -12,6 +12,9 @@ from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.run_warnings import within_limits
+from grampus.domain.schedules.large_params import (
+    MARK,
+)
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
@@ -22,6 +25,7 @@ from grampus.ledger.apply_versions import (
     DYNAMIC_VERSION,
     FLOW_VERSION,
     FREE_ID_VERSION,
+    KEPT_EVENT_VERSION,
     LARGE_VALUE_VERSION,
     PACKAGE_VERSION,
     RELOAD_VERSION,
@@ -43,6 +47,7 @@ from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
 from grampus.ledger.runs.apply.rows.callee_rows import bind_run
+from grampus.ledger.runs.apply.rows.event_rows import keep_large_params
 from grampus.ledger.runs.apply.rows.held_rows import mark_new_run
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
@@ -141,6 +146,8 @@ def create_run(
     to which the run belongs, or "". `owner` is the run whose task starts this one, with the name of
     that task. `part` contains the tasks that have ended before the run begins."""
     _insert(tx, command, graph, reason, alone)
+    if MARK in command.params and tx.version >= KEPT_EVENT_VERSION:
+        keep_large_params(tx, command, of_event=event is not None)
     if tx.actor is not None and not (trial or owner or part):
         record_start(tx, command.run, tx.actor.run)
     if graph.package_lists and tx.version >= PACKAGE_VERSION:
@@ -361,6 +368,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "airflow_ending", "airflow_skip")
     if tx.version >= BOUND_CALL_VERSION:
         newer = (*newer, "run_callee", "called_run")
+    if tx.version >= KEPT_EVENT_VERSION:
+        newer = (*newer, "large_param")
     if tx.version >= DATASET_VERSION:
         forget_run(tx, at, run)
     if tx.version >= DATASET_FLOW_VERSION:

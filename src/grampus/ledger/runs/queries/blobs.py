@@ -16,6 +16,7 @@ BLOB_TABLES = {
     "blob_ref": 9,
     "dataset_blob": 11,
     "partition_blob": 13,
+    "large_param": 13,
 }
 
 

@@ -8,7 +8,13 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+import msgspec
+
+from grampus.domain.schedules.large_params import (
+    read_placeholder,
+)
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.events import EventsReady
 
 
@@ -82,3 +88,14 @@ def leave_group(tx: RunTransaction, at: int, run: str) -> None:
     sql = "DELETE FROM event_group_run WHERE run = ? RETURNING schedule, grp"
     for schedule, group in tx.db.query(sql, (run,)):
         advance_group(tx, at, schedule, group)
+
+
+def keep_large_params(tx: RunTransaction, submit: SubmitRun, *, of_event: bool) -> None:
+    """Any other run only gets a blob that a run of its workflow has, as when it repeats that."""
+    for name, value in msgspec.json.decode(submit.params).items():
+        if (placeholder := read_placeholder(value)) is not None:
+            blob, size = placeholder
+            sql = "SELECT 1 FROM large_param WHERE hash = ? AND workflow = ? AND size = ? LIMIT 1"
+            is_known = of_event or tx.db.one(sql, (blob, submit.workflow, size))
+            row = submit.run, name, submit.workflow, blob if is_known else None, size
+            tx.db.execute("INSERT INTO large_param VALUES (?, ?, ?, ?, ?)", row)

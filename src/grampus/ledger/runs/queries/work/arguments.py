@@ -17,7 +17,7 @@ from grampus.domain.templates.references import References
 from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION, KEPT_EVENT_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.elements import encoded_item
@@ -53,7 +53,19 @@ def passed_inputs(queries: RunQueries, run: str, used: References) -> dict[str, 
     found = {}
     if caller is not None and (graph := queries.graph(*caller[2:])) is not None:
         found = stored_arguments(queries, caller[0], graph, caller[1], names)
-    return {name + PARAM_INPUT: found.get(name) or _gone(name) for name in names}
+    passed = {name + PARAM_INPUT: found.get(name) or _gone(name) for name in names}
+    return _large_params(queries, run, used) | passed
+
+
+def _large_params(queries: RunQueries, run: str, used: References) -> dict[str, Value]:
+    if not queries.has_version(KEPT_EVENT_VERSION):
+        return {}
+    found, sql = {}, "SELECT name, hash, size FROM large_param WHERE run = ? ORDER BY name"
+    for name, blob, size in queries.database.query(sql, (run,)):
+        if used.all_params or name in used.params:
+            gone = f"the param `{name}` names an event whose run is gone. Send the event again"
+            found[name + PARAM_INPUT] = Value("json", None, blob, size) if blob else _failing(gone)
+    return found
 
 
 def stored_arguments(
@@ -96,10 +108,13 @@ def _of_dynamic_call(queries: RunQueries, run: str, index: int) -> dict[str, Val
 
 
 def _gone(name: str) -> Value:
-    """Returns a value that fails whatever reads it."""
-    text = (
+    return _failing(
         f"the argument `{name}` is gone, because the calling run was deleted or has repeated this"
         " call. Run the calling workflow again"
     )
+
+
+def _failing(text: str) -> Value:
+    """Returns a value that fails whatever reads it."""
     data = refusing_pickle(text) + encode_trailer(Description(expired=text))
     return Value("pickle", data, None, len(data))
