@@ -68,7 +68,7 @@ ORDERED = ("run_by_seq", "run_by_end")
 #: Finds the runs of one owner, which are few enough to sort.
 OWNED = "id IN (SELECT run FROM origin WHERE owner = ? AND owner != '')"
 #: Indexes that contain only live attempts, active backfills and messages that are under way.
-LIVE = {"attempt_live", "backfill_open", "notification_open"}
+LIVE = {"attempt_live", "backfill_open", "notification_open", "partition_claim_held"}
 #: Reads all attempts that a worker has ever run in its session, although it uses a key.
 WHOLE_SESSION = re.compile(r"SEARCH (a|attempt) USING PRIMARY KEY \(session=\?\)")
 

@@ -59,7 +59,9 @@ SELECT idx FROM task_run WHERE run = ? AND state IN ('WAITING', 'READY', 'RETRYI
 """
 _HOLDERS = "SELECT run FROM dataset_hold"
 #: A row without a run says that there are claims, so that other workflows need no second query.
-_HOLDERS_AND_CLAIMS = f"{_HOLDERS} UNION ALL SELECT '' WHERE EXISTS (SELECT 1 FROM partition_claim)"
+_HOLDERS_AND_CLAIMS = f"""
+{_HOLDERS} UNION ALL SELECT '' WHERE (SELECT min(run) FROM partition_claim) IS NOT NULL
+"""
 _LIVE = "SELECT task FROM attempt INDEXED BY attempt_live WHERE ended IS NULL AND run = ?"
 ACTIVE_USERS = """
 SELECT r.id FROM run r CROSS JOIN dataset_run d ON d.run = r.id
