@@ -154,7 +154,8 @@ def with_contents(db: Database, rows: Collection[Sequence[Any]]) -> list[StoredP
         (as_json([row[1] for row in rows]),),
     )
     contents = {id: Partition(*fields) for id, *fields in found}
-    return [StoredPartition(name, contents[id], *rest) for name, id, *rest in sorted(rows)]
+    by_name = sorted(rows, key=itemgetter(0))
+    return [StoredPartition(name, contents[id], *rest) for name, id, *rest in by_name]
 
 
 def read_given_partitions(
