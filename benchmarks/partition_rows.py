@@ -55,7 +55,8 @@ def compare_sizes() -> None:
     sites = {10: TimedSite(), 5_000: TimedSite()}
     for count, site in sites.items():
         site.publish("load", writes(TODAY))
-        site.put_some(days(count, "old"))
+        for date in range(1, count + 1):
+            site.play("load", date, {f"day={date}": f"old{date}"})
         site.tidy()
     rounds = [[add_one(site, date) for site in sites.values()] for date in range(6_000, 6_080)]
     for at, what in enumerate(("rows", "time")):

@@ -26,9 +26,13 @@ from grampus.storage.sqlite import Database
 #: How many waiting readers of one run are looked at. They mostly need the same version.
 _MAX_READERS = 100
 _USING = """
-SELECT r.id, r.workflow, r.version FROM dataset_user d CROSS JOIN run r ON r.id = d.run
+SELECT r.id, r.workflow, r.version FROM {} ON r.id = d.run
 WHERE d.name = ? AND coalesce((SELECT trial FROM trial_run WHERE run = r.id), '') = ?
 """
+#: A table has a run for each of its partitions, so the states narrow the search more.
+_BY_STATE = "run r INDEXED BY run_by_state CROSS JOIN dataset_user d"
+_BY_DATASET = "dataset_user d CROSS JOIN run r"
+_UNFINISHED = f"{_USING} AND r.state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')"
 _UNREPAIRED = f"""{_USING} AND r.state IN ('FAILED', 'CANCELLED')
 AND NOT EXISTS (SELECT 1 FROM rerun e WHERE source = r.id
     AND NOT EXISTS (SELECT 1 FROM trial_run WHERE run = e.run))
@@ -79,8 +83,9 @@ def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, no
 
 def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[_Need]:
     values = latest.name, trial_of_line(latest.trial)
-    unfinished = db.query(f"{_USING} AND r.ended IS NULL", values)
-    for run, workflow, version in (*unfinished, *db.query(_UNREPAIRED, values)):
+    tables = _BY_STATE if read_shape(db, latest) else _BY_DATASET
+    unfinished = db.query(_UNFINISHED.format(tables), values)
+    for run, workflow, version in (*unfinished, *db.query(_UNREPAIRED.format(tables), values)):
         graph = find_graph(workflow, version)
         if graph is None or (ordering := read_ordering(db, graph, run)) is None:
             continue

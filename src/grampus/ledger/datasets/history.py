@@ -10,12 +10,40 @@ from grampus.domain.datasets.expiry import KEPT_CHANGES
 from grampus.domain.schedules.outdated import UNDONE
 from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
 from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
+from grampus.ledger.runs.partition_rows import has_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.storage.sqlite import Database
 
 _SPANS = "SELECT min(version) - 1, max(version) FROM dataset_write WHERE name = ?"
 _LAST = f"ORDER BY 2 DESC LIMIT {KEPT_CHANGES}"
+#: The spans of the last runs, backfills and puts, before version 13 has added their indexes.
+_SCANS = (
+    f"{_SPANS} AND top != '' GROUP BY top, round {_LAST}",
+    f"{_SPANS} AND backfill != '' GROUP BY backfill {_LAST}",
+    f"{_SPANS} AND top = '' GROUP BY version {_LAST}",
+)
+_BY_KIND = "FROM dataset_write INDEXED BY dataset_write_by_kind WHERE name = ?1"
+_OF_RUN = """
+FROM dataset_write INDEXED BY dataset_write_by_top WHERE (name, top, round) = (?1, r.top, r.round)
+"""
+_OF_BACKFILLS = """
+FROM dataset_write INDEXED BY dataset_write_by_backfill WHERE name = ?1 AND backfill != ''
+"""
+_LAST_RUNS = f"""
+SELECT (SELECT min(version) {_OF_RUN}) - 1, (SELECT max(version) {_OF_RUN}) FROM (
+    SELECT DISTINCT top, round {_BY_KIND} AND (top = '') = 0
+    ORDER BY version DESC LIMIT {KEPT_CHANGES}
+) r
+"""
+_LAST_BACKFILLS = f"""
+WITH RECURSIVE found (id) AS (
+    SELECT '' UNION ALL SELECT (SELECT min(backfill) {_OF_BACKFILLS} AND backfill > id)
+    FROM found WHERE id IS NOT NULL
+) SELECT (SELECT min(version) {_OF_BACKFILLS} AND backfill = id) - 1,
+    (SELECT max(version) {_OF_BACKFILLS} AND backfill = id) FROM found WHERE id != '' {_LAST}
+"""
+_LAST_PUTS = f"SELECT version - 1, version {_BY_KIND} AND (top = '') = 1 {_LAST}"
 _ORIGIN = """
 SELECT w.workflow, w.tick, w.is_undone, coalesce((
     SELECT parent FROM dataset_write WHERE name = w.name AND top = w.top AND round = w.round
@@ -41,9 +69,8 @@ class UndoneDate(NamedTuple):
 
 def read_undo_points(db: Database, name: str) -> set[int]:
     """Returns the versions around the last runs, and those before the last backfills and puts."""
-    runs = db.query(f"{_SPANS} AND top != '' GROUP BY top, round {_LAST}", (name,))
-    backfills = db.query(f"{_SPANS} AND backfill != '' GROUP BY backfill {_LAST}", (name,))
-    puts = db.query(f"{_SPANS} AND top = '' GROUP BY version {_LAST}", (name,))
+    queries = (_LAST_RUNS, _LAST_BACKFILLS, _LAST_PUTS) if has_partitions(db) else _SCANS
+    runs, backfills, puts = (db.query(sql, (name,)) for sql in queries)
     return {before for before, _ in (*runs, *backfills, *puts)} | {after for _, after in runs}
 
 

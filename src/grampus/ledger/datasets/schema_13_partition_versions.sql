@@ -66,3 +66,9 @@ CREATE TABLE partition_view (
 
 -- The links to patterns of partitions. See `partition_links.py`.
 CREATE INDEX tick_link_of_pattern ON tick_link (first) WHERE used GLOB '#*[*]*';
+CREATE INDEX run_link_of_pattern ON run_link (first) WHERE used GLOB '#*[*]*';
+
+-- Retention finds the last runs, puts and backfills of a table without reading its whole history.
+CREATE INDEX dataset_write_by_kind ON dataset_write (name, top = '', version);
+CREATE INDEX dataset_write_by_backfill ON dataset_write (name, backfill, version)
+    WHERE backfill != '';
