@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from grampus.api.reruns.dependents import Repaired, _Search
@@ -11,6 +13,7 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.workflow import Schedule, StartWorkflow, Task
 from grampus.ledger.datasets.commands import DeleteDataset, PutPartitions
+from grampus.ledger.datasets.history import read_undo_points
 from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.datasets.partition_sweep import KEEP_STAGED_MS
 from grampus.ledger.datasets.queries import find_own_blobs, read_version
@@ -332,3 +335,82 @@ def test_a_running_reader_keeps_the_later_date_that_a_correction_has_brought(sit
         site.put_some({"other": text})
     site.tidy()
     assert site.seen(run)[0] == {"a": "fixed", "b": "b2"}
+
+
+@pytest.mark.parametrize(
+    ("selector", "part", "is_outdated"),
+    [
+        ("day=1*", "day=19", True),
+        ("day=1*", "day=20", False),
+        ("day=*", "day=12", True),
+        ("day=*", "day=19", False),
+    ],
+)
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_partition_added_by_hand_reaches_patterns(site, selector, part, is_outdated, is_running):
+    site.publish("fix", writes("*"))
+    site.publish("month", reads(selector))
+    load(site, 11, 13)
+    run = site.play("month", 13)
+    steps = [lambda: site.end(run), lambda: site.play("fix", site.now, {part: "late"})]
+    for step in reversed(steps) if is_running else steps:
+        step()
+    assert site.outdated() == ([("month", 13)] if is_outdated else [])
+
+
+@pytest.mark.usefixtures("without_undo")
+@pytest.mark.parametrize("selector", ["now", "n*"])
+@pytest.mark.parametrize("is_corrected", [True, False])
+def test_a_reused_reader_stays_outdated_after_its_correction_expires(site, selector, is_corrected):
+    site.publish("w", writes("now"))
+    site.publish("mail", reads(selector), PLAIN)
+    first = site.play("w", 1, {"now": "bad"})
+    run = site.play("mail", 1, None, None)
+    if is_corrected:
+        again = site.rerun(first, "load")
+        site.lead()
+        site.succeed(site.attempt_of(again), {"now": "good"})
+    for date in range(2, 8):
+        site.play("w", date, {"now": f"rows{date}"})
+    site.tidy()
+    site.end(run := site.rerun(run, "plain"))
+    assert site.outdated() == ([("mail", 1)] if is_corrected else [])
+    run = site.rerun(run, "report")
+    site.lead()
+    site.end(run)
+    assert site.outdated() == []
+
+
+def test_undoing_one_date_outdates_the_parallel_dates_that_go_back_with_it(site):
+    runs = dict(enumerate(site.backfill("load", [1, 2, 3]), 1))
+    site.lead()
+    for date in (3, 2, 1):
+        site.succeed(site.attempt_of(runs[date]), {f"day={date}": f"rows{date}"})
+    site.undo(runs[2])
+    assert (site.table(), site.outdated()) == ({"day=3": "rows3"}, [("load", 1), ("load", 2)])
+
+
+def test_a_rerun_that_reuses_the_writer_of_a_restored_partition_stays_outdated(site):
+    site.put_some({"day=1": "old"})
+    site.publish("w", writes(TODAY), PLAIN)
+    run = site.play("w", 1, None, {"day=1": "new"})
+    assert site.take_back(1, "day=1") == (3, True)
+    site.end(run := site.rerun(run, "plain"))
+    assert site.outdated() == [("w", 1)]
+    run = site.rerun(run, "load")
+    site.lead()
+    site.succeed(site.attempt_of(run), {"day=1": "newer"})
+    assert site.outdated() == []
+
+
+def test_the_indexes_find_the_same_undo_points_as_the_whole_history(site, monkeypatch):
+    random, found = Random(1), {}
+    sql = "INSERT INTO dataset_write VALUES (?, ?, 'w', 0, ?, '', '', ?, ?, 0, 0)"
+    for name in map(str, range(1, 30)):
+        ids = ["", *map(str, range(int(name)))]
+        for version in range(1, 5 * int(name)):
+            run = random.choice(["", random.choice(ids)])
+            site.db.execute(sql, (name, version, run, random.randint(1, 2), random.choice(ids)))
+        found[name] = read_undo_points(site.db, name)
+    monkeypatch.setattr("grampus.ledger.datasets.history.has_partitions", lambda db: False)
+    assert found == {name: read_undo_points(site.db, name) for name in found}

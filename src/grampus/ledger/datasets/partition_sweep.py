@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.datasets.partition_selection import ABSENT, EXPIRED
 from grampus.ledger.datasets.commands import SweepPartitions
+from grampus.ledger.runs.apply.datasets.partition_links import remember_missed
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.partition_rows import as_json, has_partitions
@@ -36,6 +37,8 @@ INSERT OR IGNORE INTO partition_unused SELECT j.value FROM json_each(?) j WHERE 
 AND NOT EXISTS (SELECT 1 FROM dataset_partition WHERE content = j.value AND content > 0)
 """
 _OF_PARTITION = "WHERE name = ? AND line = ? AND part = ?"
+#: The version, date and run of a state that has outdated its readers.
+_Write = tuple[int, int | None, str]
 
 
 def needs_sweep(db: Database, now: int) -> bool:
@@ -79,17 +82,22 @@ def _expire_states(db: Database, deleted: VersionKey, limit: int) -> int:
     before = db.value(_NEAREST_KEPT.format("max", "<="), deleted) or 0
     after = db.value(_NEAREST_KEPT.format("min", ">="), deleted) or _END
     rows = db.query(_BETWEEN_KEPT, (*deleted, before, after, limit))
+    forgotten: dict[_Write, list[str]] = {}
     for part, first, _ in rows:
         sql = f"UPDATE dataset_partition SET content = {EXPIRED} {_OF_PARTITION} AND first = ?"
         db.execute(sql, (deleted.name, deleted.trial, part, first))
-        _shorten_history(db, deleted.name, deleted.trial, part)
+        for write in _shorten_history(db, deleted.name, deleted.trial, part):
+            forgotten.setdefault(write, []).append(part)
+    for (version, date, run), parts in forgotten.items():
+        remember_missed(db, deleted._replace(version=version), parts, date, run)
     db.execute(_IF_UNUSED, (as_json([content for _, _, content in rows]),))
     return len(rows)
 
 
-def _shorten_history(db: Database, name: str, line: str, part: str) -> None:
+def _shorten_history(db: Database, name: str, line: str, part: str) -> list[_Write]:
     """An expired state stays to tell a reader that what it should get is gone. That isn't needed
-    if one just before it counts for the same readers, or if the partition has been dropped."""
+    if one just before it counts for the same readers, or if the partition has been dropped.
+    Returns the real changes that this forgets."""
     sql = "SELECT first, content, workflow, coalesce(date, 0) FROM dataset_partition"
     states = db.query(f"{sql} {_OF_PARTITION} ORDER BY first", (name, line, part))
     is_gone = not line and all(content <= ABSENT for _, content, _, _ in states)
@@ -101,7 +109,9 @@ def _shorten_history(db: Database, name: str, line: str, part: str) -> None:
             needless.append((name, line, part, first))
         else:
             earliest[workflow] = date
-    db.executemany(f"DELETE FROM dataset_partition {_OF_PARTITION} AND first = ?", needless)
+    sql = f"DELETE FROM dataset_partition {_OF_PARTITION} AND first = ?"
+    gone = [db.query(f"{sql} RETURNING first, date, top, outdates", key)[0] for key in needless]
+    return [(first, date, top) for first, date, top, outdates in gone if outdates and not line]
 
 
 def _release_contents(db: Database, at: int) -> None:

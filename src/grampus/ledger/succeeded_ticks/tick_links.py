@@ -6,9 +6,9 @@ from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.periods import QUARTER
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
-from grampus.ledger.apply_versions import DATE_VERSION
+from grampus.ledger.apply_versions import DATE_VERSION, PARTITION_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
-from grampus.ledger.runs.apply.datasets.partition_links import keep_partition_links
+from grampus.ledger.runs.apply.datasets.partition_links import IS_STILL_UNDONE, keep_partition_links
 from grampus.ledger.runs.apply.datasets.undoing import mark_if_undone
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
@@ -57,10 +57,12 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
     db, (workflow, _, task) = tx.db, name.partition("/")
     hand_on(tx, run, schedule, tick, name)
     # A run without a named schedule counts for all of them.
-    db.execute(
-        "DELETE FROM tick_link WHERE name = ? AND tick = ? AND (schedule = ? OR ?)",
-        (name, tick, schedule, not is_named(schedule)),
-    )
+    delete = "DELETE FROM tick_link AS l WHERE name = ?1 AND tick = ?2 AND (schedule = ?3 OR ?4)"
+    success = name, tick, schedule, not is_named(schedule)
+    if tx.version >= PARTITION_VERSION:
+        db.execute(f"{delete} AND NOT ({IS_STILL_UNDONE})", (*success, run))
+    else:
+        db.execute(delete, success)
     mark_if_undone(tx, name, tick)
     links = db.query(
         "SELECT via, used, first, last, seen FROM run_link WHERE run = ? ORDER BY via, used, first",

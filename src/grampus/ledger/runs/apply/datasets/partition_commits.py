@@ -26,7 +26,7 @@ from grampus.ledger.runs.apply.datasets.versions import (
     insert_version,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.writes import has_date
+from grampus.ledger.runs.dataset_flow.writes import has_date, how_started
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     latest_key,
@@ -66,6 +66,7 @@ _INSERT = """
 INSERT INTO dataset_partition
 SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10, ?3 FROM json_each(?4)
 """
+_LAST_NAME = "SELECT max(part) FROM dataset_partition WHERE name = ? AND line = ''"
 _INHERIT_ORIGINS = """
 UPDATE dataset_partition AS n INDEXED BY dataset_partition_by_first SET origin = (
     SELECT min(origin) FROM dataset_partition INDEXED BY dataset_partition_by_content
@@ -204,9 +205,13 @@ def _add_states(
     db, sql = tx.db, "SELECT workflow, top, tick FROM dataset_write WHERE name = ? AND version = ?"
     workflow, top, tick = ("", "", 0) if key.trial else db.one(sql, (key.name, key.version))
     is_dated = has_date(db, top)
+    is_by_hand = top and not is_dated and how_started(db, top) == "by hand"
+    last_name = (db.value(_LAST_NAME, (key.name,)) or "") if is_by_hand else ""
     groups: dict[tuple[int | None, bool], dict[str, int]] = {}
     for each in differences:
         date = tick if is_dated or not top else each.old_date
+        if date is None and each.part < last_name:
+            date = 0  # It fills a gap, so it counts like a put.
         outdates = _outdates(commit, each, tick if is_dated else None)
         groups.setdefault((date, outdates), {})[each.part] = each.content
     db.execute(_CLOSE, (*key, as_json([each.part for each in differences])))

@@ -20,7 +20,7 @@ from grampus.storage.sqlite import Database
 _MAX_COMPARISONS = 30_000
 _OF_DATASET = "used > ?1 || '/' AND used < ?1 || '0'"
 _PATTERNS = f"""
-SELECT DISTINCT used FROM tick_link INDEXED BY tick_link_of_pattern
+SELECT DISTINCT used FROM {{0}} INDEXED BY {{0}}_of_pattern
 WHERE used GLOB '#*[*]*' AND first >= ?2 AND {_OF_DATASET} ORDER BY used
 """
 #: A task's success is recorded before the later writers of its own run.
@@ -35,6 +35,17 @@ WITH RECURSIVE own (id) AS (SELECT ?1 UNION SELECT source FROM own JOIN rerun ON
 SELECT version FROM dataset_write INDEXED BY dataset_write_by_top
 WHERE name = ?2 AND top IN own AND version > ?3
 UNION ALL SELECT wrote FROM dataset_use WHERE run IN own AND idx = {PUT_THROUGH_API} AND +name = ?2
+"""
+#: In place of `seen`: the reader has missed a change that the history no longer shows.
+_MISSED = -2
+_MARK_MISSED = f"""
+WITH RECURSIVE own (id) AS (
+    SELECT ?5 UNION SELECT run FROM dataset_use WHERE name = ?1 AND trial = '' AND version = ?2 - 1
+    AND idx = {PUT_THROUGH_API} AND wrote = ?2
+    UNION SELECT run FROM own CROSS JOIN rerun ON source = id
+)
+UPDATE run_link SET seen = {_MISSED} WHERE used IN (SELECT value FROM json_each(?3))
+AND last = first AND first >= ?4 AND seen BETWEEN 0 AND ?2 - 1 AND run NOT IN own
 """
 _NEW_STATES = "dataset_partition n INDEXED BY dataset_partition_by_first"
 _IS_NEW = "n.name = ?1 AND n.line = '' AND n.first = ?2"
@@ -55,6 +66,14 @@ AND last = first AND EXISTS (
     AND p.first <= n.origin AND p.workflow = l.name AND p.date = l.tick
 )
 """
+#: SQL condition: the link `l` marks a partition that went back after the writers of the run ?5.
+IS_STILL_UNDONE = f"""l.used GLOB '{UNDONE}*/*' AND EXISTS (
+    SELECT 1 FROM dataset_left CROSS JOIN dataset_partition p USING (name)
+    WHERE run = ?5 AND name = substr(l.used, 2, instr(l.used, '/') - 2) AND p.line = ''
+    AND p.part = substr(l.used, instr(l.used, '/') + 1) AND p.top = '' AND p.first > version
+    AND NOT EXISTS (SELECT 1 FROM dataset_partition WHERE (name, line, part) = (p.name, '', p.part)
+        AND first > p.first AND workflow = l.name AND date = l.tick)
+)"""
 
 
 def link_reader(
@@ -91,9 +110,17 @@ def _matching(links: Iterable[str], parts: Collection[str]) -> list[str]:
     return found
 
 
-def find_links(db: Database, name: str, parts: Collection[str], date: int) -> list[str]:
+def _is_narrow(link: str) -> bool:
+    """False for `*` and `day=*`. Their readers expect runs without a date to extend the table."""
+    return any(level.split("=", 1)[-1] != "*" for level in link.split("/")[1:])
+
+
+def find_links(
+    db: Database, name: str, parts: Collection[str], date: int | None, table: str = "tick_link"
+) -> list[str]:
     """Returns what a link of this date or a later one has in `used` if it names any of `parts`."""
-    patterns = [used for (used,) in db.query(_PATTERNS, (PARTITIONS + name, date))]
+    rows = db.query(_PATTERNS.format(table), (PARTITIONS + name, date or 0))
+    patterns = [used for (used,) in rows if date is not None or _is_narrow(used)]
     return _exact_links(name, parts) + _matching(patterns, parts)
 
 
@@ -103,8 +130,16 @@ def outdate_readers(
     """`date` is that of `PartitionState`. `writer` is a workflow and its tick."""
     sql = f"SELECT 1 FROM tick_link WHERE {_OF_DATASET} AND last = first LIMIT 1"
     if tx.db.one(sql, (PARTITIONS + name,)):
-        links = _exact_links(name, parts) if date is None else find_links(tx.db, name, parts, date)
+        links = find_links(tx.db, name, parts, date)
         tx.db.execute(_MARK, (tx.batch.revision, as_json(links), date or 0, *writer))
+
+
+def remember_missed(
+    db: Database, key: VersionKey, parts: Collection[str], date: int | None, writer: str
+) -> None:
+    """Call it when the history forgets changes, because a rerun can still reuse their readers."""
+    links = as_json(find_links(db, key.name, parts, date, "run_link"))
+    db.execute(_MARK_MISSED, (key.name, key.version, links, date or 0, writer))
 
 
 def outdate_all_readers(tx: RunTransaction, name: str) -> None:
@@ -136,6 +171,8 @@ def keep_partition_links(
 def _changed_meanwhile(
     db: Database, run: str, seen: VersionKey, date: int, links: list[str]
 ) -> set[str]:
+    if seen.version == _MISSED:
+        return set(links)
     if latest_key(db, seen.name, "") == seen:
         return set()
     # `_matching` compares the rest of each pattern, within its limit.
@@ -145,9 +182,11 @@ def _changed_meanwhile(
         return set()
     own = {version for (version,) in db.query(_OWN_VERSIONS, (run, seen.name, seen.version))}
     dates = [(part, date) for part, version, date in changes if version not in own]
+    patterns = list(filter(is_pattern, links))
     return {
         *_exact_links(seen.name, (part for part, _ in dates)),
-        *_matching(filter(is_pattern, links), {part for part, date in dates if date is not None}),
+        *_matching(patterns, {part for part, date in dates if date is not None}),
+        *_matching(filter(_is_narrow, patterns), {part for part, date in dates if date is None}),
     }
 
 
