@@ -45,6 +45,7 @@ from grampus.errors import (
     first_error,
 )
 from grampus.storage.generation import Generation
+from grampus.storage.sqlite.errors import Damaged, without_advice
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import HardState
@@ -486,7 +487,9 @@ class RaftReplica:
         if self._state.failure is not None:
             return
         self._state.failure = error
-        if not isinstance(error, (Stopped, SnapshotInstalled)):
+        if isinstance(error, Damaged):  # The server may repair itself, and says so if it can't.
+            log.error("this server has found damage: %s", without_advice(error))
+        elif not isinstance(error, (Stopped, SnapshotInstalled)):
             bug = None if isinstance(error, (GrampusError, RaftFatal)) else error
             log.error("this server stops: %s", error_text(error), exc_info=bug)
         reason = f"this server has stopped: {error_text(error)}"
