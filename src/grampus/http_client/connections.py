@@ -11,6 +11,7 @@ received the request; `transport` decides what to repeat. Redirects are not foll
 from __future__ import annotations
 
 import io
+import os
 import ssl
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
@@ -182,7 +183,12 @@ class ConnectionPool:
                 host, parts.port, timeout=timeout, blocksize=BLOCK_BYTES, context=trust
             )
         try:
-            connection.connect()
+            if parts.scheme == "https" and (proxy := find_proxy(host, connection.port)):
+                from grampus.http_client import proxied
+
+                connection.sock = proxied.connect((host, connection.port), proxy, trust, timeout)
+            else:
+                connection.connect()
         except TimeoutError as error:
             raise ConnectTimedOut(str(error)) from error
         except (OSError, UnicodeError) as error:
@@ -200,6 +206,14 @@ class ConnectionPool:
             except OSError as error:
                 raise UsageError(f"the authority in {ca} cannot be used: {error}") from error
         return self._tls_contexts[ca]
+
+
+def find_proxy(host: str, port: int) -> str:
+    """Returns the URL of the proxy for a server, or "". A proxy has a loopback of its own."""
+    from grampus.domain.scalars.loopback import is_local_host
+    from grampus.system.http_proxy import proxy_url
+
+    return "" if is_local_host(host) else proxy_url("https", host, port, os.environ)
 
 
 class StreamedResponse:

@@ -19,7 +19,9 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from grampus.auth.kernel_pages import RELAY_HEADER
+from grampus.http_client import proxied
 from grampus.http_client.address import Address
+from grampus.http_client.connections import find_proxy
 from grampus.system.dead_peers import CLIENT_SILENCE_S, watch_stream
 
 HOST = "127.0.0.1"
@@ -142,8 +144,15 @@ class Relay:
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         parts = urlsplit(address.url)
         port = parts.port or (443 if address in self._contexts else 80)
+        host = parts.hostname or ""
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            return await asyncio.open_connection(parts.hostname, port, ssl=context)
+            if address not in self._contexts or not (proxy := find_proxy(host, port)):
+                return await asyncio.open_connection(host, port, ssl=context)
+            sock = await asyncio.to_thread(
+                proxied.connect, (host, port), proxy, None, CONNECT_TIMEOUT_S
+            )
+            name = None if context is None else host
+            return await asyncio.open_connection(sock=sock, ssl=context, server_hostname=name)
 
     async def _connect(self) -> tuple[Address, asyncio.StreamReader, asyncio.StreamWriter] | str:
         """Returns a connection to the first server that answers, or why none does."""
