@@ -30,6 +30,7 @@ from grampus.protocol import (
     KeysRequest,
     KeysResponse,
     Message,
+    OpenPassage,
     ReadLog,
     Reports,
     Welcome,
@@ -101,7 +102,9 @@ def a_reception(
     admission = admission or Admission("c", workers.get, encrypted=False, server_secret="secret")
     fakes: list[Any] = [replica, Room()]
     peers = PeerHandler(fakes[0], lambda answers: b"", ME)
-    return NodePort("s1", "c", admission, fakes[1], nobody, peers, nobody, nobody, fakes[1])
+    return NodePort(
+        "s1", "c", admission, fakes[1], nobody, peers, nobody, nobody, fakes[1], passages=fakes[1]
+    )
 
 
 @pytest.mark.parametrize(
@@ -316,3 +319,19 @@ def test_too_many_workers_are_told_about_the_limit_of_open_files(
     reason = module.workers_refusal(most)
     assert f"{most} connections of workers" in reason
     assert ("ulimit -Hn" in reason) == (files < 65_536)
+
+
+@pytest.mark.parametrize(
+    ("role", "credential", "is_admitted"),
+    [("worker", "mine", True), ("worker", "guessed", False), ("join", "", False)],
+)
+@looped
+async def test_only_a_worker_of_the_cluster_gets_passages(role, credential, is_admitted) -> None:
+    workers = {"w1": secret_hash("mine")}
+    reception = a_reception(workers, Replica())
+    said = hello(role, "w1", credential, lane="passages")
+    assert reception.greet(said, "192.0.2.1:1", None)[1] is is_admitted
+    if is_admitted:
+        del workers["w1"]
+        with pytest.raises(Refused, match="was removed"):
+            await reception.on_request(Line(said), OpenPassage("api"))

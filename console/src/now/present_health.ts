@@ -26,6 +26,7 @@ const TITLES: Record<string, string> = {
   ledgers_differ: "The servers' ledgers differ",
   ledgers_uncompared: "The ledgers haven't been compared",
   misplaced_setting: "Node * ignores a setting",
+  name_lookups: "Node * has trouble looking up names",
   no_isolation: "Worker * can't isolate teams",
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",

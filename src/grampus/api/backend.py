@@ -200,6 +200,7 @@ class WorkerLoad(Struct, frozen=True):
     #: As in `Register`.
     isolation: str | None = None
     isolation_gap: str = ""
+    route: str | None = None
 
 
 class ConnectedWorkers(Protocol):

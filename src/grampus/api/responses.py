@@ -209,7 +209,14 @@ def worker_answer(
         isolation=load.isolation if load else None,
         isolation_gap=load.isolation_gap if load else "",
         isolation_on=isolation_on,
+        connection=_describe_route(load.route if load else None),
         trouble=load.trouble if load else "",
         stuck=load.stuck if load else 0,
         resources=resources,
     )
+
+
+def _describe_route(route: str | None) -> str | None:
+    if route is None:
+        return None
+    return f"through {route}" if route else "direct"

@@ -42,6 +42,7 @@ from grampus.ledger.keys.commands import Compare, Deleted, Op, TxnDone, Written
 from grampus.ledger.keys.limits import check_key, check_prefix, check_ttl, check_txn, check_value
 from grampus.ledger.keys.queries import HistoryPage, Page
 from grampus.protocol import Hello
+from grampus.rpc.dialer import DIRECT, Dialer
 
 if TYPE_CHECKING:
     from grampus.rpc.tls import Tls
@@ -70,6 +71,7 @@ class ClusterClient:
         tls: Tls | None = None,
         histories: Histories | None = None,
         shared: Callable[[], Peer | None] = lambda: None,
+        dialer: Dialer = DIRECT,
     ) -> None:
         """`servers` are node ports of at least one server. `hello` returns the Hello for the keys
         lane.
@@ -84,7 +86,7 @@ class ClusterClient:
         self._entropy = entropy
         self._tasks = tasks
         self._transport = ServerTransport(
-            servers, hello, clock, tasks, tls, histories or Histories(), shared
+            servers, hello, clock, tasks, tls, histories or Histories(), shared, dialer
         )
         self._sessions: dict[HeldSession, None] = {}
 

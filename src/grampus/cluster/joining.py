@@ -37,6 +37,7 @@ from grampus.protocol import (
 from grampus.rpc.certificates import BadCertificate, authority_hash, first_certificate, request_key
 from grampus.rpc.client import ResponsesOnly, connect
 from grampus.rpc.connection import Connection
+from grampus.rpc.dialer import OUTBOUND
 from grampus.rpc.subject import SERVER, Subject
 from grampus.rpc.tls import Tls, Untrusted, pinned_tls, unverified_tls
 from grampus.rpc.tls_folder import TlsFolder
@@ -202,6 +203,6 @@ async def _connect(
         host, port, Codec[Message](Message), ResponsesOnly(), hello,
         accept_welcome(JOIN_FRAME, "the server does not let anybody join"),
         HELLO_TIMEOUT,
-        tasks=tasks, hello_limit=HELLO_FRAME, tls=tls,
+        tasks=tasks, hello_limit=HELLO_FRAME, tls=tls, dialer=OUTBOUND,
     )  # fmt: skip
     return connection

@@ -32,6 +32,7 @@ from grampus.domain.cluster.key_names import SERVERS as SERVERS
 from grampus.domain.cluster.key_names import WORKERS as WORKERS
 from grampus.domain.cluster.pace import slowdown
 from grampus.protocol import Hello
+from grampus.rpc.dialer import DIRECT, Dialer
 from grampus.system.side_work import contained
 
 if TYPE_CHECKING:
@@ -190,12 +191,15 @@ async def keep_registered(
     load: LoadAverage | None = None,
     workers: Callable[[], int] = int,
     shared: Callable[[], Peer | None] = lambda: None,
+    dialer: Dialer = DIRECT,
 ) -> None:
     """Lists this process under `key` whenever a server can be reached, and keeps `more_keys` with
     it. Runs until it is cancelled. `shared` is that of `ClusterClient`.
     """
     async with asyncio.TaskGroup() as tasks:
-        client = ClusterClient(servers, hello, clock, entropy, tasks, tls, histories, shared)
+        client = ClusterClient(
+            servers, hello, clock, entropy, tasks, tls, histories, shared, dialer
+        )
         try:
             name = key.decode().strip("/").replace("/", ".")
             registrations = Registrations(client, name, SESSION_TTL_MS)

@@ -43,6 +43,7 @@ from grampus.protocol import (
     accept_welcome,
 )
 from grampus.rpc.client import ResponsesOnly, connect
+from grampus.rpc.dialer import OUTBOUND
 from grampus.rpc.tls import Tls, pinned_tls, unverified_tls
 from grampus.rpc.wire.codec import Codec
 
@@ -149,7 +150,7 @@ async def _request(server: Listen, tls: Tls, question: Message) -> Message:
             connection, _ = await connect(
                 server.host, server.node_port, Codec[Message](Message), ResponsesOnly(), hello,
                 accept_welcome(JOIN_FRAME, "the server does not let anybody join"), HELLO_TIMEOUT,
-                tasks=tasks, tls=tls,
+                tasks=tasks, tls=tls, dialer=OUTBOUND,
             )  # fmt: skip
             try:
                 return await connection.request(question, ANSWER_TIMEOUT_S)

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import socket
 from collections.abc import Callable, Sequence
 from functools import partial
 from importlib import import_module
@@ -19,6 +20,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from grampus.cluster.monitor import About, server_key
+from grampus.cluster.passages import Passages
 from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.cluster.streams.movers import Movers
@@ -49,6 +51,8 @@ from grampus.processes.node_token import (
 )
 from grampus.processes.supervised_tasks import SupervisedTasks, clear_cancellation, in_background
 from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Hello, Message
+from grampus.rpc.address import address
+from grampus.rpc.names import NAMES
 from grampus.rpc.server import Server
 from grampus.rpc.wire.codec import Codec
 from grampus.scheduler.leadership import LeaderService
@@ -222,6 +226,9 @@ class ClusterNode:
             drop_damaged_logs=services.drop_damaged_logs,
             prepare_backup=self._all_upkeep.prepare_backup,
         )  # fmt: skip
+        self._upkeep.look_up_trouble = lambda: NAMES.trouble(
+            [each.host for each in replica.members.servers]
+        )
         self._upkeep.backups.member_ids = lambda: [each.id for each in replica.members.servers]
         peers.vitals.upkeep = self._upkeep.report
         services.health.sources.append(self._all_upkeep.conditions)
@@ -230,6 +237,8 @@ class ClusterNode:
         self._migration = ChecksumMigration(
             generation, ledger, replica, peers, self._audit, self._controller
         )
+        own = address(identity.me.host, identity.me.node_port)
+        self._passages = Passages(own, MemberDirectory(replica).servers, self._group)
         self._node_port = self._make_node_port()
         services.leadership.wait_out_doubt = replica.wait_out_doubt
         self._keep_alives = KeepAliveForwarder(
@@ -328,7 +337,16 @@ class ClusterNode:
             KeyHandler(self._keys, MemberDirectory(replica)),
             services.log_copies, services.advice_on_kept, services.listeners,
             diagnose=services.diagnostics.answer,
+            passages=self._passages if identity.encrypted else None,
         )  # fmt: skip
+
+    def _accept_ticket(self, ticket: bytes, sock: socket.socket) -> None:
+        if self._passages.accept(ticket, sock):
+            return
+        if (streams := self._blobs.streams) is None:
+            sock.close()
+        else:
+            streams.grants.accept(ticket, sock)
 
     async def run(
         self,
@@ -349,7 +367,7 @@ class ClusterNode:
             on_opened=self._node_port.on_opened, hello_limit=HELLO_FRAME,
             hello_timeout=HELLO_TIMEOUT, max_connections=max_connections(),
             tls=None if encryption is None else encryption.nodes,
-            accept_stream=None if streams is None else streams.grants.accept,
+            accept_stream=self._accept_ticket,
         )  # fmt: skip
         await listener.start(config.listen.host, config.listen.node_port)
         # These do not wait for the API: this server may lead before its modules are loaded. The
@@ -375,6 +393,7 @@ class ClusterNode:
             # The replica has to end before the ledger and the log are closed.
             await _stop_replica(replica)
             raise
+        self._passages.to_api = api.adopt
         ca = None if encryption is None else encryption.ca
         publish = partial(discovery.publish, config.state, api.url, pid=os.getpid(), ca=ca)
         keep_stored(self._token, publish)
@@ -431,6 +450,7 @@ class ClusterNode:
             if streams is not None:
                 streams.close()
             await listener.close()
+            self._passages.close()
             for task in (*early, *running):
                 task.cancel()
             await _stop_replica(replica)

@@ -47,6 +47,8 @@ from grampus.worker.endpoints.relay import Relay
 from grampus.worker.installed_kernels import account_id, installed_kernels
 from grampus.worker.joining import ClusterAccess, ensure_joined, make_rejoin
 from grampus.worker.last_options import LastOptionsFile
+from grampus.worker.link.api_port import ApiPort
+from grampus.worker.link.routes import Routes
 from grampus.worker.offer import Offer
 from grampus.worker.ready_file import ReadyFile
 from grampus.worker.rejoining import keep_valid, rejoin_if_invalid
@@ -96,6 +98,11 @@ async def run_worker(
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)
         blobs.is_cache = True
         release = keep_release(folder.worker, stack)
+        routes = api_port = None
+        if access.tls is not None:  # Without it, all nodes are on one machine.
+            hello = Hello(PROTOCOL_VERSION, "", WORKER, config.name, access.cluster, "")
+            routes = Routes(servers, hello, access.tls, os.environ)
+            api_port = ApiPort(routes, folder.worker / "api-port")
         worker = Worker(
             folder.worker, name=config.name, slots=config.slots, addresses=servers,
             blobs=blobs, credential=access.credential, cluster=access.cluster,
@@ -104,12 +111,17 @@ async def run_worker(
             on_servers=LastOptionsFile(config, servers).save, state=config.state,
             make_relay=lambda host: make_relay(config.data, host, access, config.relay),
             pass_env=config.pass_env, offer=Offer.of(config, secrets),
-            ephemeral=departure.ephemeral,
+            ephemeral=departure.ephemeral, routes=routes, api_port=api_port,
         )  # fmt: skip
         worker.enable_diagnostics(partial(describe_node, config))
         cleanup = worker.enable_eviction()
         try:
             async with asyncio.TaskGroup() as group:
+                routing = [
+                    group.create_task(keep_running("reaching the servers", part.run))
+                    for part in (routes, api_port)
+                    if part is not None
+                ]
                 presence = group.create_task(_present(config, servers, access, histories, worker))
                 background = [
                     presence,
@@ -135,6 +147,8 @@ async def run_worker(
                 finally:
                     for task in background:
                         task.cancel()
+                    # It still deletes the worker's keys.
+                    presence.add_done_callback(lambda _: [task.cancel() for task in routing])
         except* (GrampusError, OSError) as errors:
             raise exit_error(errors) from errors
 
@@ -244,5 +258,5 @@ async def _present(
     await keep_registered(
         worker_key(config.group, config.name), about, servers, lambda: hello, SystemClock(),
         os.urandom, access.tls, histories=histories, more_keys=more, workers=worker.cluster_size,
-        shared=worker.shared_connection, also=newest_address,
+        shared=worker.shared_connection, also=newest_address, dialer=worker.dialer,
     )  # fmt: skip

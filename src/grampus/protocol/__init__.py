@@ -87,6 +87,8 @@ from grampus.protocol.session import (
     Load,
     MakeEnvironment,
     OpenBulk,
+    OpenPassage,
+    PassageGrant,
     Ping,
     Pong,
     RedirectToLeader,
@@ -194,9 +196,11 @@ __all__ = [
     "ModelFiles",
     "NamedLogPart",
     "OpenBulk",
+    "OpenPassage",
     "OpenPort",
     "OpenStream",
     "PackagesPinned",
+    "PassageGrant",
     "PinPackages",
     "PinScope",
     "Ping",
@@ -260,6 +264,8 @@ Message = (
     | Leave
     | Left
     | OpenBulk
+    | OpenPassage
+    | PassageGrant
     | Assign
     | Kill
     | Sync

@@ -73,6 +73,7 @@ class ConnectedWorker(Struct, frozen=True, array_like=True):
     #: As in `Register`.
     isolation: str | None = None
     isolation_gap: str = ""
+    route: str | None = None
 
 
 class ConnectedWorkersResponse(Struct, frozen=True, array_like=True, tag="present"):

@@ -106,6 +106,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     misplaced_settings: Annotated[tuple[str, ...], Meta(max_length=MAX_MISPLACED)] = ()
     #: The real path of its folder.
     path: Annotated[str, Meta(max_length=4_096)] = ""
+    #: What this connection goes through, such as "server b"; "" if it is direct.
+    route: Annotated[str, Meta(max_length=400)] = ""
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):
@@ -187,6 +189,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     unoffered_gpus: Count = 0
     #: The damaged files that it has lately found.
     damage: Annotated[tuple[Damage, ...], Meta(max_length=MAX_NOTES)] = ()
+    #: What is wrong with looking up the names of servers, or "".
+    look_ups: Annotated[str, Meta(max_length=300)] = ""
 
 
 class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):
@@ -234,3 +238,23 @@ class Leave(Struct, frozen=True, array_like=True, tag="leave"):
 
 class Left(Struct, frozen=True, array_like=True, tag="left"):
     """Confirms that the session has ended."""
+
+
+#: `Hello.lane` of the connection for these messages. Earlier releases refuse it.
+PASSAGES = "passages"
+#: The `OpenPassage.target` that stands for the API of the server that is asked.
+OWN_API = "api"
+
+
+class OpenPassage(Struct, frozen=True, array_like=True, tag="open-passage"):
+    """Answered by `PassageGrant` once the server has reached the target."""
+
+    #: One of `Registered.servers`, or OWN_API.
+    target: Annotated[str, Meta(max_length=300)]
+
+
+class PassageGrant(Struct, frozen=True, array_like=True, tag="passage-grant"):
+    """The next connection to the node port that begins with the ticket leads to the target."""
+
+    #: Empty if the target is that node port itself.
+    ticket: bytes

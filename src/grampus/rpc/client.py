@@ -122,7 +122,7 @@ async def connect(
                 lambda: Connection(codec, handler, exchange, tasks, limits, hello_limit, identify),
                 tls.client if tls is not None else None,
             )
-            connection.route = call.route
+            connection.route, connection.passed_on_by = call.route, call.passed_on_by
             if patient and tls is not None and not limit.expired():
                 timeout = max(timeout, BEGUN_TIMEOUT_S)
                 limit.reschedule(loop.time() + timeout)

@@ -109,8 +109,8 @@ class Connection(asyncio.Protocol, Generic[M]):
         self.host = "?"
         #: Address of this side, without the port; "" if unknown.
         self.local_host = ""
-        #: On the connecting side: see `Call.route`.
-        self.route = ""
+        #: On the connecting side: as in `Call`.
+        self.route = self.passed_on_by = ""
         #: Subject of the other side's certificate; None without a certificate, and without TLS.
         self.subject: Subject | None = None
         #: The first message of the other side: its Hello, or the response to ours.

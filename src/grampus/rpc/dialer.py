@@ -228,3 +228,5 @@ def describe(error: Exception) -> str:
 
 #: The dialer without proxies.
 DIRECT = Dialer()
+#: The dialer of a node that joins.
+OUTBOUND = Dialer(os.environ)

@@ -20,7 +20,7 @@ FRESH_S, FIRST_S = 0.05, 30.0
 SLOW_S = 2.0
 #: How often `trouble` repeats a look-up, and for how long it reports a name that isn't needed.
 RECHECK_S = 30.0
-MAX_NAMES = 256
+MAX_NAMES, MAX_TROUBLE = 256, 300
 
 
 class _Name:
@@ -73,7 +73,7 @@ class _Name:
     def trouble(self, now: float) -> str:
         if self.was_slow or (self.is_pending and now - self.asked_at > SLOW_S):
             return f"looking up {self.host} takes more than {SLOW_S:g} s"
-        # The name of a server that was removed may well be gone.
+        # A name in --join may well be gone by now.
         is_needed = now - self.needed_at < RECHECK_S
         if self.error and (is_needed or (self.numbers and not self.is_unknown)):
             return f"looking up {self.host} fails: {self.error}"
@@ -103,14 +103,14 @@ class Names:
             raise CannotResolve(f"the host {host!r} has no address: {why}")
         return name.numbers
 
-    def trouble(self, unneeded: Collection[str] = ()) -> str:
-        """Returns what is wrong with look-ups, or "". Call it regularly: it also repeats them."""
+    def trouble(self, hosts: Collection[str]) -> str:
+        """Returns what is wrong with their look-ups, or "". Call it regularly: it repeats them."""
         now = time.monotonic()
-        names = [name for name in list(self._names.values()) if name.host not in unneeded]
+        names = [self._names[host] for host in hosts if host in self._names]
         for name in names:
             if now - name.asked_at > RECHECK_S:
                 name.refresh()
-        return next(filter(None, (name.trouble(now) for name in names)), "")
+        return next(filter(None, (name.trouble(now) for name in names)), "")[:MAX_TROUBLE]
 
     def _entry(self, host: str) -> _Name:
         if host not in self._names and len(self._names) >= MAX_NAMES:

@@ -25,6 +25,7 @@ from grampus.domain.health.damage import recent
 from grampus.errors import Refused
 from grampus.protocol import Message, ReadLog, Reports
 from grampus.protocol.diagnostics import Describe
+from grampus.rpc.dialer import DIRECT, Dialer
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.damage_notes import read_damage
 from grampus.storage.sqlite import StorageFailed
@@ -68,6 +69,8 @@ from grampus.worker.workspace import WorkerCalls, Workspace
 if TYPE_CHECKING:
     from grampus.domain.cluster.history import Histories
     from grampus.rpc.tls import NodeTls
+    from grampus.worker.link.api_port import ApiPort
+    from grampus.worker.link.routes import Routes
 
 log = logging.getLogger("grampus.worker")
 
@@ -102,6 +105,8 @@ class Worker:
         pass_env: Sequence[str] = (),
         offer: Offer | None = None,
         ephemeral: bool = False,
+        routes: Routes | None = None,
+        api_port: ApiPort | None = None,
     ) -> None:
         """`addresses` are the servers to connect to. `blobs` may be the store of a server in the
         same data folder. `folder_id` identifies the data folder.
@@ -116,7 +121,13 @@ class Worker:
         machines. `authority` is the file with which tasks check the certificates of servers; None
         if the system knows the authority, or if servers have no certificates. With `tls` the
         authority of the cluster is used instead. `pass_env` is the setting of that name.
-        `ephemeral` says that the folder ends with this process."""
+        `ephemeral` says that the folder ends with this process. The caller runs `routes` and
+        `api_port`."""
+        self._routes, self._api_port = routes, api_port
+        #: Reaches the node port of any server, through another one if it has to.
+        self.dialer: Dialer = routes or DIRECT
+        if api_port is not None:
+            api_port.on_changed = self._on_api_changed
         self._is_ephemeral = ephemeral
         #: True if an attempt was live since the last call of `was_busy`.
         self._had_attempts = False
@@ -290,12 +301,14 @@ class Worker:
                     histories=self._histories,
                     on_servers=self._on_servers,
                     shortest_lease=lambda: self._core.attempts.shortest_lease(),
+                    routes=self._routes,
+                    api_port=self._api_port,
                 )
                 workspace.transfer.followers = self._link.followers
                 workspace.transfer.leader = self._link.bulk_address
                 if self._tls is not None:
                     movers = Movers(workspace.transfer.blobs, self._tls)
-                    workspace.transfer.streams = StreamClient(movers)
+                    workspace.transfer.streams = StreamClient(movers, self.dialer)
                 self._loops = [reading] + [
                     tasks.create_task(loop)
                     for loop in (
@@ -526,6 +539,10 @@ class Worker:
         ended = warden_messages.Ended(n, self._clock.now(), "spawn", None, "", 0, stderr, False)
         self._log_sender.on_ended(stem, ended)
 
+    def _on_api_changed(self) -> None:
+        if self._link is not None and self._link.local_host:
+            self._workspace.areas.on_registered(self._link.api_urls)
+
     def _on_registered(self) -> None:
         self._workspace.areas.on_registered(() if self._link is None else self._link.api_urls)
         self._deleted_runs.on_registered()
@@ -569,6 +586,8 @@ class Worker:
         if session is not None:
             waiting, gpus = {**areas.waiting(), **self._core.held_back()}, self._workspace.gpus
             load = self._health.report(session, areas.states(), waiting)
+            if self._routes is not None:
+                load = replace(load, look_ups=self._routes.look_up_trouble())
             if self._has_own_folder:
                 notes = recent(read_damage(self._folder.parent), self._clock.now())
                 load = replace(load, damage=tuple(notes))

@@ -64,6 +64,7 @@ from grampus.rpc.address import address as address_text
 from grampus.rpc.address import host_and_port
 from grampus.rpc.client import ForeignServer, connect
 from grampus.rpc.connection import Connection
+from grampus.rpc.dialer import DIRECT
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
 from grampus.rpc.wire.codec import Codec
 from grampus.worker.link.bulk import BulkConnection
@@ -74,6 +75,8 @@ from grampus.worker.server_selection import Address, ServerSelection
 
 if TYPE_CHECKING:
     from grampus.rpc.tls import Tls
+    from grampus.worker.link.api_port import ApiPort
+    from grampus.worker.link.routes import Routes
 
 log = logging.getLogger("grampus.worker")
 
@@ -83,6 +86,8 @@ LOAD_PAUSE_MS = 3_000
 #: A control connection that ends sooner counts as failed. Otherwise two workers that replace each
 #: other would reconnect without a pause.
 MIN_CONNECTION_S = 1.0
+#: In a large cluster, an election gets so many seconds before workers search for other routes.
+ELECTION_S = 2.0
 #: How many different reasons are logged between two registrations.
 MAX_LOGGED_REASONS = 10
 #: How many messages may arrive before the response to `Register`.
@@ -124,13 +129,18 @@ class ServerLink:
         histories: Histories | None = None,
         on_servers: Callable[[Sequence[str]], None] = lambda servers: None,
         shortest_lease: Callable[[], int | None] = lambda: None,
+        routes: Routes | None = None,
+        api_port: ApiPort | None = None,
     ) -> None:
         """`register` returns the message for the next registration. `tasks` owns the tasks of the
         connections. `ticks` returns the time since boot in ms. If `leased` is set, servers are
         always pinged, and `listener.on_confirmed` gets the time of each ping that was answered.
         `histories` determines which servers are accepted. `on_servers` is called at each
         registration with the addresses of all servers. `shortest_lease` returns that of the live
-        attempts in ms, or None."""
+        attempts in ms, or None. Without `routes`, all connections are direct."""
+        self._routes, self._api_port = routes, api_port
+        if routes is not None:
+            routes.draw_delay = lambda: self._draw_delay() + (ELECTION_S if self._is_large else 0)
         self._shortest_lease = shortest_lease
         self._pace = WorkerPace()
         #: True if the cluster is large, and its last leader supports what `Pong.workers` says.
@@ -173,7 +183,7 @@ class ServerLink:
         #: Session of the newest registration.
         self._session = 0
         #: `Registered.api` of the last registration.
-        self.api_urls: tuple[str, ...] = ()
+        self._api_urls: tuple[str, ...] = ()
         #: Whether the servers keep copies of logs; None before the first registration.
         self.keeps_logs: bool | None = None
         self.keeps_metrics: bool | None = None
@@ -193,6 +203,12 @@ class ServerLink:
     def local_host(self) -> str:
         """The address of this machine that a server sees; "" while none is connected."""
         return "" if self._control is None else self._control.local_host
+
+    @property
+    def api_urls(self) -> tuple[str, ...]:
+        """The URLs at which tasks reach the API."""
+        port = self._api_port
+        return self._api_urls if port is None else port.amend_urls(self._api_urls)
 
     @property
     def workers(self) -> int:
@@ -249,6 +265,8 @@ class ServerLink:
             if reason not in logged and len(logged) < MAX_LOGGED_REASONS:
                 log.log(level, "control connection: %s", reason)
                 logged.add(reason)
+            for server in self._routes.take_changed() if self._routes else ():
+                self._servers.try_again(server)
             if pause := self._servers.next_pause():
                 self._pace.on_failed()
                 await asyncio.sleep(pause * random.uniform(0.5, 1.0) + self._draw_delay())
@@ -264,6 +282,9 @@ class ServerLink:
         """Pings the server until the connection ends or the server does not respond in time.
         Returns the reason. It is pinged if attempts have leases, or if there is another server."""
         while (self._leased or self._servers.has_alternatives) and not connection.closed:
+            if connection is self._control and self._is_needless_detour(connection):
+                self.reregister("the leader can be reached directly again")
+                break
             if not self._histories.is_current(_history(connection.greeting)):
                 connection.close(ABANDONED_HISTORY)
                 break
@@ -290,6 +311,20 @@ class ServerLink:
         if connection is self._control:
             await self._control_ended.wait()
         return self._dismissal or await connection.wait_closed()
+
+    def _is_needless_detour(self, connection: Peer) -> bool:
+        routes, leader = self._routes, self._bulk.home
+        return bool(connection.passed_on_by and routes and leader and routes.is_direct(leader))
+
+    def _report_route(self, leader: Address, servers: list[Address], connection: Peer) -> None:
+        if self._routes is None:
+            return
+        self._routes.on_registered(leader, servers, connection)
+        if self._api_port is not None:
+            is_advertised = leader in servers and self._routes.is_direct(leader)
+            self._api_port.on_registered(self._api_urls, is_advertised and not connection.route)
+        if (bulk := self._bulk.connection) and bulk.passed_on_by != connection.passed_on_by:
+            bulk.close("the route has changed")
 
     async def _ping(self, connection: Peer, *, may_repeat: bool = True) -> None:
         """Sends a keep-alive and waits for its confirmation. Raises GrampusError."""
@@ -326,6 +361,8 @@ class ServerLink:
         return self._pace.response_timeout(self._shortest_lease())
 
     def _on_control_ended(self, address: Address, lasted: float) -> None:
+        if self._routes is not None and not (self._is_reregistering or self._dismissal):
+            self._routes.on_failed(address)
         if self._is_reregistering or lasted >= MIN_CONNECTION_S:
             self._servers.mark_lost(address)
         else:
@@ -420,6 +457,7 @@ class ServerLink:
                 unreachable=failed[:MAX_UNREACHABLE],
                 opens_bulk=True,
                 takes_pins=True,
+                route=connection.route,
             )
             register = replace(register, address=register.address or connection.local_host)
             answer = await connection.request(register, REGISTER_TIMEOUT_S)
@@ -427,7 +465,8 @@ class ServerLink:
                 if answer.leader:
                     self._servers.set_leader(host_and_port(answer.leader))
                 known = f", {answer.leader} does" if answer.leader else ""
-                raise NotLeader(f"{connection.peer} does not lead{known}")
+                who = address_text(*address) if connection.route else connection.peer
+                raise NotLeader(f"{who} does not lead{known}")
             if not isinstance(answer, Registered):
                 raise ProtocolError(f"Register got the unexpected response {type(answer).__name__}")
             servers = [host_and_port(text) for text in answer.servers]
@@ -447,7 +486,8 @@ class ServerLink:
             self._sent_load = None
             self._followers = [each for each in servers if each != address]
             self._set_workers(answer.workers)
-            self.api_urls = answer.api
+            self._api_urls = answer.api
+            self._report_route(address, servers, connection)
             self.keeps_logs = answer.keeps_logs
             self.keeps_metrics = answer.keeps_metrics
             self.finds_deleted = answer.finds_deleted
@@ -456,7 +496,11 @@ class ServerLink:
             self._on_confirmed(sent)
             self._listener.on_registered(answer.session)
             self.on_messages(connection, early)
-            log.info("control connection: registered at %s, which leads", connection.peer)
+            where = f"{address_text(*address)} through {connection.route}"
+            log.info(
+                "control connection: registered at %s, which leads",
+                where if connection.route else connection.peer,
+            )
         return connection
 
     async def _take_standby(self, address: Address) -> Peer | None:
@@ -494,6 +538,7 @@ class ServerLink:
             tasks=self._tasks,
             tls=self._tls,
             patient=True,
+            dialer=self._routes or DIRECT,
         )
         self._pace.on_connected((self._ticks() - began) / 1000)
         try:
@@ -517,6 +562,8 @@ class ServerLink:
             others: list[Message] = [each for each in batch if not isinstance(each, OpenBulk)]
             if len(others) < len(batch):
                 self._bulk.want()
+            if self._api_port is not None:
+                others = [self._api_port.amend(each) for each in others]
             if others:
                 self._listener.on_messages(others)
             for message in others:

@@ -73,6 +73,10 @@ class ServerSelection:
         self._failed[address] = None
         self._answered = self._answered or answered
 
+    def try_again(self, address: Address) -> None:
+        """Gives a server another try in this round, because there is a new route to it."""
+        self._failed.pop(address, None)
+
     def mark_lost(self, address: Address) -> None:
         """Records that a stable connection to `address` has ended, and begins a new round."""
         self._failed, self._answered, self._pause = {}, False, FIRST_PAUSE_S

@@ -61,7 +61,7 @@ def play(faults: Faults, chance: random.Random, seconds: float) -> Counter[str]:
     ):
         do(fault)
     do_until(seconds, *short, faults.stop_worker, faults.kill_all_servers)
-    print("handovers after", ", ".join(f"{each:.1f} s" for each in faults.handovers))
+    print("workers were passed on after", ", ".join(f"{each:.1f} s" for each in faults.detours))
     counts.update(check_all(faults.work))
     return counts
 

@@ -18,7 +18,7 @@ class Faults:
     def __init__(self, work: Workload) -> None:
         self.work, self.ground, self.lan = work, work.ground, work.ground.lan
         #: Seconds from each cut between the leader and its workers to the next leader.
-        self.handovers: list[float] = []
+        self.detours: list[float] = []
 
     def start_workers(self, names: str) -> None:
         for name in names:
@@ -47,35 +47,30 @@ class Faults:
         """The servers reach each other, and the workers reach both followers."""
         old = self.ground.leader()
         until(lambda: self.work.request(old) == 200, every=0.2)
-        said = {name: len(node.said()) for name, node in self.ground.servers.items()}
         for worker in WORKERS:
             self.lan.cut(old, worker)
         began = time.monotonic()
-        assert self.work.request(old) == 503
         assert self.work.is_served(self.ground.others(old))
-        until(lambda: self.work.ask(lambda client: client.cluster().leader) not in (old, None))
-        self.handovers.append(time.monotonic() - began)
+        until(lambda: self._are_passed_on(WORKERS, old), every=0.2)
+        self.detours.append(time.monotonic() - began)
         self.heal()
-        # A busy machine can cause an election first.
-        new = self.ground.leader()
-        if "takes the lead" in self.ground.servers[new].said()[said[new] :]:
-            advice = " ".join(self.work.ask(lambda client: client.cluster().advice))
-            assert f"{old} handed over the lead" in advice, advice
         self.lan.mend()
         until(lambda: self.work.request(old) == 200, every=0.2)
 
+    def _are_passed_on(self, names: str, leader: str) -> bool:
+        """On a busy machine, the lead can move first."""
+        if self.work.ask(lambda client: client.cluster().leader) not in (leader, None):
+            return True
+        workers = self.work.ask(lambda client: client.workers())
+        return set(names) <= {each.name for each in workers if "server" in (each.connection or "")}
+
     def cut_leader_from_one_worker(self) -> None:
-        """The leader does not hand over for a minority, and its status names the worker."""
+        """The leader does not hand over for a minority, and a follower passes the worker on."""
         leader = self.ground.leader()
         said = self.ground.servers[leader].said
         before = said().count("hands over the lead")
         self.lan.cut(leader, "x")
-
-        def is_named() -> bool:
-            status = self.work.ask(lambda client: client.cluster())
-            return status.leader != leader or "reached by worker x" in " ".join(status.advice)
-
-        until(is_named, every=0.2)
+        until(lambda: self._are_passed_on("x", leader), every=0.2)
         time.sleep(2)
         assert said().count("hands over the lead") == before
         self.lan.mend()

@@ -46,6 +46,13 @@ class HttpServer(uvicorn.Server):
             )  # fmt: skip
             self.servers.append(server)
 
+    async def adopt(self, sock: socket.socket) -> None:
+        config = self.config
+        await asyncio.get_running_loop().connect_accepted_socket(
+            lambda: HttpConnection(config, self.server_state, {}), sock, ssl=config.ssl,
+            ssl_handshake_timeout=HEAD_TIMEOUT_S if config.ssl else None,
+        )  # fmt: skip
+
 
 class _CountedSocket(socket.socket):
     on_close: Callable[[], object]
@@ -68,7 +75,10 @@ class LimitedSocket(socket.socket):
         self._by_network = Counter[str]()
 
     def accept(self) -> tuple[socket.socket, Any]:
-        taken, peer = super().accept()
+        return self.admit(*super().accept())
+
+    def admit(self, taken: socket.socket, peer: Any) -> tuple[socket.socket, Any]:
+        """Counts a connection, or closes it and raises ConnectionAbortedError."""
         network = network_of(peer[0])
         if not self._has_room(network):
             taken.close()

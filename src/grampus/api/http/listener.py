@@ -69,7 +69,7 @@ class ApiServer:
         self.port = port
         self._shared: AppState = app.state.shared
         self._authenticator: Authenticator = app.state.authenticator
-        self._socket: socket.socket | None = None
+        self._socket: LimitedSocket | None = None
         self._over = asyncio.Event()
         self._over.set()
         self._scheme = "http" if tls is None else "https"
@@ -175,6 +175,16 @@ class ApiServer:
         finally:
             self._close(self._socket)
             self._over.set()
+
+    async def adopt(self, sock: socket.socket) -> None:
+        """Serves a connection that another port has accepted, with the same limits and checks as
+        its own. Raises OSError."""
+        if self._socket is None or self._server.should_exit:
+            raise ConnectionAbortedError
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        probe_when_idle(sock, CLIENT_SILENCE_S)
+        counted, _ = self._socket.admit(sock, sock.getpeername())
+        await self._server.adopt(counted)
 
     async def stop(self) -> None:
         """Ends the streams and waits until `run` has ended."""

@@ -44,6 +44,11 @@ class WorkerAnswer(Answer):
     isolation_on: bool | None = Field(
         description="Whether the cluster uses that level. Only in the list of workers."
     )
+    connection: str | None = Field(
+        default=None,
+        description="How it reaches the leader: `direct`, or a text such as `through server b`;"
+        " null if unknown.",
+    )
     trouble: str = Field(description="Why the worker cannot start attempts now; empty if it can.")
     stuck: int = Field(
         description="Number of attempts that cannot be killed and therefore keep their slots."

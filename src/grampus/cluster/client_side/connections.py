@@ -16,6 +16,7 @@ from grampus.errors import ServerUnreachable
 from grampus.protocol import KEYS_FRAME, Goodbye, Hello, Message, accept_welcome
 from grampus.rpc.client import ResponsesOnly, connect
 from grampus.rpc.connection import Connection
+from grampus.rpc.dialer import DIRECT, Dialer
 from grampus.rpc.wire.codec import Codec
 
 if TYPE_CHECKING:
@@ -38,7 +39,9 @@ class ServerConnections:
         opened: Callable[[Peer], Awaitable[None]],
         tasks: asyncio.TaskGroup,
         tls: Tls | None,
+        dialer: Dialer = DIRECT,
     ) -> None:
+        self._dialer = dialer
         self._hello = hello
         self._opened = opened
         self._tasks = tasks
@@ -78,6 +81,7 @@ class ServerConnections:
             connection, _ = await connect(
                 *address, self._codec, _KeysHandler(), self._hello(),
                 accept, CONNECT_TIMEOUT_S, tasks=self._tasks, tls=self._tls, patient=True,
+                dialer=self._dialer,
             )  # fmt: skip
             await self._opened(connection)
         except BaseException as error:

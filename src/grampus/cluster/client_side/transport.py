@@ -49,6 +49,7 @@ from grampus.errors import (
 from grampus.ledger.keys.commands import Deleted, TxnDone, Written
 from grampus.protocol import Hello, KeysRequest, KeysResponse, Welcome
 from grampus.rpc.address import host_and_port
+from grampus.rpc.dialer import DIRECT, Dialer
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
 
 if TYPE_CHECKING:
@@ -83,6 +84,7 @@ class ServerTransport:
         tls: Tls | None,
         histories: Histories,
         shared: Callable[[], Peer | None] = lambda: None,
+        dialer: Dialer = DIRECT,
     ) -> None:
         """See `ClusterClient`."""
         self._shared = shared
@@ -90,7 +92,7 @@ class ServerTransport:
         self._tasks = tasks
         #: The known servers, and the leader.
         self.route = ServerRoute(servers)
-        self._connections = ServerConnections(hello, self._learn_servers, tasks, tls)
+        self._connections = ServerConnections(hello, self._learn_servers, tasks, tls, dialer)
         self._histories = histories
         #: The newest state that was seen. Its history is "" before the first answer.
         self.seen = Seen("", 0)

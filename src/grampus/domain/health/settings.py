@@ -1,4 +1,4 @@
-"""The condition of a node whose settings don't do what they seem to."""
+"""The conditions of a node whose own settings, or those of its machine, don't work."""
 
 from __future__ import annotations
 
@@ -20,5 +20,18 @@ def judge_settings(node: str, misplaced: Sequence[str]) -> Iterator[Condition]:
             f"on {node}, {'; '.join(misplaced[:MAX_MISPLACED])}",
             f"move settings above the file's first [table], and restart {node}. If you meant a team"
             " or a label, put its name in quotes",
+            "warning",
+        )
+
+
+def judge_look_ups(node: str, trouble: str) -> Iterator[Condition]:
+    """`trouble` is that of `rpc.names`."""
+    if trouble:
+        yield Condition(
+            "name_lookups",
+            node,
+            f"on {node}, {trouble}",
+            f"check the name, and each name server in /etc/resolv.conf on {node}. Meanwhile it uses"
+            " the last addresses that it knows",
             "warning",
         )

@@ -11,7 +11,7 @@ from grampus.clock import Clock
 from grampus.domain.health import work_rules as rules
 from grampus.domain.health.condition import Condition, Unknown
 from grampus.domain.health.damage import judge_damage
-from grampus.domain.health.settings import judge_settings
+from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.health import queries
 from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -77,6 +77,7 @@ class Survey:
                 worker.name, worker.group, session, load.trouble, len(load.stuck), gpus
             )
             yield from rules.judge_report(report)
+            yield from judge_look_ups(worker.name, load.look_ups)
             yield from judge_damage("worker", worker.name, load.damage, self._clock.now())
         for each in self._workers.registrations.values():
             if each.misplaced_settings:

@@ -139,7 +139,7 @@ class StandaloneDirectory:
 
 def _has_problem(load: Load) -> bool:
     has_broken_gpu = any(gpu.state == "broken" for gpu in load.gpus)
-    return bool(load.trouble or load.stuck or load.damage or has_broken_gpu)
+    return bool(load.trouble or load.stuck or load.damage or load.look_ups or has_broken_gpu)
 
 
 def _is_significant(known: Load, now: Load) -> bool:

@@ -27,6 +27,7 @@ class Worker(Struct, frozen=True, kw_only=True):
         or a subreaper. None while it is not connected.
     `isolation`: how well it can isolate teams. `isolation_gap`: what is missing, and the remedy.
     `isolation_on`: whether the cluster uses that level.
+    `connection`: how it reaches the leader: "direct", or a text such as "through server b".
     `trouble`: why it cannot start attempts at present, or "".
     `stuck`: number of its attempts that cannot be killed and therefore keep their slots.
     `resources`: its GPUs, labels and bookings; None if they are not known.
@@ -52,6 +53,7 @@ class Worker(Struct, frozen=True, kw_only=True):
     isolation: str | None = None
     isolation_gap: str = ""
     isolation_on: bool | None = None
+    connection: str | None = None
 
 
 class IsolationInfo(Struct, frozen=True, kw_only=True):

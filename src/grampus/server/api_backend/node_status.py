@@ -57,6 +57,7 @@ class NodeStatus:
                 containment=registrations[session].containment,
                 isolation=registrations[session].isolation,
                 isolation_gap=registrations[session].isolation_gap,
+                route=registrations[session].route,
                 cpu=None if load is None else load.cpu,
                 memory=None if load is None else load.memory,
                 trouble="" if load is None else load.trouble,

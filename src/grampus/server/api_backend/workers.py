@@ -44,6 +44,7 @@ class ForwardedWorkers:
                 worker.definitions,
                 worker.isolation,
                 worker.isolation_gap,
+                worker.route,
             )
             for worker in answer.workers
         }

@@ -19,6 +19,7 @@ from grampus.cluster.join_handler import JOIN_FRAME, JoinHandler
 from grampus.cluster.server_side.key_handler import KEYS, KeyHandler
 from grampus.errors import ProtocolError, Refused
 from grampus.protocol import (
+    HELLO_FRAME,
     KEYS_FRAME,
     PROTOCOL_VERSION,
     CopyLogs,
@@ -41,6 +42,7 @@ from grampus.protocol import (
     Welcome,
     version_mismatch_reason,
 )
+from grampus.protocol.session import PASSAGES
 from grampus.rpc.connection import Connection
 from grampus.rpc.file_limits import ENOUGH_FILES, file_limit, limit_connections
 from grampus.rpc.subject import SERVER, WORKER, Subject
@@ -109,6 +111,7 @@ class NodePort:
         advice_on_name: Callable[[str], list[str]] = lambda name: [],
         listeners: TopicListeners | None = None,
         diagnose: Diagnose | None = None,
+        passages: _ClientHandler | None = None,
     ) -> None:
         """`advice_on_name` returns sentences about attempts that keep a worker's name taken."""
         self._advice_on_name = advice_on_name
@@ -131,6 +134,8 @@ class NodePort:
             ),
             KEYS: keys,
         }
+        if passages is not None:
+            self._handlers[PASSAGES] = passages
 
     def greet(
         self, hello: Message, peer: str, subject: Subject | None
@@ -141,7 +146,9 @@ class NodePort:
             return Goodbye("the first message must be Hello"), False, 0
         if reason := version_mismatch_reason(hello.version):
             return Goodbye(reason, "version-mismatch"), False, 0
-        if hello.lane not in ("control", "bulk", "blobs", KEYS):
+        wants_passages = (hello.lane, hello.role) == (PASSAGES, WORKER)
+        may_pass = wants_passages and PASSAGES in self._handlers
+        if not may_pass and hello.lane not in ("control", "bulk", "blobs", KEYS):
             return (
                 Goodbye("the lane must be control, bulk, blobs or keys"),
                 False,
@@ -159,6 +166,13 @@ class NodePort:
             return Goodbye(_TOO_MANY.format(hello.role, hello.node)), False, 0
         if hello.role == WORKER and (reason := workers_refusal(self._worker_connections)):
             return Goodbye(reason), False, 0
+        return self._greet_node(hello, peer, subject)
+
+    def _greet_node(
+        self, hello: Hello, peer: str, subject: Subject | None
+    ) -> tuple[Message, bool, int]:
+        if hello.lane == PASSAGES:
+            return self._welcome, True, HELLO_FRAME
         if hello.lane == KEYS:
             if reason := self._refusal_reason(hello, subject):
                 kind = self._peers.goodbye_kind(hello) if hello.role == SERVER else ""
@@ -249,7 +263,7 @@ class NodePort:
         only briefly."""
         now, hello = asyncio.get_running_loop().time(), connection.greeting
         kind = _client_kind(connection)
-        if kind not in (KEYS, WORKER) or not isinstance(hello, Hello):
+        if kind not in (KEYS, WORKER, PASSAGES) or not isinstance(hello, Hello):
             return ""
         if (
             hello.role == WORKER
@@ -326,11 +340,11 @@ class _ServerHandler:
 
 
 def _client_kind(connection: Peer) -> str:
-    """Returns the kind of client that selects the handler: its role, or KEYS for every client of
-    the key service."""
+    """Returns the kind of client that selects the handler: its role, or its lane if that has a
+    handler of its own."""
     hello = connection.greeting
     if not isinstance(hello, Hello):
         raise ProtocolError("the connection has not sent a Hello")
     if hello.role not in (WORKER, SERVER, JOIN):
         raise Refused("the role of a node must be server or worker")
-    return KEYS if hello.lane == KEYS and hello.role != JOIN else hello.role
+    return hello.lane if hello.lane in (KEYS, PASSAGES) and hello.role != JOIN else hello.role

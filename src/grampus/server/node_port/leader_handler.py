@@ -100,6 +100,7 @@ class LeaderHandler:
                     ConnectedWorker(
                         session, load.cpu, load.memory, load.containment, load.trouble, load.stuck,
                         load.heartbeat, load.definitions, load.isolation, load.isolation_gap,
+                        load.route,
                     )
                     for session, load in self._status.connected().items()
                 ])  # fmt: skip

@@ -9,7 +9,7 @@ from pathlib import Path
 from grampus.config import Config
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.damage import judge_backup, judge_damage, judge_scrub
-from grampus.domain.health.settings import judge_settings
+from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.domain.health.upkeep import BACKUP, SCRUB, UpkeepReport
 from grampus.server.backups.shelf import Shelf
 from grampus.server.bucket.transfers import Transfers
@@ -39,6 +39,8 @@ class Upkeep:
     ) -> None:
         self._name, self._clock = config.name, transfers.clock
         self._misplaced = config.misplaced
+        #: A server of a cluster replaces this.
+        self.look_up_trouble: Callable[[], str] = str
         owner = read_identity(config.data).bucket_folder(node)
         shelf, generation = Shelf.of(config, cluster, owner), Generation.current(config.data)
         ledger = Path(generation.ledger, "ledger.db")
@@ -90,4 +92,5 @@ class Upkeep:
             *judge_backup(self._name, self.backups.problem(), self.backups.oversized_backup()),
             *judge_scrub(self._name, running_ms, scrub.problem),
             *judge_settings(self._name, self._misplaced),
+            *judge_look_ups(self._name, self.look_up_trouble()),
         )

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.domain.cluster.site import make_site
 from grampus.ledger.proposer import Proposer
-from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Message
+from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Message, Register
 from grampus.rpc import server as rpc_server
 from grampus.rpc.server import Server
 from grampus.rpc.wire.codec import Codec
@@ -48,6 +48,7 @@ from grampus.worker.endpoints import health_checks, ports
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.link import bulk as worker_bulk
 from grampus.worker.link import hardware
+from grampus.worker.link.routes import Routes
 from grampus.worker.offer import Offer
 from grampus.worker.staging.booked import process as booked_process
 from grampus.worker.staging.environments.images import support
@@ -197,6 +198,10 @@ class SimServer:
     def scheduler(self) -> Scheduler | None:
         return self._leadership.scheduler
 
+    @property
+    def registrations(self) -> Mapping[int, Register]:
+        return self._workers.registrations
+
     def overload(self, seconds: float) -> None:
         """Makes the log refuse half of the proposals for some seconds."""
         self._log.refuse_until = self.loop.world.time + seconds
@@ -224,13 +229,14 @@ class SimWorker:
         ports: Sequence[int] = (NODE_PORT,),
         leased: bool = False,
         folder_id: str = "",
+        routes: Routes | None = None,
     ) -> None:
         self.loop = loop
         self._worker = Worker(
             folder / "worker", name=name, slots=SLOTS,
             addresses=[("127.0.0.1", port) for port in ports],
             blobs=LocalBlobStore(folder / "blobs"), credential="secret", cluster="sim",
-            leased=leased, offer=Offer(address=name), folder_id=folder_id,
+            leased=leased, offer=Offer(address=name), folder_id=folder_id, routes=routes,
         )  # fmt: skip
 
     async def run(self) -> None:

@@ -30,6 +30,7 @@ from grampus.testing.node.replicated_log import Disk
 from grampus.testing.world.seed_runner import Outcome, play, report
 from grampus.testing.world.versions import initial_version
 from grampus.testing.world.world import World, current
+from grampus.worker.link.routes import Routes
 
 MODULE = "grampus.testing.node.worker_fleet"
 #: Duration of the faults, and of the phase in which everything must finish, in virtual seconds.
@@ -120,13 +121,21 @@ class WorkerFleet:
         """Returns a server's handler, if it is to replicate blobs."""
         return None
 
+    def _make_routes(self, name: str) -> Routes | None:
+        """Returns a worker's routes, if servers are to pass its connections on."""
+        return None
+
     def _start_worker(self, name: str) -> None:
         if name in self.workers:
             return
         self.world.record(f"{name} starts")
         loop = self.world.start_process(name)
         ports = [server.port for server in self.servers.values()]
-        worker = self.workers[name] = SimWorker(loop, self.folder / name, name, ports, leased=True)
+        if (routes := self._make_routes(name)) is not None:
+            loop.start_task(routes.run())
+        worker = self.workers[name] = SimWorker(
+            loop, self.folder / name, name, ports, leased=True, routes=routes
+        )
         loop.start_task(worker.run())
 
     def _kill(self, name: str, again: float) -> None:

@@ -37,7 +37,7 @@
     }
     const servers = readConfig().grampusServers.map((each) => new URL(each));
     const isHere = (each) => each.hostname === location.hostname;
-    const server = servers.find((each) => isHere(each) && [2, 9].includes(location.port - each.port)) ?? servers.find(isHere) ?? servers[0];
+    const server = servers.find((each) => isHere(each) && [2, 9].includes(location.port - each.port)) ?? servers.find(isHere) ?? servers.find((each) => each.hostname !== '127.0.0.1') ?? servers[0];
     return `${location.protocol}//${location.hostname}:${server?.port ?? ''}/#${route}`;
   };
 
