@@ -305,7 +305,7 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
     BUSY counts slots, and ENDPOINTS counts service replicas and kernels, which use no slots.
     SILENT: the worker is not responding. TROUBLED: it cannot start tasks, and the reason is printed
     below the table. DRAINING and DRAINED: it gets no new tasks. STOPPING: it ends its tasks. ENDED:
-    it was stopped.
+    it was stopped. CONNECTION names the proxy or server through which it reaches the leader.
 
     Further tables show what tasks with `resources` have reserved, who has each GPU, and the tasks
     that wait for resources, in their order."""
@@ -336,9 +336,10 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
         slots, endpoints = f"{each.busy}/{each.slots}", str(each.endpoints)
         confined = each.containment or "", (each.isolation or "") if each.isolation_on else "off"
         since = ago(each.silent_since or each.since, now)
-        rows.append((each.name, state, each.group, slots, endpoints, cpu, memory, *confined, since))
+        load = slots, endpoints, cpu, memory
+        rows.append((each.name, state, each.group, *load, *confined, each.connection or "", since))
     head = "NAME", "STATE", "GROUP", "BUSY", "ENDPOINTS", "CPU", "FREE MEMORY", "CONTAINMENT"
-    print_table((*head, "ISOLATION", "SINCE"), rows)
+    print_table((*head, "ISOLATION", "CONNECTION", "SINCE"), rows)
     print_resources(workers, waiting, now)
     for each in workers:
         if each.silent_since is not None and each.state == "LIVE" and each.busy:

@@ -4,22 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
-
 from grampus.cli.doctor.finding import Finding
-from grampus.cli.doctor.node_checks import TIMEOUT_S, own_node
+from grampus.cli.doctor.node_checks import checked_servers, open_client
 from grampus.config import Config
 from grampus.errors import GrampusError
 from grampus.sdk.answers import UpkeepInfo
 
 
 def check_backups(config: Config) -> list[Finding]:
-    from grampus.sdk.client import Client
-
     try:
-        if (url := own_node(config)) is None:
+        if not checked_servers(config):
             return []
-        with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
+        with open_client(config) as client:
             found, own = client.upkeep(), client.expiry()
     except (OSError, ValueError, GrampusError):  # The check `node` covers silent and older nodes.
         return []

@@ -24,7 +24,8 @@ def doctor(
     """Check whether this machine is ready to run Grampus.
 
     Each check reports ok, warn or fail, with advice. The exit code is 1 if a check fails. Nothing
-    is changed, and no node has to run."""
+    is changed, and no node has to run. It also checks the cluster in GRAMPUS_SERVER, or else your
+    node here, and shows how each worker is connected."""
     from grampus.cli.doctor.machine_checks import check_machine
     from grampus.cli.output import escape, paint, print_json
     from grampus.config import load_config

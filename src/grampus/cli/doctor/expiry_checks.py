@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from msgspec.structs import replace
-
 from grampus.cli.doctor.finding import Finding
-from grampus.cli.doctor.node_checks import TIMEOUT_S, own_node
+from grampus.cli.doctor.node_checks import checked_servers, open_client
 from grampus.clock import SystemClock
 from grampus.config import Config
 from grampus.domain.cluster.expiry import Expiring, find_notice
@@ -57,11 +55,9 @@ def _read_certificates(config: Config, now: int) -> list[Expiring]:
 
 
 def _ask_node(config: Config) -> list[str]:
-    from grampus.sdk.client import Client
-
-    if (url := own_node(config)) is None:
+    if not checked_servers(config):
         return []
-    with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
+    with open_client(config) as client:
         try:
             return [each.warning for each in client.expiry().items if each.warning]
         except GrampusError:  # The check `node` reports a node that doesn't answer.

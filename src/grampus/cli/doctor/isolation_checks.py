@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from grampus.cli.doctor.finding import Finding
-from grampus.cli.doctor.node_checks import TIMEOUT_S, own_node
+from grampus.cli.doctor.node_checks import checked_servers, open_client
 from grampus.config import Config
 from grampus.errors import GrampusError
 from grampus.ledger.runs.story import listed
@@ -17,15 +15,13 @@ _TURN_ON = "run grampus cluster isolation {mode}, which first lists what changes
 
 
 def check_isolation(config: Config) -> list[Finding]:
-    from grampus.sdk.client import Client
-
-    if (url := own_node(config)) is None:
+    if not checked_servers(config):
         return []
-    with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
-        try:
+    try:
+        with open_client(config) as client:
             return judge_isolation(client.isolation(), client.workers())
-        except GrampusError:  # The check `node` reports a node that doesn't answer.
-            return []
+    except GrampusError:  # The check `node` reports a node that doesn't answer.
+        return []
 
 
 def judge_isolation(info: IsolationInfo, workers: Sequence[Worker]) -> list[Finding]:

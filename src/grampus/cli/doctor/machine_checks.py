@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from grampus.cli.doctor.backup_checks import check_backups
+from grampus.cli.doctor.connection_checks import check_connections
 from grampus.cli.doctor.expiry_checks import check_expiry
 from grampus.cli.doctor.finding import Finding
 from grampus.cli.doctor.image_checks import check_images
@@ -56,6 +57,7 @@ def check_machine(config: Config) -> list[Finding]:
     ]
     return (
         [_run_check(probe, config) for probe in probes]
+        + check_connections(config)
         + check_isolation(config)
         + check_backups(config)
         + check_health(config)

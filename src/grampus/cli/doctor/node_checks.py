@@ -1,4 +1,4 @@
-"""Checks of `grampus doctor` on the running node of this user, if there is one, and on its ports.
+"""Checks of `grampus doctor` on the configured servers or this user's node, and on its ports.
 
 The node is queried over its HTTP API, like by any other client.
 """
@@ -9,6 +9,7 @@ import os
 import socket
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -16,6 +17,9 @@ from grampus.cli.doctor.finding import Finding
 from grampus.config import Config
 from grampus.errors import GrampusError, ServerUnreachable, Unauthorized
 from grampus.sdk.answers import Worker
+
+if TYPE_CHECKING:
+    from grampus.sdk.client import Client
 
 #: Timeout in seconds for an answer of the node.
 TIMEOUT_S = 3.0
@@ -25,15 +29,18 @@ def check_node(config: Config) -> Finding:
     """Reports the address of the node, how it contains attempts, and its alarms."""
     from grampus.sdk.http.discovery import running_nodes
 
-    url = own_node(config)
-    if url is None:
+    url = ", ".join(checked_servers(config))
+    if not url:
         found = f"you run none at {config.listen}"
         if elsewhere := ", ".join(n.url for n in running_nodes(config.state)):
             return Finding("node", "ok", f"{found}, but at {elsewhere}", "check it with --listen")
         return Finding("node", "ok", found)
     try:
-        workers, alarms = _query(config, url)
+        workers, alarms = _query(config)
     except ServerUnreachable as error:
+        if own_node(config) not in checked_servers(config):
+            advice = "check GRAMPUS_SERVER and the setting server"
+            return Finding("node", "warn", f"{url} does not respond: {error}", advice)
         return Finding(
             "node", "warn", f"runs at {url}, but does not respond: {error}", "read its log"
         )
@@ -58,12 +65,10 @@ def check_node(config: Config) -> Finding:
 
 def check_health(config: Config) -> list[Finding]:
     """Returns a finding for each health condition."""
-    from grampus.sdk.client import Client
-
     try:
-        if (url := own_node(config)) is None:
+        if not checked_servers(config):
             return []
-        with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
+        with open_client(config) as client:
             conditions = client.health()
     except (OSError, ValueError, GrampusError):  # The check `node` covers silent and older nodes.
         return []
@@ -75,12 +80,9 @@ def check_health(config: Config) -> list[Finding]:
 
 def check_roles(config: Config) -> Finding:
     """Warns if the code of authors can read the files of a server that has users."""
-    from grampus.sdk.client import Client
-
-    url = own_node(config)
-    if url is None:
+    if (url := own_node(config)) is None:
         return Finding("roles", "ok", "no node to check")
-    with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
+    with open_client(config, url) as client:
         try:
             listing = client.users.list()
         except GrampusError:  # The check `node` reports a node that doesn't answer.
@@ -108,11 +110,23 @@ def _has_own_worker() -> bool:
     return False
 
 
-def _query(config: Config, url: str) -> tuple[list[Worker], list[str]]:
+def _query(config: Config) -> tuple[list[Worker], list[str]]:
+    with open_client(config) as client:
+        return client.workers(), client.alarms()
+
+
+def checked_servers(config: Config) -> tuple[str, ...]:
+    """Returns the URLs that other commands would use, unless --listen asks for a node here."""
+    if config.server and not config.sources["listen"].startswith("option"):
+        return config.server
+    return (url,) if (url := own_node(config)) else ()
+
+
+def open_client(config: Config, url: str = "") -> Client:
     from grampus.sdk.client import Client
 
-    with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
-        return client.workers(), client.alarms()
+    servers = (url,) if url else checked_servers(config)
+    return Client(config=replace(config, server=servers), timeout=TIMEOUT_S)
 
 
 def own_node(config: Config) -> str | None:

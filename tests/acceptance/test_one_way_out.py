@@ -1,0 +1,70 @@
+"""A worker reaches nothing but an HTTP proxy, and that reaches one port of one follower."""
+
+import pytest
+
+from tests.acceptance.lan import PORT, machines
+from tests.acceptance.node import PATIENCE, until
+from tests.connect_proxy import connect_proxy
+
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
+
+WORKFLOW = """
+import os, pathlib, time
+from grampus import task, workflow
+
+@task
+def make(folder: str) -> bytes:
+    from grampus.http_client.attempt_client import AttemptClient
+
+    with open(f"{folder}/starts", "a") as file:
+        file.write("x")
+    while not pathlib.Path(folder, "go").exists():
+        time.sleep(0.05)
+    print("the API answers", AttemptClient().request("GET", "/health").status_code)
+    return os.urandom(20_000_000)
+
+@workflow
+def far(folder: str):
+    make(folder)
+"""
+
+
+def test_a_task_survives_the_leader_and_the_worker_returns_to_the_direct_way(tmp_path):
+    with machines(tmp_path, workers="w") as ground, connect_proxy({}, ground.lan.host) as proxy:
+        lan = ground.lan
+        ground.grow()
+        leader = ground.leader()
+        entry, third = ground.others(leader)
+        for server in "abc":
+            lan.cut("w", server)
+        public = lan.hosts[entry]
+        proxy.targets[f"{public}:443"] = public, PORT + 1
+        proxied = ["env", f"https_proxy={proxy.at}", "no_proxy="]
+        ground.worker("w", "--join", f"{public}:442", prefix=proxied)
+        ground.env["GRAMPUS_SERVER"] = f"https://{ground.address(entry)}"
+        ground.env["GRAMPUS_TOKEN_FILE"] = str(ground.folder_of(entry) / "token")
+        ground.env["GRAMPUS_CA"] = str(ground.folder_of(entry) / "tls/ca.pem")
+        route = f"through the proxy {proxy.at}"
+        assert f"connected {route}" in ground.cli("doctor").stdout
+
+        (tmp_path / "far.py").write_text(WORKFLOW)
+        done = ground.cli("run", "start", str(tmp_path / "far.py"), "-p", f"folder={tmp_path}")
+        assert done.returncode == 0, done.stderr
+        until((tmp_path / "starts").exists)
+        ground.kill(leader)
+        if ground.leader(among=entry + third) == entry:
+            ground.cli("cluster", "transfer", third)
+        with ground.client(servers=entry) as client:
+            until(
+                lambda: client.workers()[0].connection == f"{route} and server {entry}",
+                PATIENCE,
+                0.2,
+            )
+            (tmp_path / "go").touch()
+            done = ground.cli("run", "wait", "last", timeout=2 * PATIENCE)
+            assert done.returncode == 0, done.stdout + done.stderr
+            assert "the API answers 200" in ground.cli("run", "logs", "last", "make").stdout
+            assert (tmp_path / "starts").read_text() == "x"
+            assert "moves in pieces" not in (tmp_path / "w.log").read_text()
+            lan.mend()
+            until(lambda: client.workers()[0].connection == "direct", 2 * PATIENCE, 0.2)
