@@ -70,7 +70,13 @@ class Faults:
         said = self.ground.servers[leader].said
         before = said().count("hands over the lead")
         self.lan.cut(leader, "x")
-        until(lambda: self._are_passed_on("x", leader), every=0.2)
+
+        def is_named() -> bool:
+            """This is all that happens for a worker of an earlier release."""
+            advice = self.work.ask(lambda client: client.cluster().advice)
+            return "reached by worker x" in " ".join(advice)
+
+        until(lambda: self._are_passed_on("x", leader) or is_named(), every=0.2)
         time.sleep(2)
         assert said().count("hands over the lead") == before
         self.lan.mend()
