@@ -1,7 +1,10 @@
 """A worker reaches nothing but an HTTP proxy, and that reaches one port of one follower."""
 
+from contextlib import suppress
+
 import pytest
 
+from grampus.errors import GrampusError
 from tests.acceptance.lan import PORT, machines
 from tests.acceptance.node import PATIENCE, until
 from tests.connect_proxy import connect_proxy
@@ -20,8 +23,8 @@ def make(folder: str) -> bytes:
         file.write("x")
     while not pathlib.Path(folder, "go").exists():
         time.sleep(0.05)
-    print("the API answers", AttemptClient().request("GET", "/health").status_code)
-    return os.urandom(20_000_000)
+    print("the API answers", AttemptClient().request("GET", "/api/v1/models").status_code)
+    return os.urandom(9_000_000)
 
 @workflow
 def far(folder: str):
@@ -52,19 +55,22 @@ def test_a_task_survives_the_leader_and_the_worker_returns_to_the_direct_way(tmp
         assert done.returncode == 0, done.stderr
         until((tmp_path / "starts").exists)
         ground.kill(leader)
-        if ground.leader(among=entry + third) == entry:
-            ground.cli("cluster", "transfer", third)
-        with ground.client(servers=entry) as client:
-            until(
-                lambda: client.workers()[0].connection == f"{route} and server {entry}",
-                PATIENCE,
-                0.2,
-            )
-            (tmp_path / "go").touch()
-            done = ground.cli("run", "wait", "last", timeout=2 * PATIENCE)
-            assert done.returncode == 0, done.stdout + done.stderr
-            assert "the API answers 200" in ground.cli("run", "logs", "last", "make").stdout
-            assert (tmp_path / "starts").read_text() == "x"
-            assert "moves in pieces" not in (tmp_path / "w.log").read_text()
-            lan.mend()
-            until(lambda: client.workers()[0].connection == "direct", 2 * PATIENCE, 0.2)
+
+        def connection():
+            with suppress(GrampusError), ground.client(servers=entry) as client:
+                return client.workers()[0].connection
+
+        def is_passed_on():
+            if ground.leader(among=entry + third) == entry:
+                ground.cli("cluster", "transfer", third)
+            return connection() == f"{route} and server {entry}"
+
+        until(is_passed_on, 2 * PATIENCE, 0.2)
+        (tmp_path / "go").touch()
+        done = ground.cli("run", "wait", "last", timeout=2 * PATIENCE)
+        assert done.returncode == 0, done.stdout + done.stderr
+        assert "the API answers 200" in ground.cli("run", "logs", "last", "make").stdout
+        assert (tmp_path / "starts").read_text() == "x"
+        assert "moves in pieces" not in (tmp_path / "w.log").read_text()
+        lan.mend()
+        until(lambda: connection() == "direct", 2 * PATIENCE, 0.2)

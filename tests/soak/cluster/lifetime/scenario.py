@@ -134,7 +134,9 @@ class Scenario:
     def _play_fault(self, name: str) -> None:
         if name == "kill_leader" and self._survivors:
             self._planter.make_leader("c")
-        with self._planter.planting(name, (FAULTS[name],)):
+        # The leader only hands over if followers don't pass the workers on in time.
+        elections = (0, 1) if name == "cut_leader_from_workers" else (FAULTS[name],)
+        with self._planter.planting(name, elections):
             self._work.add_work()
             self._work.add_failure()
             time.sleep(self._chance.uniform(0, 1))
