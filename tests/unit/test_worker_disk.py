@@ -295,3 +295,18 @@ async def test_work_that_has_removed_its_pieces_gets_more_than_the_last_one_need
     assert await disk.make_room(6) == 0
     assert await disk.make_room_after(DiskFull(1))
     assert list(sizes) == [2]
+
+
+@pytest.mark.parametrize(
+    ("store", "tasks", "reserve", "left"),
+    [("dataset", 1, 9, 0), ("dataset", 0, 9, 1), ("dataset", 1, SIZE, 1), ("bundle", 1, 9, 1)],
+)
+@in_loop
+async def test_recent_data_gives_way_if_that_helps_a_running_task(
+    tmp_path, store, tasks, reserve, left
+):
+    transfer = Transfer((top := tmp_path / "disk") / "blob", {})
+    await STORES[store](top / store, transfer)
+    transfer.blobs.space, transfer.disk.count_tasks = lambda: (0, reserve), lambda: tasks
+    await transfer.disk.keep_reserve(0)
+    assert count_copies(top) == left

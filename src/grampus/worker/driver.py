@@ -327,6 +327,7 @@ class Worker:
                         keep_running("sending logs", self._log_sender.run),
                         keep_running("recording the times of logs", self._time_recorder.run),
                         keep_running("watching the disk use of attempts", workspace.watch_disk_use),
+                        keep_running("keeping the disk's reserve", workspace.keep_disk_reserve),
                         keep_running("updating the walls of teams", self._keep_walls),
                         keep_running("removing files of deleted runs", self._deleted_runs.run),
                         keep_running(

@@ -304,8 +304,10 @@ class Workspace:
     async def watch_disk_use(self) -> None:
         await self.areas.common.preparation.tracking.enforce_caps(self._check_room)
 
+    async def keep_disk_reserve(self) -> None:
+        await self.transfer.disk.watch(self._clock.now)
+
     async def _check_room(self) -> None:
-        await self.transfer.disk.keep_reserve(self._clock.now())
         for area in self.areas:
             area.datasets.copies.evict()
             if area.team is not None:

@@ -16,11 +16,13 @@ from grampus.system.side_work import contained
 from grampus.worker.disk.idle import Idle, eviction_order, worth_evicting
 
 T = TypeVar("T")
-#: While nothing asks for room, younger copies stay. Otherwise, on a disk that is always nearly
-#: full, each step would install its packages again.
+#: While nothing asks for room, younger code and environments stay. Otherwise, on a disk that is
+#: always nearly full, each step would install its packages again.
 RECENT_MS = 10 * 60 * 1000
 #: How often the disk is looked at during a build, in seconds.
 _POLL_S = 0.1
+#: The same at other times, and while tasks have less than `_TIGHT_RESERVES` times the reserve.
+_WATCH_S, _TIGHT_WATCH_S, _TIGHT_RESERVES = 5.0, 0.25, 5
 
 
 class Disk:
@@ -67,13 +69,26 @@ class Disk:
             entries = worth_evicting(await self._list(), reserve // 2 - free)
             return await self._evict(eviction_order(entries), 2 * spare + 1)
 
+    async def watch(self, now: Callable[[], int]) -> None:
+        """Keeps the reserve until it is cancelled. A fast writer can use that up in a second."""
+        is_tight = False
+        while True:
+            await asyncio.sleep(_TIGHT_WATCH_S if is_tight else _WATCH_S)
+            await self.keep_reserve(now())
+            free, reserve = self._blobs.space()
+            is_tight = self.count_tasks() > 0 and reserve < free < _TIGHT_RESERVES * reserve
+
     async def keep_reserve(self, now: int) -> None:
         """Evicts for running tasks, which write without asking."""
         if not self._blobs.spare_bytes():
             async with self._evicting:
-                old = [each for each in await self._list() if now - each.used_at > RECENT_MS]
+                idle = await self._list()
                 free, reserve = self._blobs.space()
-                await self._evict(eviction_order(worth_evicting(old, reserve - free)), reserve or 1)
+                going = [each for each in idle if each.is_data or now - each.used_at > RECENT_MS]
+                if not self.count_tasks() or sum(each.size for each in going) <= reserve - free:
+                    old = [each for each in idle if now - each.used_at > RECENT_MS]
+                    going = worth_evicting(old, reserve - free)
+                await self._evict(eviction_order(going), reserve or 1)
 
     async def build(self, work: Callable[[], Awaitable[T]]) -> T:
         """Repeats work that has failed after it had filled the disk, for as long as something can
