@@ -34,6 +34,8 @@ from grampus.worker.process.file_tree import remove
 
 #: How many unused copies stay.
 MAX_UNUSED = 64
+#: How many of a dataset's unused copies are safe from tasks that need far less of it.
+_MAX_SPARED = 4
 #: How long a dataset's most recently used copy stays, and how long its others do, in ms.
 KEEP_MS, KEEP_SPARE_MS = 7 * 24 * 3600 * 1000, 10 * 60 * 1000
 _RECORD = "record"
@@ -195,8 +197,13 @@ class Copies:
             has_many = len(record.selectors) != 1 or is_pattern(record.selectors[0])
             return bool(selectors) and has_many and record.size > 2 * size
 
-        free = [x for x in self._of(given.dataset) if x.is_free and not is_too_good(x.record)]
-        return max(free, key=closeness, default=None)
+        free = [copy for copy in self._of(given.dataset) if copy.is_free]
+        if fitting := [copy for copy in free if not is_too_good(copy.record)]:
+            return max(fitting, key=closeness)
+        if len(free) <= _MAX_SPARED:
+            return None
+        free.remove(max(free, key=lambda copy: copy.record.size))
+        return min(free, key=lambda copy: copy.record.used_at)
 
     def _add(self, record: CopyRecord) -> Copy:
         copy = Copy(self._folder / os.urandom(8).hex(), record, records=self._records)
