@@ -262,3 +262,34 @@ async def test_replace_also_works_without_partitions(table):
     read = await table.other.finish(await table.other.lend(task, (given,)))
     assert (read.datasets[0].content.files, table.other.transfer.fetched) == (0, [])
     assert "deleted all files" in read.warnings[0]
+
+
+@in_loop
+async def test_a_new_month_never_replaces_its_year_in_folders_without_keys(table):
+    await table.write({"2026/03/a": b"1"}, "*", replace=True)
+    read = await table.write({"2026/04/a": b"2"}, "*", replace=True)
+    assert "would replace all of 2026" in read.error
+    files = {"2026/model": b"3", "2026/logs/a": b"4"}
+    await table.write(files, "*", replace=True)
+    assert await table.read() == files
+
+
+@in_loop
+async def test_a_marker_that_replaces_the_data_of_a_partition_warns(table):
+    await table.write({"day=1/a": b"1"}, "*")
+    markers = {"day=1/_SUCCESS": b"", "day=2/_SUCCESS": b""}
+    (warning,) = (await table.write(markers, "*", replace=True)).warnings
+    assert "wrote no data to day=1 of" in warning
+
+
+@in_loop
+async def test_copies_do_not_pile_up_when_readers_take_those_of_writers(table):
+    await table.write({f"day={day}/a": b"1" for day in range(36)}, "*")
+    for first in range(0, 36, 3):
+        days = [f"day={first + later}" for later in range(3)]
+        table.one.now += 1
+        await table.write({f"{days[0]}/a": b"2"}, days[0], replace=True)
+        await read_on(table.one, table.given(*days))
+    sizes = [copy.record.size for copy in table.one.lending.copies]
+    assert len(sizes) <= 5
+    assert max(sizes) == 36

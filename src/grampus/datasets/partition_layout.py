@@ -64,7 +64,7 @@ class Layout:
     #: has no folder.
     paths: dict[str, str] = field(default_factory=dict)
     deleted: list[str] = field(default_factory=list)
-    #: The named partitions that it has replaced, and that have no data now.
+    #: The partitions that it has replaced, and that have no data now.
     emptied: list[str] = field(default_factory=list)
     #: The markers that are left out although they have content.
     dropped: list[str] = field(default_factory=list)
@@ -132,7 +132,9 @@ def plan_layout(tree: Tree, writer: Writer, existing: Collection[str]) -> Layout
             raise _beside(files[0], writer)
         _check_name(path, layout.paths.get(name))
         if writer.adds_only and name in existing:
-            _check_not_deeper(path, files)
+            _check_not_deeper(path, files, writer)
+            if all(map(_is_marker, files)):
+                layout.emptied.append(name)
         layout.paths[name] = path
     if len(layout.paths) > MAX_PARTITIONS:
         raise TooLarge(
@@ -187,14 +189,19 @@ def _check_name(path: str, other_path: str | None) -> None:
         )
 
 
-def _check_not_deeper(path: str, files: list[str]) -> None:
+def _check_not_deeper(path: str, files: list[str], writer: Writer) -> None:
     """Its writer may mean to replace only the subfolders that it has written."""
-    for file in files:
-        subfolder, slash, _ = file.removeprefix(f"{path}/").partition("/")
-        if slash and "=" in subfolder:
+    inside = [file.removeprefix(f"{path}/") for file in files]
+    data = [file for file in inside if not _is_in_hidden(file)]
+    # In 2026/03/rows.csv, neither a key nor the single star says where the partition ends.
+    is_unclear = "*" in writer.selectors and "=" not in path and all("/" in file for file in data)
+    for file in data:
+        subfolder, slash, _ = file.partition("/")
+        if slash and ("=" in subfolder or is_unclear):
             raise UsageError(
                 f"{path}/{subfolder} is deeper than the dataset's partitions, so it would replace"
-                f" all of {path}. If you want that, name this partition in `writes`"
+                f" all of {path}. If you want that, name this partition in `writes`. Otherwise,"
+                " write a new dataset with a star for each level, as in NAME/*/*"
             )
 
 
