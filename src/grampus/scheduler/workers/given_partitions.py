@@ -41,6 +41,6 @@ def _why_wrong_depth(given: GivenDataset, use: DatasetUse) -> str:
             levels = "1 level" if depth == 1 else f"{depth} levels"
             return (
                 f"the partitions of dataset {name} have {levels}, but {selector} has"
-                f" {depth_of(selector)}. To see their names: grampus dataset show {name}"
+                f" {depth_of(selector)}. To see their names: grampus dataset show '{name}/*'"
             )
     return ""
