@@ -369,7 +369,14 @@ test-slow: $(VENV)/dev.stamp
 		$(SLOWLY) --tier slow $(if $(RESUME),--resume); tests=$$?; \
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
-needs-peer-programs: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+# Kafka, its client and a mock of SQS, if there is Maven.
+BROKERS := $(if $(shell command -v mvn),$(VENV)/brokers.stamp)
+$(VENV)/brokers.stamp: tests/acceptance/kafka.pom.xml | $(VENV)/dev.stamp
+	mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$(abspath $(VENV))/brokers/libs
+	$(BIN)/uv pip install -q --python $(BIN)/python --target $(VENV)/brokers/py confluent-kafka boto3 'moto[sqs]' flask flask-cors
+	@touch $@
+
+needs-peer-programs: $(BROKERS) $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
 
 # One at a time, because these programs use all cores.
 test-peers: needs-peer-programs

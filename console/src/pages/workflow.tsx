@@ -12,6 +12,7 @@ import { duration } from "../parts/time"
 import { useTitle } from "../parts/title"
 import { go, href, servicePath, useHashSearch, workflowPath } from "../routes/hash"
 import { MarkdownText } from "../run/markdown_text"
+import { KeptEvents, SkippedTicks } from "../schedules/left_out"
 import { State } from "../states/mark"
 import { CodeTab, DefinitionTab } from "../workflow/code_tab"
 import type { Definition } from "../workflow/definition"
@@ -94,6 +95,7 @@ export function WorkflowPage({ name }: { name: string }) {
           <Facts
             isPaused={workflow.data?.paused ?? false}
             plan={definition && plan}
+            shown={schedule.data}
             next={schedules.length === 1 ? schedule.data : undefined}
             grid={grid.data}
             definition={definition}
@@ -219,12 +221,14 @@ interface FactsProps {
   /** When it runs; undefined until that is known. */
   plan: string | undefined
   next: ScheduleAnswer | undefined
+  /** The only schedule, or the chosen one. */
+  shown: ScheduleAnswer | undefined
   grid: Grid | undefined
   definition: Definition | undefined
   workflow: Workflow | undefined
 }
 
-function Facts({ isPaused, plan, next, grid, definition, workflow }: FactsProps) {
+function Facts({ isPaused, plan, next, shown, grid, definition, workflow }: FactsProps) {
   const told = new Set(definition?.notify?.map(({ to }) => to))
   const usual = grid && usualDuration(grid.runs)
   const successes = grid && describeSuccesses(grid.runs)
@@ -240,6 +244,8 @@ function Facts({ isPaused, plan, next, grid, definition, workflow }: FactsProps)
       )}
       {usual && <span>usually takes {duration(usual)}</span>}
       {successes && <span>{successes}</span>}
+      {shown && <SkippedTicks schedule={shown} />}
+      {shown && <KeptEvents schedule={shown} />}
       {definition?.deadline && <span>{describeDeadline(definition.deadline)}</span>}
       {workflow && <span>version {workflow.version}</span>}
       <Commit origin={workflow?.origin} />

@@ -11,6 +11,7 @@ import { href, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import type { Deadline, Schedule } from "../workflow/definition"
 import { describeDeadline, localTime } from "../workflow/facts"
+import { KeptEvents } from "./left_out"
 import { reportOutlook } from "./outlook"
 import type { Hour, Lane } from "./time_axis"
 import { type Trouble, troubles } from "./troubles"
@@ -99,6 +100,11 @@ export const ScheduleRow = memo(function ScheduleRow(props: ScheduleRowProps) {
           plain
         />
       </div>
+      {schedule.kept > 0 && (
+        <p className="schedule-trouble">
+          <KeptEvents schedule={schedule} />
+        </p>
+      )}
       {troubles(past, serverNow()).map((trouble) => (
         <TroubleLine key={trouble.outcome} trouble={trouble} />
       ))}

@@ -1,0 +1,36 @@
+import { address } from "../api/http"
+import { useRead } from "../api/queries"
+import type { ScheduleAnswer, TickPage } from "../api/types"
+import { count } from "../parts/text"
+import { Mark } from "../states/mark"
+
+const TICKS_MS = 15_000
+
+/** Counts the events that wait for a replay, and gives the command. */
+export function KeptEvents({ schedule }: { schedule: ScheduleAnswer }) {
+  if (!schedule.kept) return null
+  return (
+    <span>
+      <Mark state="PAUSED" silent /> <b>{count(schedule.kept, "event")} kept</b> without a run:{" "}
+      <code>grampus schedule replay {schedule.name}</code>
+    </span>
+  )
+}
+
+/** Counts the recent ticks that `overlap` has skipped. */
+export function SkippedTicks({ schedule }: { schedule: ScheduleAnswer }) {
+  const { name, last } = schedule
+  const path = last ? address(["schedules", name, "ticks"], { limit: 100 }) : null
+  let skipped = 0
+  let all = 0
+  for (const tick of useRead<TickPage>(path, { every: TICKS_MS }).data?.items ?? []) {
+    all += tick.count
+    if (tick.outcome === "skipped" && tick.reason.includes("overlap")) skipped += tick.count
+  }
+  if (skipped === 0) return null
+  return (
+    <span>
+      {skipped} of the last {count(all, last?.event === null ? "tick" : "event")} skipped
+    </span>
+  )
+}
