@@ -249,6 +249,7 @@ export interface components {
             stderr: number;
             stdout: number;
             task: string;
+            transfers: components["schemas"]["TransfersAnswer"] | null;
             unreachable_since: string | null;
             usage: components["schemas"]["UsageAnswer"] | null;
             worker: string;
@@ -697,15 +698,33 @@ export interface components {
         };
         DatasetFileList: {
             items: components["schemas"]["DatasetFile"][];
+            next?: string | null;
         };
         DatasetList: {
             items: components["schemas"]["DatasetAnswer"][];
+        };
+        DatasetPartition: {
+            /** Format: date-time */
+            at: string;
+            files: number;
+            hash: string;
+            name: string;
+            path: string;
+            size: number;
+            version: number;
+        };
+        DatasetPartitionList: {
+            items: components["schemas"]["DatasetPartition"][];
         };
         DatasetParts: {
             hashes: string[];
         };
         DatasetRead: {
+            /** @default false */
+            allow_missing: boolean;
             folder: string;
+            /** @default [] */
+            partitions: string[];
             /** @default false */
             read_only: boolean;
         };
@@ -740,6 +759,8 @@ export interface components {
         DatasetUseAnswer: {
             is_draft: boolean;
             name: string;
+            partition_count: number;
+            partitions: string[];
             task: string;
             trial: string;
             version: number;
@@ -752,10 +773,12 @@ export interface components {
             at: string;
             author: string;
             before: number;
+            depth: number | null;
             files: number;
             is_draft: boolean;
             is_undone: boolean;
             name: string;
+            partitions: number;
             readers: components["schemas"]["DatasetTask"][];
             restored: number;
             run: string;
@@ -773,6 +796,13 @@ export interface components {
         };
         DatasetWorkflowList: {
             items: components["schemas"]["DatasetWorkflow"][];
+        };
+        DatasetWrite: {
+            folder: string;
+            /** @default [] */
+            partitions: string[];
+            /** @default false */
+            replace: boolean;
         };
         DateAnswer: {
             cause: string;
@@ -861,6 +891,8 @@ export interface components {
         DeploymentPool: {
             name: string;
             places: number;
+            /** @default null */
+            rate: string | null;
         };
         DeploymentRequest: {
             /** @default null */
@@ -959,6 +991,8 @@ export interface components {
             health: components["schemas"]["HealthCheck"];
             /** @default  */
             leans_to: string;
+            /** @default true */
+            port: boolean;
             /** @default  */
             prefers: string;
             /** @default 300000 */
@@ -1801,6 +1835,10 @@ export interface components {
             token: string;
             user: string;
         };
+        NewerEvent: {
+            event: number;
+            run: string;
+        };
         NewInvitationAnswer: {
             /** Format: date-time */
             expires: string;
@@ -2209,6 +2247,7 @@ export interface components {
             holders: components["schemas"]["PoolHolder"][];
             name: string;
             places: number;
+            rate?: string | null;
             used: number;
             waiting: number;
             workflows: string[];
@@ -2232,6 +2271,8 @@ export interface components {
         };
         PoolRequest: {
             places: number;
+            /** @default null */
+            rate: string | null;
         };
         PortAnswer: {
             service: string;
@@ -2286,6 +2327,16 @@ export interface components {
             ephemeral: boolean;
             key: string;
             value: string;
+        };
+        PutPartitionsRequest: {
+            /** @default 0 */
+            added: number;
+            /** @default 0 */
+            base: number;
+            /** @default false */
+            converts: boolean;
+            count: number;
+            depth: number;
         };
         Python: {
             /** @default {} */
@@ -2764,6 +2815,8 @@ export interface components {
             /** @default null */
             every: number | null;
             /** @default false */
+            followers: boolean;
+            /** @default false */
             inherits_tz: boolean;
             /**
              * @default latest
@@ -2779,6 +2832,8 @@ export interface components {
              * @enum {unknown}
              */
             overlap: "allow" | "cancel_old" | "latest" | "queue" | "skip";
+            /** @default null */
+            overlap_by: string | null;
             /** @default null */
             params: Record<string, never> | null;
             /** @default false */
@@ -2800,6 +2855,8 @@ export interface components {
             } | null;
             description: string;
             held: string;
+            /** @default 0 */
+            kept: number;
             last: components["schemas"]["TickAnswer"] | null;
             name: string;
             next: string | null;
@@ -3120,6 +3177,11 @@ export interface components {
             /** @default 10000 */
             ttl: number;
         };
+        SettledEvents: {
+            count: number;
+            newer: components["schemas"]["NewerEvent"][];
+            newer_count: number;
+        };
         Shell: {
             command: string;
             /** @enum {unknown} */
@@ -3228,6 +3290,12 @@ export interface components {
             type: "sql";
             url: string;
         };
+        StagePartitionsRequest: {
+            /** @default [] */
+            deleted: string[];
+            /** @default [] */
+            stored: components["schemas"]["UploadedPartition"][];
+        };
         StartRequest: {
             /** @default false */
             dependents: boolean;
@@ -3316,11 +3384,13 @@ export interface components {
             at: string;
             author: string;
             before: number;
+            depth: number | null;
             files: number;
             hash: string;
             is_draft: boolean;
             is_undone: boolean;
             name: string;
+            partitions: number;
             readers: components["schemas"]["DatasetTask"][];
             restored: number;
             root: string | null;
@@ -3459,7 +3529,7 @@ export interface components {
             when: string | null;
             /** @default {} */
             writes: {
-                [key: string]: string;
+                [key: string]: string | components["schemas"]["DatasetWrite"];
             };
         };
         TaskAnswer: {
@@ -3550,6 +3620,10 @@ export interface components {
             at: string;
             count: number;
             event: number | null;
+            /** @default  */
+            group: string;
+            /** @default false */
+            kept: boolean;
             /** Format: date-time */
             last: string;
             local: string;
@@ -3630,6 +3704,12 @@ export interface components {
             refused: number;
             requests: number;
             seconds: number;
+        };
+        TransfersAnswer: {
+            fetch_time: number;
+            fetched: number;
+            upload_time: number;
+            uploaded: number;
         };
         TrialRequest: {
             callees?: {
@@ -3719,6 +3799,12 @@ export interface components {
             is_key_saved: boolean | null;
             servers: components["schemas"]["ServerUpkeepAnswer"][];
             silent: string[];
+        };
+        UploadedPartition: {
+            files: number;
+            hash: string;
+            path: string;
+            size: number;
         };
         UsageAnswer: {
             cpu_limit: number;
@@ -3838,6 +3924,7 @@ export interface components {
         WorkerAnswer: {
             busy: number;
             connected: boolean;
+            connection?: string | null;
             containment: string | null;
             cpu: number | null;
             draining: boolean;

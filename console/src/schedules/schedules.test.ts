@@ -47,6 +47,8 @@ const past = (outcome: Tick["outcome"], before: number, count = 1): Tick => ({
   event: null,
   topic: "",
   outdated: "",
+  kept: false,
+  group: "",
 })
 
 test("ticks without a run are added up by outcome, with the newest reason", () => {
