@@ -84,7 +84,11 @@ async def test_a_look_up_may_take_longer_than_the_connection(dns, port):
     dns.numbers = [HERE]
     dns.answers.clear()
     asyncio.get_running_loop().call_later(1.1, dns.answers.set)
-    (await Dialer(names=Names()).open_socket(NAME, port, 1.0)).close()
+    with connect_proxy({}) as proxy:
+        joining = Dialer({"https_proxy": proxy.at}, Names(), is_patient=True)
+        both = (each.open_socket(NAME, port, 1.0) for each in (Dialer(names=Names()), joining))
+        for sock in await asyncio.gather(*both):
+            sock.close()
 
 
 @looped

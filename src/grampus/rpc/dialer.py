@@ -33,9 +33,16 @@ _PROXY = "proxy"
 
 
 class Dialer:
-    """`environ` has the proxy variables. Servers use none between each other."""
+    """`environ` has the proxy variables. Servers use none between each other. If it
+    `is_patient`, a proxy doesn't shorten the wait for a look-up."""
 
-    def __init__(self, environ: Mapping[str, str] | None = None, names: Names = NAMES) -> None:
+    def __init__(
+        self,
+        environ: Mapping[str, str] | None = None,
+        names: Names = NAMES,
+        is_patient: bool = False,
+    ) -> None:
+        self._is_patient = is_patient
         self._environ, self.names = environ, names
         #: By host and port: when each way has last failed, in seconds of the event loop.
         self._failures: dict[tuple[str, int], dict[str, float]] = {}
@@ -47,7 +54,7 @@ class Dialer:
         if encrypted and self._environ and not is_local_host(host):
             await call.add_proxy(self._environ, self.names)
         try:
-            patience_s = LOOK_UP_BEFORE_PROXY_S if call.proxy else FIRST_S
+            patience_s = LOOK_UP_BEFORE_PROXY_S if call.proxy and not self._is_patient else FIRST_S
             call.numbers = await self.names.addresses(host, patience_s)
         except CannotResolve as error:
             call.problems.insert(0, str(error))
@@ -228,5 +235,5 @@ def describe(error: Exception) -> str:
 
 #: The dialer without proxies.
 DIRECT = Dialer()
-#: The dialer of a node that joins.
-OUTBOUND = Dialer(os.environ)
+#: The dialer of a node that joins, which may have only one try.
+OUTBOUND = Dialer(os.environ, is_patient=True)
