@@ -21,9 +21,10 @@ export function KeptEvents({ schedule }: { schedule: ScheduleAnswer }) {
 export function SkippedTicks({ schedule }: { schedule: ScheduleAnswer }) {
   const { name, last } = schedule
   const path = last ? address(["schedules", name, "ticks"], { limit: 100 }) : null
+  const ticks = useRead<TickPage>(path, { every: TICKS_MS })
   let skipped = 0
   let all = 0
-  for (const tick of useRead<TickPage>(path, { every: TICKS_MS }).data?.items ?? []) {
+  for (const tick of ticks.data?.items ?? []) {
     all += tick.count
     if (tick.outcome === "skipped" && tick.reason.includes("overlap")) skipped += tick.count
   }

@@ -127,7 +127,7 @@ CREATE TABLE attempt (
     attempt INTEGER NOT NULL, state TEXT NOT NULL, slots INTEGER NOT NULL,
     started INTEGER NOT NULL, running INTEGER, ended INTEGER, exit INTEGER, error TEXT NOT NULL,
     stdout INTEGER NOT NULL, stderr INTEGER NOT NULL, token INTEGER NOT NULL,
-    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', startup INTEGER NOT NULL DEFAULT 0, cold_reason TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '', process BLOB,
+    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', startup INTEGER NOT NULL DEFAULT 0, cold_reason TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '', process BLOB, transfers BLOB,
     PRIMARY KEY (session, n)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX attempt_by_task ON attempt (run, task, attempt);
@@ -238,6 +238,10 @@ CREATE TABLE call_history (
     cut INTEGER
 ) WITHOUT ROWID;
 
+CREATE TABLE call_item (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, item BLOB NOT NULL, PRIMARY KEY (run, idx)
+) STRICT;
+
 CREATE TABLE called_run (run TEXT PRIMARY KEY, passed TEXT NOT NULL) STRICT, WITHOUT ROWID;
 
 CREATE TABLE cluster_result (
@@ -291,6 +295,17 @@ CREATE TABLE dataset_left (
     PRIMARY KEY (run, idx, name)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_left_by_draft ON dataset_left (draft) WHERE draft != '';
+
+CREATE TABLE dataset_partition (
+    name TEXT NOT NULL, line TEXT NOT NULL, part TEXT NOT NULL, first INTEGER NOT NULL, last INTEGER,
+    content INTEGER NOT NULL, at INTEGER NOT NULL, workflow TEXT NOT NULL, top TEXT NOT NULL,
+    date INTEGER, is_dated INTEGER NOT NULL, outdates INTEGER NOT NULL, origin INTEGER NOT NULL,
+    PRIMARY KEY (name, line, part, first)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_partition_by_content ON dataset_partition (content) WHERE content > 0;
+CREATE INDEX dataset_partition_by_first ON dataset_partition (name, first) WHERE line = '';
+CREATE INDEX dataset_partition_by_last ON dataset_partition (name, line, last)
+    WHERE last IS NOT NULL AND content >= 0;
 
 CREATE TABLE dataset_released (hash TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_released_by_time ON dataset_released (at);
@@ -347,6 +362,9 @@ CREATE TABLE dataset_write (
     backfill TEXT NOT NULL, parent INTEGER NOT NULL, is_undone INTEGER NOT NULL,
     PRIMARY KEY (name, version)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_write_by_backfill ON dataset_write (name, backfill, version)
+    WHERE backfill != '';
+CREATE INDEX dataset_write_by_kind ON dataset_write (name, top = '', version);
 CREATE INDEX dataset_write_by_top ON dataset_write (name, top, round, version);
 CREATE INDEX dataset_write_by_workflow ON dataset_write (name, workflow, version);
 
@@ -392,14 +410,30 @@ CREATE TABLE event (
     PRIMARY KEY (run, revision)
 ) WITHOUT ROWID;
 
+CREATE TABLE event_backlog (
+    schedule TEXT NOT NULL, stage TEXT NOT NULL, count INTEGER NOT NULL, size INTEGER NOT NULL,
+    PRIMARY KEY (schedule, stage)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE event_group_run (
+    run TEXT PRIMARY KEY, schedule TEXT NOT NULL, grp TEXT NOT NULL
+) STRICT, WITHOUT ROWID;
+CREATE INDEX event_group_run_by_group ON event_group_run (schedule, grp);
+
 CREATE TABLE event_start (
     schedule TEXT NOT NULL, event INTEGER NOT NULL, last INTEGER NOT NULL, count INTEGER NOT NULL,
     topic TEXT NOT NULL, outcome TEXT NOT NULL, run TEXT NOT NULL, reason TEXT NOT NULL,
-    received INTEGER NOT NULL, at INTEGER NOT NULL,
+    received INTEGER NOT NULL, at INTEGER NOT NULL, stage TEXT NOT NULL DEFAULT '', grp TEXT NOT NULL DEFAULT '', size INTEGER NOT NULL DEFAULT 0, is_charged INTEGER NOT NULL DEFAULT 1,
     PRIMARY KEY (schedule, event)
 ) WITHOUT ROWID;
 CREATE INDEX event_start_by_time ON event_start (at) WHERE outcome != 'waiting';
+CREATE INDEX event_start_in_group ON event_start (schedule, grp, event) WHERE stage != '';
+CREATE INDEX event_start_kept ON event_start (schedule, event) WHERE stage = 'kept';
+CREATE INDEX event_start_kept_by_time ON event_start (at) WHERE stage = 'kept';
+CREATE INDEX event_start_kept_of_event ON event_start (event) WHERE stage = 'kept';
 CREATE INDEX event_start_of_event ON event_start (event) WHERE outcome = 'waiting';
+CREATE INDEX event_start_ready ON event_start (schedule, event)
+    WHERE outcome = 'waiting' AND stage != 'held';
 CREATE INDEX event_start_waiting ON event_start (schedule, event) WHERE outcome = 'waiting';
 
 CREATE TABLE experiment_change (
@@ -506,6 +540,12 @@ CREATE TABLE kv_history (
     value BLOB, created INTEGER NOT NULL, version INTEGER NOT NULL, session INTEGER NOT NULL,
     PRIMARY KEY (revision, place)
 ) WITHOUT ROWID;
+
+CREATE TABLE large_param (
+    run TEXT NOT NULL, name TEXT NOT NULL, workflow TEXT NOT NULL, hash TEXT, size INTEGER NOT NULL,
+    PRIMARY KEY (run, name)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX large_param_by_hash ON large_param (hash, workflow);
 
 CREATE TABLE last_success (workflow TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
 
@@ -681,6 +721,59 @@ CREATE TABLE parked_driver (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX parked_driver_by_due ON parked_driver (due) WHERE due IS NOT NULL;
 
+CREATE TABLE partition_blob (
+    content INTEGER NOT NULL, hash TEXT NOT NULL, PRIMARY KEY (content, hash)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX partition_blob_by_hash ON partition_blob (hash);
+
+CREATE TABLE partition_claim (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, part TEXT NOT NULL,
+    trial TEXT NOT NULL, line TEXT NOT NULL, state TEXT NOT NULL, session INTEGER NOT NULL,
+    n INTEGER NOT NULL,
+    PRIMARY KEY (run, idx, name, part)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX partition_claim_by_part ON partition_claim (name, trial, part, state);
+CREATE INDEX partition_claim_held ON partition_claim (name, trial, line) WHERE state = 'held';
+
+CREATE TABLE partition_content (
+    id INTEGER PRIMARY KEY, name TEXT NOT NULL, path TEXT NOT NULL, hash TEXT NOT NULL,
+    size INTEGER NOT NULL, files INTEGER NOT NULL, fingerprint BLOB NOT NULL
+) STRICT;
+
+CREATE TABLE partition_layer (
+    name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, position INTEGER NOT NULL,
+    base_line TEXT NOT NULL, base INTEGER NOT NULL,
+    PRIMARY KEY (name, line, version, position)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX partition_layer_by_base ON partition_layer (name, base_line, base);
+
+CREATE TABLE partition_stage (
+    id INTEGER PRIMARY KEY, name TEXT NOT NULL, key TEXT, at INTEGER NOT NULL, depth INTEGER,
+    count INTEGER, UNIQUE (name, key)
+) STRICT;
+
+CREATE TABLE partition_staged (
+    stage INTEGER NOT NULL, part TEXT NOT NULL, content INTEGER NOT NULL, PRIMARY KEY (stage, part)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE partition_sweep (
+    name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL,
+    PRIMARY KEY (name, line, version)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE partition_unused (content INTEGER PRIMARY KEY) STRICT;
+
+CREATE TABLE partition_view (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, viewpoint TEXT NOT NULL,
+    PRIMARY KEY (run, idx, name)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE partitioned_version (
+    name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, depth INTEGER NOT NULL,
+    count INTEGER NOT NULL, since INTEGER NOT NULL,
+    PRIMARY KEY (name, line, version)
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE passing (run TEXT PRIMARY KEY, reached INTEGER NOT NULL) WITHOUT ROWID;
 
 CREATE TABLE period_name (
@@ -704,10 +797,10 @@ CREATE UNIQUE INDEX person_by_identity ON person (issuer, subject) WHERE issuer 
 CREATE TABLE pool (
     name TEXT PRIMARY KEY, places INTEGER NOT NULL, used INTEGER NOT NULL,
     changed INTEGER NOT NULL, author TEXT NOT NULL
-) WITHOUT ROWID;
+, rate TEXT NOT NULL DEFAULT '', started INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
 
 CREATE TABLE pool_version (
-    pool TEXT NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL,
+    pool TEXT NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL, batched TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (pool, workflow, version)
 ) WITHOUT ROWID;
 
@@ -819,6 +912,7 @@ CREATE TABLE run_link (
     last INTEGER NOT NULL, seen INTEGER NOT NULL, open TEXT NOT NULL,
     PRIMARY KEY (run, via, used, first)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX run_link_of_pattern ON run_link (first) WHERE used GLOB '#*[*]*';
 CREATE INDEX run_link_of_range ON run_link (used, last) WHERE last > first;
 CREATE INDEX run_link_of_tick ON run_link (used, first) WHERE last = first;
 CREATE INDEX run_link_open ON run_link (open) WHERE open != '';
@@ -958,6 +1052,10 @@ CREATE TABLE task_run (
     PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
 
+CREATE TABLE task_selectors (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, selectors BLOB NOT NULL, PRIMARY KEY (run, idx)
+) STRICT;
+
 CREATE TABLE tick (
     workflow TEXT NOT NULL, tick INTEGER NOT NULL, last INTEGER NOT NULL, count INTEGER NOT NULL,
     outcome TEXT NOT NULL, run TEXT NOT NULL, reason TEXT NOT NULL, at INTEGER NOT NULL,
@@ -970,6 +1068,7 @@ CREATE TABLE tick_link (
     used TEXT NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL, stale INTEGER NOT NULL,
     PRIMARY KEY (name, tick, schedule, via, used, first)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX tick_link_of_pattern ON tick_link (first) WHERE used GLOB '#*[*]*';
 CREATE INDEX tick_link_of_range ON tick_link (used, last, stale) WHERE last > first;
 CREATE INDEX tick_link_of_tick ON tick_link (used, first, last, stale) WHERE last = first;
 CREATE INDEX tick_link_stale ON tick_link (schedule, tick, last) WHERE stale > 0;
@@ -993,7 +1092,7 @@ CREATE INDEX tick_window_reach ON tick_window (schedule, tick, reach) WHERE reac
 
 CREATE TABLE topic_event (
     revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
-, request BLOB NOT NULL DEFAULT x'', sender TEXT NOT NULL DEFAULT '');
+, request BLOB NOT NULL DEFAULT x'', sender TEXT NOT NULL DEFAULT '', is_charged INTEGER NOT NULL DEFAULT 1);
 
 CREATE TABLE topic_key (
     topic TEXT NOT NULL, key TEXT NOT NULL, event INTEGER NOT NULL, at INTEGER NOT NULL,
