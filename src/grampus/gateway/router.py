@@ -165,7 +165,10 @@ class GatewayRouter:
         secret = attempt_secret(self._keys.endpoints, view.run, view.token)
         is_interpreter = view.workflow.startswith(INTERPRETER)
         prefix = service_path(WORKBENCH if is_interpreter else view.workflow)
-        return f"Grampus-Secret: {secret}\r\nX-Forwarded-Prefix: {prefix}\r\n".encode()
+        headers = f"Grampus-Secret: {secret}\r\nX-Forwarded-Prefix: {prefix}\r\n"
+        if view.workflow.startswith((OPENED_PORT, KERNEL_PAGE)):
+            headers += f"X-Forwarded-Context: {prefix}\r\n"  # Spark's pages read this one.
+        return headers.encode()
 
     def plan(self, request: Request, client: Client) -> Decision:
         target, headers = request.target, request.headers
