@@ -135,6 +135,16 @@ $(VENV)/clients.stamp: | $(VENV)/dev.stamp
 	@$(call into,$(VENV)/clients) openai cohere
 	@touch $@
 
+# CI tests `engine` with Dask alone.
+$(VENV)/dask.stamp: | $(VENV)/dev.stamp
+	@echo "Installing Dask, for the test of engines ..."
+	@$(BIN)/uv pip install -q --python $(BIN)/python --target $(VENV)/dask 'distributed==2026.11.0'
+	@touch $@
+$(VENV)/engines.stamp: | $(VENV)/dev.stamp
+	@echo "Installing Dask, Ray and Spark, for the tests of engines ..."
+	@$(BIN)/uv pip install -q --compile-bytecode --python $(BIN)/python --target $(VENV)/engines 'dask[distributed,dataframe]' bokeh duckdb jax tpchgen-cli pyspark 'ray[default,data]'
+	@touch $@
+
 # Programs that serve web pages from a cell, and the library with which VS Code talks to Jupyter.
 $(VENV)/pages.stamp: | $(VENV)/dev.stamp
 	@echo "Installing TensorBoard, Gradio, Streamlit, Dask and @jupyterlab/services, for the tests of the Workbench ..."
@@ -342,10 +352,12 @@ needs-api_clients: $(VENV)/clients.stamp
 needs-older_libraries: $(OLDER)
 needs-nodejs: $(TOOLS)
 needs-airflow: $(VENV)/airflow-$(AIRFLOW).stamp $(VENV)/airflow-$(AIRFLOW_2).stamp
+needs-dask: $(VENV)/dask.stamp
+needs-engines: $(VENV)/engines.stamp
 needs-spark: $(SPARK)
 needs-kubernetes: $(KUBERNETES)
 needs-%: ;
-NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow older_libraries)
+NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow older_libraries dask)
 SUBMAKE = $(MAKE) --no-print-directory --silent
 
 ifeq ($(ONLY),)
@@ -376,7 +388,7 @@ $(VENV)/brokers.stamp: tests/acceptance/kafka.pom.xml | $(VENV)/dev.stamp
 	$(BIN)/uv pip install -q --python $(BIN)/python --target $(VENV)/brokers/py confluent-kafka boto3 'moto[sqs]' flask flask-cors
 	@touch $@
 
-needs-peer-programs: $(BROKERS) $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+needs-peer-programs: $(BROKERS) $(NEEDS_OF_CI) needs-engines $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
 
 # One at a time, because these programs use all cores.
 test-peers: needs-peer-programs

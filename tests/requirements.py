@@ -28,6 +28,8 @@ KSERVE = Path(sys.prefix) / "kserve"
 OLDER_LIBRARIES = Path(sys.prefix) / "older"
 #: Where `make test-peers` puts TensorBoard, Gradio, Streamlit, Dask and @jupyterlab/services.
 PAGES = Path(sys.prefix) / "pages"
+#: Where `make test-all` puts Dask, and where `make test-peers` puts Dask, Ray and Spark.
+DASK, ENGINES = Path(sys.prefix) / "dask", Path(sys.prefix) / "engines"
 #: The Python that has Airflow. By default, it is the one that `make test-all` installs.
 AIRFLOW_PYTHON = os.environ.get("AIRFLOW_PYTHON") or f"{sys.prefix}/airflow-3.3.2/bin/python"
 AIRFLOW_2_PYTHON = os.environ.get("AIRFLOW_2_PYTHON") or f"{sys.prefix}/airflow-2.10.5/bin/python"
@@ -94,6 +96,16 @@ def _missing_spark() -> str | None:
     if shutil.which("java") is None:
         return "Java is not installed"
     return None if importlib.util.find_spec("pyspark") else "pyspark is not installed"
+
+
+def _missing_dask() -> str | None:
+    return None if (DASK / "distributed").is_dir() else "Dask is not installed"
+
+
+def _missing_engines() -> str | None:
+    if not (ENGINES / "ray").is_dir():
+        return "Dask, Ray and Spark are not installed"
+    return _missing_programs("java", "sshfs")
 
 
 def _missing_triton() -> str | None:
@@ -170,6 +182,13 @@ REQUIREMENTS = {
         _missing_spark,
         "tests of Spark",
         "On Debian and Ubuntu: apt-get install default-jre-headless, then run: make test-peers",
+    ),
+    "dask": Requirement(_missing_dask, "the test of `engine`", "Run: make test-all"),
+    "engines": Requirement(
+        _missing_engines,
+        "tests of engines on several machines",
+        "On Debian and Ubuntu: apt-get install default-jre-headless sshfs openssh-sftp-server, then"
+        " run: make test-peers",
     ),
     "triton": Requirement(
         _missing_triton,

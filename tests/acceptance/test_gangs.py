@@ -161,7 +161,7 @@ def test_a_dask_cluster_as_a_gang(tmp_path):
         run = client.wait(client.start(ROOT / "examples/gangs/dask_cluster.py"), timeout=800)
         log = "".join(piece.text for piece in client.logs(run))
         assert run.state == "SUCCEEDED", log
-        assert "2 Dask workers are connected" in log
+        assert "Dask is ready on 2 nodes" in log
         assert client.result(run, "estimate_pi") == pytest.approx(3.14, abs=0.01)
 
 

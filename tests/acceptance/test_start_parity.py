@@ -114,7 +114,9 @@ ELSEWHERE = {
     "they decide whether and where a task runs, and its process doesn't see them": (
         "either failed ended when optional cleanup map max_parallel max_failed pool pools labels"
     ),
-    "they never fork (test_worker_staging_launching.py)": "endpoint model nodes image mounts",
+    "they never fork (test_worker_staging_launching.py)": (
+        "endpoint model nodes engine image mounts"
+    ),
     "it starts like `writes` (test_datasets.py)": "reads",
     "it only repeats the call of the function (test_map_batches.py)": "batch",
     "they only add variables or secrets": "spark connections",

@@ -51,7 +51,7 @@ def _spark(tmp_path, monkeypatch):
     (home / "bin" / "spark-submit").write_text(ECHO)
     (home / "bin" / "spark-submit").chmod(0o755)
     monkeypatch.setenv("PYTHONPATH", f"{tmp_path}:{Path(__file__).parents[2]}", prepend=":")
-    monkeypatch.setattr(launch, "_find_spark", lambda: home)
+    monkeypatch.setattr(launch, "find_spark", lambda: home)
 
 
 def port_of(server):

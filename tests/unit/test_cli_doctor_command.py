@@ -32,7 +32,7 @@ def test_it_looks_and_leaves_nothing_behind(tmp_path: Path) -> None:
         *("ptrace", "warm python", "packages", "serving extra", "workbench extra"),
         *("mlflow extra", "clock"),
         *("disk", "working copies", "fsync", "open files", "limits", "gpus", "images"),
-        *("cache", "node", "roles", "ports", "expiry"),
+        *("engines", "cache", "node", "roles", "ports", "expiry"),
     ]
     assert list(tmp_path.iterdir()) == []
     assert found["disk"].state in ("ok", "warn")

@@ -35,14 +35,14 @@ def java(folder: Path, version: str) -> Path:
 @pytest.mark.parametrize("version", ["1.8.0_402", "11.0.2"])
 def test_an_old_java_is_named(tmp_path: Path, version: str) -> None:
     with pytest.raises(TaskFailure, match=r"is too old .*install Java 17 or newer"):
-        launch._find_java({"JAVA_HOME": str(java(tmp_path, version))})
+        launch.find_java({"JAVA_HOME": str(java(tmp_path, version))})
 
 
 def test_a_new_java_is_found_and_a_missing_one_named(tmp_path: Path) -> None:
-    found = launch._find_java({"JAVA_HOME": str(java(tmp_path, "17.0.15"))})
+    found = launch.find_java({"JAVA_HOME": str(java(tmp_path, "17.0.15"))})
     assert found == tmp_path / "bin" / "java"
     with pytest.raises(TaskFailure, match=r"there is no Java in /nowhere: install Java 17"):
-        launch._find_java({"JAVA_HOME": "/nowhere"})
+        launch.find_java({"JAVA_HOME": "/nowhere"})
 
 
 def test_a_missing_spark_is_named_before_anything_starts(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -57,7 +57,7 @@ def serve(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("JAVA_HOME", str(java(tmp_path, "17.0.15")))
     monkeypatch.setenv("SPARK_CONNECT_AUTHENTICATE_TOKEN", "t0ken")
-    monkeypatch.setattr(launch, "_find_spark", lambda: tmp_path)
+    monkeypatch.setattr(launch, "find_spark", lambda: tmp_path)
     program = tmp_path / "bin" / "spark-submit"
     program.write_text(f'#!/bin/sh\n(pwd; echo "$@"; env; cat "$8") > {tmp_path}/seen; kill -9 $$')
     program.chmod(0o755)

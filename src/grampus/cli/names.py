@@ -68,7 +68,7 @@ OPTION_SECTIONS = {
         "Code and packages": "--folder --no-folder --include --exclude --requires --image --mount"
         " --env --secret --cwd --spark",
         "Resources": "--gpu --gpu-type --gpu-memory --cpu --memory --max-memory --no-enforce"
-        " --nodes --label --group --slots --pool --priority",
+        " --nodes --engine --label --group --slots --pool --priority",
         "Datasets": "--reads --read-only --writes",
         "Results": "--mlflow --files --max-kept",
         "Failures and restarts": "--retry --timeout --stall --grace --checkpoints --resume"

@@ -54,6 +54,7 @@ TASK_OPTIONS = {
     "resources":    Option(3,   True,  "yes",  False,  True,  False,  "cluster"),
     "labels":       Option(8,   True,  "yes",  False,  True,  False,  "cluster"),
     "nodes":        Option(8,   True,  "no",   False,  False, False,  "applies"),
+    "engine":       Option(13,  True,  "no",   False,  False, False,  "applies"),
     "checkpoints":  Option(8,   True,  "no",   False,  False, False,  "applies"),
     "preemptible":  Option(8,   True,  "no",   False,  True,  False,  "cluster"),
     "stall":        Option(8,   True,  "no",   False,  False, True,   "cluster"),

@@ -570,6 +570,8 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     writes: dict[str, str | DatasetWrite] = field(default_factory=dict)
     #: With `map`: one attempt runs up to so many elements (`flow.batches`).
     batch: int | None = None
+    #: Its members form a cluster of this engine, and only member 0 runs its code.
+    engine: Literal["dask", "ray", "spark"] | None = None
 
     @property
     def served(self) -> Serve | None:

@@ -204,6 +204,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         resources: Mapping[str, Any] | None = None,
         labels: Mapping[str, Any] | None = None,
         nodes: int | None = None,
+        engine: Literal["dask", "ray", "spark"] | None = None,
         checkpoints: bool | None = None,
         preemptible: Duration | bool | None = None,
         stall: Duration | None = None,
@@ -282,6 +283,7 @@ def task(
     resources: Mapping[str, Any] | None = None,
     labels: Mapping[str, Any] | None = None,
     nodes: int | None = None,
+    engine: Literal["dask", "ray", "spark"] | None = None,
     checkpoints: bool | None = None,
     preemptible: Duration | bool | None = None,
     stall: Duration | None = None,
@@ -324,6 +326,7 @@ def task(
     resources: Mapping[str, Any] | None = None,
     labels: Mapping[str, Any] | None = None,
     nodes: int | None = None,
+    engine: Literal["dask", "ray", "spark"] | None = None,
     checkpoints: bool | None = None,
     preemptible: Duration | bool | None = None,
     stall: Duration | None = None,
@@ -382,6 +385,8 @@ def task(
         values. Default: none.
     `nodes`: how many workers to run on at once, for distributed training. All members start and end
         together. Default: 1.
+    `engine`: "spark", "ray" or "dask" starts a cluster for this task on its `nodes`, each with its
+        `resources`. The function runs once, and connects in the engine's usual way. Default: none.
     `checkpoints`: gives all attempts the same folder, `context().checkpoints`. Default: False.
     `preemptible`: lets tasks that are ahead in the queue interrupt this one, which restarts later.
         Pass True, or a notice period such as "2m". Default: False.

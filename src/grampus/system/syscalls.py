@@ -23,6 +23,8 @@ _CAPABILITY_VERSION = 0x20080522
 _SPAWN_SETSIGDEF, _SPAWN_SETSIGMASK, _SPAWN_SETSID = 0x04, 0x08, 0x80
 #: Buffer size in bytes, larger than any structure of <spawn.h> and <signal.h> (336 in glibc).
 _STRUCT_SIZE = 512
+_PR_CAPBSET_DROP, _PR_SET_CHILD_SUBREAPER, _CAP_DAC_OVERRIDE = 24, 36, 1
+_CLONE_NEWNS, _CLONE_NEWUSER, _MS_REC, _MS_SLAVE = 0x0002_0000, 0x1000_0000, 0x4000, 0x80000
 
 
 def pidfd_open(pid: int) -> int:
@@ -89,6 +91,32 @@ def forbid_new_privileges() -> None:
 
 def drop_capabilities() -> None:
     _call(_libc().capset, struct.pack("2I", _CAPABILITY_VERSION, 0), bytes(24))
+
+
+def make_root_obey_modes() -> None:
+    """The programs that this process starts can't write to write-protected files and folders."""
+    _call(_libc().prctl, _PR_CAPBSET_DROP, *map(ctypes.c_size_t, (_CAP_DAC_OVERRIDE, 0, 0, 0)))
+
+
+def become_subreaper() -> None:
+    """Makes this process the parent of all descendants that lose theirs."""
+    _call(_libc().prctl, _PR_SET_CHILD_SUBREAPER, *map(ctypes.c_size_t, (1, 0, 0, 0)))
+
+
+def unshare_mounts() -> None:
+    """Gives a process without threads mounts of its own, and the right to add some."""
+    uid, gid = os.geteuid(), os.getegid()
+    _call(_libc().unshare, _CLONE_NEWNS | (_CLONE_NEWUSER if uid else 0))
+    maps = {"setgroups": "deny", "uid_map": f"{uid} {uid} 1", "gid_map": f"{gid} {gid} 1"}
+    for name, text in maps.items() if uid else ():
+        with open(f"/proc/self/{name}", "w") as file:
+            file.write(text)
+    mount("none", "/", "", _MS_REC | _MS_SLAVE)
+
+
+def mount(source: str, path: str, kind: str, flags: int, options: str = "") -> None:
+    names = map(os.fsencode, (source, path, kind))
+    _call(_libc().mount, *names, ctypes.c_size_t(flags), options.encode() or None)
 
 
 class SessionSpawner:

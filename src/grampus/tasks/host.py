@@ -73,6 +73,10 @@ class Host:
             why = error.strerror if isinstance(error, OSError) else error
             raise TaskFailure(f"cannot enter the folder {folder!r}: {why}") from None
 
+    def working_directory(self) -> str:
+        """Returns the folder in which the task's code runs."""
+        return os.getcwd()
+
     def folder_of(self, file: str | None) -> str | None:
         """Returns the folder that a SQL file or notebook is relative to."""
         return self.spec.bundle

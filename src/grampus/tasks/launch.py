@@ -207,6 +207,7 @@ def plan(spec: bytes) -> Plan:
         texts.append(task.action.file or "")
     direct = isinstance(task.action, Shell | Sleep | Serve | Wait) and all(map(is_simple, texts))
     direct = direct and not cell_items(task)  # Only the runner gets the values.
+    direct = direct and task.engine is None
     return Plan(
         msgspec.structs.replace(task, reuse=False, cache=False),
         direct,

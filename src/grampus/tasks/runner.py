@@ -215,7 +215,7 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
         from grampus.tasks.startup.refused_listings import watch_listings
 
         watch_listings(unlistable)
-    if arguments is not None:
+    if arguments is not None and spec.task.engine is None:
         assert isinstance(spec.task.action, Python)
         host.import_module(spec.task.action)
         checks = None if SCALARS.issuperset(map(type, arguments.values())) else host.checks()
@@ -223,10 +223,18 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
     is_reported = isinstance(spec.task.action, Notebook) and spec.task.action.report
     start = os.getcwd() if is_reported else ""  # The worker collects files from here.
     outputs = cache(partial(_load_outputs, host))
-    with task_environment(host, outputs, partial(_scope_with, host)):
+
+    def run() -> Any:
         if isinstance(spec.task.action, Python) and spec.task.airflow is None:
             host.import_module(spec.task.action)
         return _run_action(host, _scope_with(host, outputs()), start)
+
+    with task_environment(host, outputs, partial(_scope_with, host)):
+        if spec.task.engine is None:
+            return run()
+        from grampus.tasks.engines.attempt import run_with_engine
+
+        return run_with_engine(host, run)
 
 
 def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:

@@ -24,6 +24,7 @@ from typing import NoReturn
 
 from grampus.cli.doctor.backup_checks import check_backups
 from grampus.cli.doctor.connection_checks import check_connections
+from grampus.cli.doctor.engine_checks import check_engines
 from grampus.cli.doctor.expiry_checks import check_expiry
 from grampus.cli.doctor.finding import Finding
 from grampus.cli.doctor.image_checks import check_images
@@ -52,8 +53,8 @@ def check_machine(config: Config) -> list[Finding]:
         *(_versions, _kernel, _containment, _pid_namespaces, _user_namespaces, _cgroup, _ptrace),
         *(_warm, _packages, _serving, _workbench, _mlflow),
         *(_clock, _disk, _working_copies, _fsync, _files),
-        *(check_limits, check_gpus, check_images, _cache, check_node, check_roles, check_ports),
-        check_expiry,
+        *(check_limits, check_gpus, check_images, check_engines, _cache),
+        *(check_node, check_roles, check_ports, check_expiry),
     ]
     return (
         [_run_check(probe, config) for probe in probes]

@@ -104,6 +104,7 @@ def submit(
     gpu_type: Annotated[Texts, _option("TYPE", "Such as H100. Repeat it to allow several.")] = None,
     gpu_memory: Annotated[Text, _option("SIZE", "The least memory of each GPU.")] = None,
     nodes: Annotated[Count, _option("N", "Start on N workers together.")] = None,
+    engine: Annotated[Text, _option("NAME", "Start a spark, ray or dask cluster for it.")] = None,
     label: Annotated[Texts, _option("KEY=VALUE", "Use only workers with this label.")] = None,
     group: Annotated[Text, _option("NAME", "Use this group of workers.")] = None,
     slots: Annotated[Count, _option("N", "Slots that it occupies (default: 1).")] = None,
@@ -191,7 +192,7 @@ def submit(
         "group": group, "slots": slots, "pool": pool, "spark": spark, "retry": retry,
         "checkpoints": checkpoints or None, "timeout": timeout, "stall": stall, "grace": grace,
         "preemptible": True if preemptible in ("0", "true") else preemptible, "lease": lease,
-        "max_lost": max_lost, "files": files, "mlflow": mlflow or None,
+        "max_lost": max_lost, "files": files, "mlflow": mlflow or None, "engine": engine,
         "reads": definition.reads(reads or [], read_only or []) or None,
         "writes": definition.datasets("--writes", writes or []) or None,
     }  # fmt: skip

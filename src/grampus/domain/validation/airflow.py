@@ -15,7 +15,7 @@ from grampus.errors import Problem
 
 _UNSUPPORTED = (
     "either", "failed", "cleanup", "optional", "when", "max_failed", "nodes", "endpoint", "dynamic",
-    "cache", "reuse", "batch",
+    "cache", "reuse", "batch", "engine",
 )  # fmt: skip
 
 

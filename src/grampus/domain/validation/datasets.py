@@ -45,7 +45,8 @@ _OTHER_FILES = (".json", ".pickle", ".pkl", ".toml", ".txt", ".yaml", ".yml")
 #: The options that contradict `writes`, each with the cause and the fix.
 _NOT_WITH_WRITES = {
     "poll": "is called again and again: wait in one task, and write in the next",
-    "nodes": "runs on several machines, and a dataset has one writer: write in a later task",
+    "nodes": "runs on several machines, and a dataset has one writer: write in a later task,"
+    " or set `engine` if it uses Spark, Ray or Dask",
     "cache": "may be skipped, and would then write nothing: remove `cache`",
 }
 
@@ -192,7 +193,8 @@ def _check_pairs(uses: list[DatasetUse]) -> Iterator[Fault]:
 
 def _check_other_options(task: Task, option: str) -> Iterator[Fault]:
     for other, why in _NOT_WITH_WRITES.items():
-        if task.writes and is_set(task, other):
+        has_one_folder = other == "nodes" and task.engine is not None
+        if task.writes and is_set(task, other) and not has_one_folder:
             yield "writes", f"a task with `{other}` {why}", None, None
     if task.reuse is True:
         text = f"a task with `{option}` needs a process of its own: remove `reuse`"

@@ -23,6 +23,7 @@ from grampus.domain.scalars.size import MAX_SIZE, format_size
 from grampus.domain.task_options import is_set
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.booking import MAX_WORKER_GPUS, MAX_WORKER_LABELS
+from grampus.domain.training.engines import LEAST_MEMORY
 from grampus.domain.training.images import read_mount
 from grampus.domain.validation.requests import Fault, check_range
 from grampus.domain.workflow import (
@@ -52,6 +53,7 @@ KINDS_WITH: dict[str, tuple[type, ...]] = {
     "resources": (*_CODE, Score, Serve, Sql),
     "labels": (*_CODE, Score, Serve, Sql, Http, Sleep),
     "nodes": (Shell, Python),
+    "engine": (Shell, Python),
     "checkpoints": _CODE,
     "preemptible": (*_CODE, Score),
     "stall": (*_CODE, Score),
@@ -61,11 +63,21 @@ KINDS_WITH: dict[str, tuple[type, ...]] = {
     "mlflow": _CODE,
     "cache": (Shell, Python),
 }
-_NOT_FOR_SERVICES = ("nodes", "checkpoints", "preemptible", "stall", "files", "mlflow", "cache")
+_NOT_FOR_SERVICES = (
+    "nodes",
+    "engine",
+    "checkpoints",
+    "preemptible",
+    "stall",
+    "files",
+    "mlflow",
+    "cache",
+)
 #: The options that contradict `cache`, and why.
 _NOT_WITH_CACHE = {
     "poll": "waits for something to change",
     "nodes": "runs on several machines",
+    "engine": "starts a cluster",
     "checkpoints": "continues the work of earlier attempts",
     "mlflow": "logs to a server",
 }
@@ -85,6 +97,7 @@ def check_resources(task: Task) -> Iterator[Fault]:
     yield from _check_gpus(task)
     yield from _check_labels(task)
     yield from _check_gang(task)
+    yield from _check_engine(task)
     yield from _check_times(task)
     yield from _check_image(task)
     yield from _check_files(task)
@@ -206,6 +219,21 @@ def _check_gang(task: Task) -> Iterator[Fault]:
     for other in ("poll", "spark"):
         if is_set(task, other):
             yield "nodes", f"cannot be used with `{other}`: remove one of the two", None, None
+
+
+def _check_engine(task: Task) -> Iterator[Fault]:
+    if task.engine is None:
+        return
+    memory, least = task.resources.memory, LEAST_MEMORY[task.engine]
+    if not task.resources.cpu or not memory:
+        text = "needs the size of each node: set both `cpu` and `memory` in `resources`"
+        yield "engine", text, None, None
+    elif memory < least:
+        text = f"too small for {task.engine.title()}"
+        yield "resources.memory", text, format_size(memory), f"{format_size(least)} or more"
+    for other in ("poll", "spark", "image", "python"):
+        if is_set(task, other):
+            yield "engine", f"cannot be used with `{other}`: remove one of the two", None, None
 
 
 def _check_times(task: Task) -> Iterator[Fault]:

@@ -25,6 +25,7 @@ from grampus.domain.flow.rules import FlowRules, has_rules, needs_decision
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.resources.needs import Needs, needs_of
 from grampus.domain.secrets.secret import SecretNames
+from grampus.domain.training.engines import for_helper
 from grampus.domain.training.gangs import member_index
 from grampus.domain.training.images import image_key
 from grampus.domain.workflow import (
@@ -92,6 +93,10 @@ class Graph:
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
         self.booked = frozenset(i for i, task in enumerate(workflow.tasks) if is_booked(task))
         self.gangs = frozenset(i for i in self.booked if workflow.tasks[i].nodes > 1)
+        #: The gangs that have an engine, each with the task as its helpers have it.
+        self.helpers = {
+            i: for_helper(workflow.tasks[i]) for i in self.gangs if workflow.tasks[i].engine
+        }
         #: Indexes of the tasks that start a run of another workflow.
         self.starts = tuple(
             i for i, task in enumerate(workflow.tasks) if isinstance(task.action, StartWorkflow)
@@ -233,7 +238,7 @@ class Graph:
 
     def partly_written(self, index: int) -> list[str]:
         """Returns the datasets of which a task or element writes only the partitions it names."""
-        return self._partly_written.get(task_index(index), [])
+        return [] if self.is_helper(index) else self._partly_written.get(task_index(index), [])
 
     def wholly_written(self, index: int) -> list[str]:
         return sorted(self.task(index).writes.keys() - self.partly_written(index))
@@ -250,7 +255,10 @@ class Graph:
     def task(self, index: int) -> Task:
         """Returns the task with this index. The index of an element of a `map` gives the task of
         the `map`."""
-        return self.tasks[index if index < FIRST_ELEMENT else task_index(index)]
+        if index < FIRST_ELEMENT:
+            return self.tasks[index]
+        index = task_index(index)
+        return self.helpers.get(index) or self.tasks[index]
 
     def needs_of(self, index: int) -> Needs | None:
         """Returns what a booked task, or an element or member of it, needs; None for others."""
@@ -263,6 +271,10 @@ class Graph:
     def is_member(self, index: int) -> bool:
         """Returns True for the members of a gang, except member 0, which has the task's index."""
         return index >= FIRST_ELEMENT and task_index(index) in self.gangs
+
+    def is_helper(self, index: int) -> bool:
+        """Returns True for the members that only run the executors of an engine."""
+        return index >= FIRST_ELEMENT and task_index(index) in self.helpers
 
     def run_claims(self, run: str, index: int) -> tuple[PoolClaim, ...]:
         """Returns what an attempt holds under the limits of an Airflow DAG. Only the scheduler
@@ -340,8 +352,14 @@ class Graph:
                 )
                 if self._has_dataset_options:
                     known = max(known, _OPTION_DEFINITIONS)
+            if self._has_engines and isinstance(task.action, Python):  # It imports their module.
+                known = max(known, _OPTION_DEFINITIONS)
             self._definitions[index] = known
         return known
+
+    @cached_property
+    def _has_engines(self) -> bool:
+        return any(task.engine for task in self.tasks)
 
     @cached_property
     def _has_dataset_options(self) -> bool:

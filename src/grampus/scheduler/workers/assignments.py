@@ -34,6 +34,7 @@ from grampus.domain.schedules.large_params import (
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References
+from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.values.columns import MAX_SPLIT_ELEMENTS
 from grampus.domain.workbench import is_interpreter, setup_in
@@ -381,6 +382,13 @@ class AssignmentBuilder:
         )
         if task.nodes > 1:
             invocation = replace(invocation, worker_paths=self._worker_paths(order))
+        if task.engine is not None:
+            secret = self._contexts.engine_secret(order.run, found.fencing_token)
+            invocation = replace(
+                invocation,
+                secrets={**invocation.secrets, ENGINE_SECRET: secret},
+                hides_secrets=is_isolation_on(self._queries),
+            )
         if found.checkpoints and (task.files or task.mlflow or max_kept(task.env)):
             archive, lost = files_before_resume(
                 self._queries, order.run, order.index, found.checkpoints, found.checkpoint_origin
@@ -532,11 +540,11 @@ class AssignmentBuilder:
 
     def _spec(self, run: RunContext, index: int) -> tuple[bytes, UsedTasks]:
         """Returns the task as JSON, and the tasks that its templates use."""
-        index = task_index(index)
+        index = index if run.graph.is_helper(index) else task_index(index)
         key = (run.workflow, run.version, index)
         known = self._specs.get(key)
         if known is None:
-            task = for_worker(run.graph.tasks[index])
+            task = for_worker(run.graph.task(index))
             used = references_of(task)
             known = msgspec.json.encode(task), _used_tasks(run.graph, index, used)
             self._specs[key] = known

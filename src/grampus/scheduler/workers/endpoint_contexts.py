@@ -68,6 +68,11 @@ class EndpointContexts:
         token = spark_token(self._token.endpoint_key, name) if is_spark else ""
         return EndpointContext(secret, service_path(name), self.servers(), token)
 
+    def engine_secret(self, run: str, fencing_token: int) -> str:
+        """Ray sends it unencrypted, so it must not reveal the attempt's credential."""
+        text = f"\0engine {run} {fencing_token}"
+        return hmac.digest(self._token.endpoint_key, text.encode(), "sha256").hex()
+
     def cache_salt(self, workflow: str) -> bytes:
         """Returns the key for a workflow's cache digests, so that they give away no secret."""
         return hmac.digest(self._token.endpoint_key, f"\0cache {workflow}".encode(), "sha256")

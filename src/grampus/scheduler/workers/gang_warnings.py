@@ -38,7 +38,7 @@ class GangWarnings:
         run, graph, index, attempt = found
         # Workers of early releases send no warnings.
         own = report.warnings or [f"did not keep {x}" for x in report.files.left_out.splitlines()]
-        if index not in graph.gangs:
+        if index not in graph.gangs or index in graph.helpers:
             return replace(report, warnings=within_limits(own))
         self._left_out[report.session, report.n] = report.files.left_out
         if len(self._left_out) > _MAX_REMEMBERED:

@@ -97,6 +97,12 @@ class CallerHost(Host):
     def enter(self, folder: str) -> None:
         self.cwd = os.path.expanduser(folder)
 
+    def working_directory(self) -> str:
+        if not isinstance(action := self.spec.task.action, Shell):
+            return os.getcwd()
+        base = base_of(self._folder, [self.cwd] if self.cwd else action.command.split())
+        return str(base / self.cwd)
+
     def folder_of(self, file: str | None) -> str:
         return str(base_of(self._folder, [file or ""]))
 

@@ -374,6 +374,7 @@ OPTIONS: dict[str, Convert] = {
     "resources": Nested(Resources, RESOURCES),
     "labels": labels,
     "nodes": integer,
+    "engine": one_of(("dask", "ray", "spark")),
     "checkpoints": boolean,
     "preemptible": notice,
     "stall": duration,

@@ -23,7 +23,7 @@ def training_variables(task: Task) -> Iterator[dict[str, str]]:
         if task.checkpoints:
             folder = tempfile.TemporaryDirectory(prefix="grampus-checkpoints-")
             found[CHECKPOINTS_VARIABLE] = stack.enter_context(folder)
-        if task.nodes > 1:
+        if task.nodes > 1 and task.engine is None:
             with socket.socket() as probe:
                 probe.bind(("127.0.0.1", 0))
                 members = [f"127.0.0.1:{probe.getsockname()[1]}"]

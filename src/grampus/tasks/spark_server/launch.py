@@ -51,8 +51,8 @@ def prepare(
     scratch: Path, token: str, master: str, conf: Mapping[str, object], is_service: bool = False
 ) -> Launch:
     """Writes the server's settings into the folder `scratch`. Raises TaskFailure."""
-    home = _find_spark()
-    java = _find_java(os.environ)
+    home = find_spark()
+    java = find_java(os.environ)
     env = {
         **os.environ,
         "SPARK_HOME": str(home),
@@ -94,7 +94,7 @@ def prepare(
     # Settings may hold passwords, and all users of a machine can read arguments.
     file = scratch / "grampus-spark.conf"
     file.touch(mode=0o600)
-    file.write_text("".join(f"{name}={_escape(text)}\n" for name, text in settings.items()))
+    file.write_text("".join(f"{name}={escape(text)}\n" for name, text in settings.items()))
     command = [str(home / "bin" / "spark-submit"), "--master", master, "--class", _SERVER]
     command += ["--name", "grampus", "--properties-file", str(file)]
     # Without this option, the file would replace spark-defaults.conf.
@@ -110,12 +110,12 @@ def is_listening(port: int) -> bool:
 
 def has_default(name: str) -> bool:
     """Returns True if spark-defaults.conf has this setting."""
-    file = Path(os.environ.get("SPARK_CONF_DIR") or _find_spark() / "conf", "spark-defaults.conf")
+    file = Path(os.environ.get("SPARK_CONF_DIR") or find_spark() / "conf", "spark-defaults.conf")
     defaults = file.read_text(errors="replace") if file.is_file() else ""
     return re.search(rf"(?m)^\s*{re.escape(name)}[\s=:]", defaults) is not None
 
 
-def _find_spark() -> Path:
+def find_spark() -> Path:
     """Returns the folder of Spark. Raises TaskFailure if there is none that can be used."""
     install = f"{sys.executable} -m pip install 'pyspark[connect]>={MIN_SPARK}'"
     found = util.find_spec("pyspark")
@@ -133,7 +133,7 @@ def _find_spark() -> Path:
     return home
 
 
-def _find_java(environ: Mapping[str, str]) -> Path:
+def find_java(environ: Mapping[str, str]) -> Path:
     """Returns the path of `java`. Raises TaskFailure if there is none that can be used."""
     install = (
         f"install Java {MIN_JAVA} or newer on this worker (Debian: apt install"
@@ -157,6 +157,6 @@ def _find_java(environ: Mapping[str, str]) -> Path:
     return Path(found)
 
 
-def _escape(text: str) -> str:
+def escape(text: str) -> str:
     """Returns a value for a file of Java properties."""
     return text.replace("\\", "\\\\").replace("\n", "\\n")

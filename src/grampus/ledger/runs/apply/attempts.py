@@ -18,7 +18,14 @@ from grampus.ledger.apply_versions import CLEAR_REASON_VERSION, LEASE_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims, read_wait
 from grampus.ledger.runs.apply import endpoints
-from grampus.ledger.runs.apply.booked.ends import BookedEnd, end_booking, grow_memory, was_preempted
+from grampus.ledger.runs.apply.booked import helpers
+from grampus.ledger.runs.apply.booked.ends import (
+    GANG,
+    BookedEnd,
+    end_booking,
+    grow_memory,
+    was_preempted,
+)
 from grampus.ledger.runs.apply.booked.gangs import end_member
 from grampus.ledger.runs.apply.calls.suspension import is_suspension, suspend
 from grampus.ledger.runs.apply.datasets import attempts as datasets
@@ -292,6 +299,8 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
     is_booked = bool(graph.booked) and task_index(index) in graph.booked
     if is_late and is_booked and was_preempted(tx, (run, index, attempt)):
         return "done" if state == AttemptState.CANCELLED else "stale"
+    if is_late and graph.is_helper(index):
+        return "done" if helpers.take_late_success(tx, command) else "stale"
     if is_late:
         ended = take_late_success(tx, command, row, graph, worker)
         if ended is None:
@@ -308,6 +317,9 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
     # the start of the attempt to now.
     when = max(started, min(command.when, command.at))
     if command.state in FINAL_ATTEMPT:
+        if index in graph.helpers:
+            for dismissal in helpers.dismissals(tx, command, run, index):
+                report_attempt(tx, dismissal, GANG)
         tx.db.execute("UPDATE session SET busy = busy - ? WHERE id = ?", (slots, command.session))
         began = None if command.took is None else max(started, when - command.took)
         span = AttemptSpan(began, when)
@@ -383,6 +395,8 @@ def _finish(
         suspend(tx, at, row, graph)
         return
     if booked is not None and task_index(index) in graph.gangs:
+        if graph.is_helper(index) and helpers.goes_on_without(tx, row.id, index, before, booked):
+            return
         booked = end_member(tx, row, graph, index, attempt, worker, booked)
         if booked is None:
             return

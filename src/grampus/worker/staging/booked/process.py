@@ -54,9 +54,11 @@ class BookedProcesses:
             if why := refuse_port(invocation):
                 raise CannotStartHere(why)
             fixed |= own_variables(members, invocation.rank)
-            defaults |= framework_variables(
-                members, invocation.rank, len(invocation.gpus), task.grace, is_gang=task.nodes > 1
-            )
+            if task.engine is None:  # An engine gives its executors their own ranks.
+                gpus, is_gang = len(invocation.gpus), task.nodes > 1
+                defaults |= framework_variables(
+                    members, invocation.rank, gpus, task.grace, is_gang=is_gang
+                )
             defaults |= proxy_variables(invocation, process.env)
             # Whoever has set these for the worker knows its network.
             interface = interface_variables(invocation)

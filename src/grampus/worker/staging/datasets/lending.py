@@ -105,7 +105,8 @@ class DatasetLending:
             parts.append(part)
         contents = Contents() if staged.unpacked is None else staged.unpacked.contents
         date = partial(date_inputs, invocation.workflow, contents, state.work, parts, self._now())
-        await parts[0].thread().run(date)
+        if parts:
+            await parts[0].thread().run(date)
         async with self.filler.booking(parts, on_progress):
             for part in parts:
                 if part.given.dataset not in state.filled:

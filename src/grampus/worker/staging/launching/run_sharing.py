@@ -108,6 +108,7 @@ class RunSharing:
 def _why_own_process(task: Task, invocation: Invocation, process: Process) -> str:
     options = {
         "cache": invocation.cache,
+        "engine": task.engine,
         "image": task.image,
         "python": task.python,
         "mlflow": task.mlflow,

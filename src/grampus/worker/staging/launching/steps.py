@@ -22,6 +22,7 @@ from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.spark import bare_submit_warning
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
+from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.training.images import read_mount
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
@@ -131,6 +132,7 @@ class LaunchSteps:
             (made.is_booked, self._add_resources),
             (task.endpoint is None, self._add_metrics),
             (staged.datasets, self._add_datasets),
+            (task.engine, self._add_engine),
             (staged.home, self._add_home),
             (task.files or task.mlflow or max_kept(task.env), self._keep_files),
             (task.mlflow, self._add_mlflow),
@@ -297,6 +299,26 @@ class LaunchSteps:
             staged.has_files_folder = True
         # A fork server has imported its modules from another path, and has other mounts.
         return replace(process, why_no_fork="it uses a dataset")
+
+    def _add_engine(self, attempt: _Attempt, process: Process) -> Process:
+        from grampus.tasks.engines.keys import make_certificate
+        from grampus.tasks.engines.member import PLACE_VARIABLE, Place
+
+        invocation, resources = attempt.invocation, attempt.task.resources
+        place = Place(
+            folder=os.path.realpath(attempt.shown),
+            scratch=f"{self.tracking.scratch_folder(attempt.staged.stem)}/engine",
+            cpus=max(1, resources.cpu // 1000),
+            memory=invocation.memory or resources.memory,
+            gpus=len(invocation.gpus),
+            certificate=make_certificate(invocation.secrets[ENGINE_SECRET]),
+            members=invocation.members if attempt.task.nodes > 1 else (),
+            rank=invocation.rank,
+            is_isolated=invocation.hides_secrets,
+        )
+        attempt.staged.has_files_folder = True
+        process.env[PLACE_VARIABLE] = msgspec.json.encode(place).decode()
+        return replace(process, why_no_fork="it sets `engine`")
 
     def _add_home(self, attempt: _Attempt, process: Process) -> Process:
         assert attempt.staged.home is not None

@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import partial
 
 from grampus.domain.datasets.options import write_folders
+from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.protocol import Invocation
 from grampus.tasks.launch import plan
 from grampus.worker.core.inputs import ResultRead
@@ -73,7 +74,9 @@ class Datasets(Need):
 
     @staticmethod
     def applies(invocation: Invocation) -> bool:
-        return bool(invocation.datasets) and not invocation.refusal
+        # The members of an engine need one path for their folders, as datasets do.
+        has_engine = ENGINE_SECRET in invocation.secrets
+        return (bool(invocation.datasets) or has_engine) and not invocation.refusal
 
     async def take(self, deadline: Deadline) -> None:
         stores, staged = self.stores, self.staged

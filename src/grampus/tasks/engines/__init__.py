@@ -1,0 +1,1 @@
+"""Gives a task its own Dask, Ray or Spark cluster. See DESIGN.md."""

@@ -1,0 +1,175 @@
+"""Shows member 0's folder to the executors of a helper, or else makes their writes fail.
+
+Engines send the driver's absolute paths to their executors. A write that succeeded on the helper's
+own disk would be missing from the result.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import socket
+import ssl
+import subprocess
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from grampus.datasets.absolute_paths import WORK_PATH
+from grampus.system import syscalls
+from grampus.tasks.engines.link import SILENCE_S, Welcome, relay
+from grampus.tasks.engines.member import Member
+from grampus.tasks.failure import TaskFailure
+
+NO_SFTP_SERVER = "there is no sftp-server: install it (Debian: apt install openssh-sftp-server)"
+_NO_MOUNTS = "tasks have no mounts of their own: allow user namespaces, as `grampus doctor` shows"
+_SFTP_FOLDERS = "/usr/lib/openssh:/usr/libexec/openssh:/usr/lib/ssh:/usr/libexec/ssh:/usr/libexec"
+#: Other members change the folder too, so nothing about it may be cached.
+_SSHFS_OPTIONS = "passive,dir_cache=no,attr_timeout=0,entry_timeout=0,negative_timeout=0"
+_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
+#: nosuid, nodev and noexec. In a user namespace, a remount has to repeat them.
+_LOCKED_FLAGS = 2 | 4 | 8
+
+
+def find_sftp_server() -> str | None:
+    return shutil.which("sftp-server") or shutil.which("sftp-server", path=_SFTP_FOLDERS)
+
+
+def why_no_sshfs() -> str:
+    if shutil.which("sshfs") is None:
+        return "there is no sshfs: install it (Debian: apt install sshfs)"
+    try:
+        os.close(os.open("/dev/fuse", os.O_RDWR))
+    except OSError as error:
+        return f"/dev/fuse can't be opened ({error.strerror}): give the worker access to it"
+    return ""
+
+
+def identity(folder: str) -> str:
+    """It is equal for two workers of one machine that see the same folder."""
+    status, boot = os.stat(folder), Path("/proc/sys/kernel/random/boot_id").read_text()
+    return f"{boot.strip()} {status.st_dev} {status.st_ino}"
+
+
+class HelperFolder:
+    """Create it before the process has threads. Raises TaskFailure and OSError."""
+
+    def __init__(
+        self,
+        member: Member,
+        welcome: Welcome,
+        connect: Callable[[], ssl.SSLSocket],
+        cleanup: ExitStack,
+    ) -> None:
+        self._member, self._own = member, member.place.folder
+        self._sshfs: subprocess.Popen[bytes] | None = None
+        #: Why executors can't write to it, or "".
+        self.obstacle = ""
+        if os.path.isdir(welcome.folder) and identity(welcome.folder) == welcome.identity:
+            shown = welcome.folder
+        elif welcome.folder == self._own:
+            shown = self._own
+            self.obstacle = self._cover(welcome.obstacle or why_no_sshfs(), connect)
+        else:
+            shown, self.obstacle = self._imitate(welcome.folder, cleanup), _NO_MOUNTS
+        is_inside = Path(member.cwd).is_relative_to(self._own)
+        self.cwd = shown + member.cwd.removeprefix(self._own) if is_inside else member.cwd
+
+    def check(self) -> None:
+        if self._sshfs is not None and self._sshfs.poll() is not None:
+            raise TaskFailure("it has lost the folder of member 0, because sshfs has ended")
+
+    def _cover(self, obstacle: str, connect: Callable[[], ssl.SSLSocket]) -> str:
+        syscalls.unshare_mounts()
+        inputs = {x: os.open(x, os.O_PATH) for x in self._member.reads if os.path.isdir(x)}
+        if obstacle := obstacle or self._mount(connect):
+            _bind_read_only(self._own, self._own)
+        for path, descriptor in inputs.items():
+            _bind_read_only(f"/proc/self/fd/{descriptor}", path)
+            os.close(descriptor)
+        if os.geteuid():
+            syscalls.drop_capabilities()
+        return obstacle
+
+    def _mount(self, connect: Callable[[], ssl.SSLSocket]) -> str:
+        """Mounts without `fusermount`, which is setuid. Returns why that failed, or ""."""
+        uid, gid, program = os.geteuid(), os.getegid(), shutil.which("sshfs") or "sshfs"
+        with _start_relay(connect) as stream, open("/dev/fuse", "r+b", buffering=0) as device:
+            options = f"fd={device.fileno()},rootmode=40000,user_id={uid},group_id={gid}"
+            try:
+                syscalls.mount("grampus", self._own, "fuse.sshfs", 0, options)
+            except OSError as error:
+                return f"FUSE can't be mounted ({error.strerror}): allow it for the worker"
+            options = f"{_SSHFS_OPTIONS},uid={uid},gid={gid}"
+            self._sshfs = subprocess.Popen(
+                [program, "-f", "-o", options, f":{self._own}", f"/dev/fd/{device.fileno()}"],
+                stdin=stream.fileno(),
+                stdout=stream.fileno(),
+                pass_fds=[device.fileno()],
+                env={},  # A library path of the task could lead into the mount.
+                preexec_fn=_outlast_executors,
+            )
+        return ""
+
+    def _imitate(self, path: str, cleanup: ExitStack) -> str:
+        """Without mounts, a link at member 0's path leads to a write-protected copy."""
+        if path == WORK_PATH or os.path.lexists(path):
+            raise TaskFailure(
+                f"this worker can't show member 0's folder at {path}: use `group` or `labels` to"
+                " choose workers with the same containment"
+            )
+        copy = f"{self._member.place.scratch}/folder"
+        shutil.copytree(self._own, copy, symlinks=True, copy_function=self._copy_file)
+        for folder, _, _ in os.walk(copy):
+            os.chmod(folder, 0o500)
+            cleanup.callback(os.chmod, folder, 0o700)
+        if not os.geteuid():
+            syscalls.make_root_obey_modes()
+        with suppress(PermissionError):  # Then executors can't create it either.
+            for parent in reversed(Path(path).parents):
+                if not parent.exists():
+                    parent.mkdir(exist_ok=True)
+                    cleanup.callback(_remove_if_empty, parent)
+            os.symlink(copy, path)
+            cleanup.callback(os.unlink, path)
+        return copy
+
+    def _copy_file(self, source: str, target: str) -> None:
+        if any(map(Path(source).is_relative_to, self._member.reads)):
+            os.symlink(source, target)
+        else:
+            shutil.copy2(source, target)
+            os.chmod(target, os.stat(target).st_mode & 0o555)
+
+
+def _start_relay(connect: Callable[[], ssl.SSLSocket]) -> socket.socket:
+    """Returns a plain stream to member 0's sftp-server. Another process carries it, because this
+    one waits for the mount at times."""
+    ours, theirs = socket.socketpair()
+    with connect() as remote, theirs:
+        remote.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(3000 * SILENCE_S))
+        if os.fork() == 0:
+            try:
+                ours.close()
+                _outlast_executors()
+                relay(remote, theirs)
+            finally:
+                os._exit(0)
+    return ours
+
+
+def _outlast_executors() -> None:
+    """An engine repeats the work of an executor that dies, but not of one that reports an error."""
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+
+
+def _bind_read_only(source: str, path: str) -> None:
+    locked = os.statvfs(source).f_flag & _LOCKED_FLAGS
+    syscalls.mount(source, path, "", _MS_BIND | _MS_REC)
+    syscalls.mount("none", path, "", _MS_REMOUNT | _MS_BIND | _MS_RDONLY | locked)
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with suppress(OSError):
+        folder.rmdir()

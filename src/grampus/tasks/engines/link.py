@@ -1,0 +1,106 @@
+"""The two TLS connections from a helper to member 0: one for its status, and one for the folder."""
+
+from __future__ import annotations
+
+import select
+import socket
+import ssl
+from contextlib import suppress
+from typing import Literal, TypeVar
+
+import msgspec
+from msgspec import Struct
+
+#: After this silence, each end gives the other up. The engines take longer, so a helper has lost
+#: the folder before its work is repeated.
+SILENCE_S = 20.0
+#: How long members wait for each other. One may still be installing packages or fetching datasets.
+JOIN_TIMEOUT_S = 1800.0
+_BUFFER_BYTES = 1 << 18
+_WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+T = TypeVar("T")
+Purpose = Literal["status", "folder"]
+
+
+class Hello(Struct, frozen=True):
+    rank: int
+    purpose: Purpose
+
+
+class Welcome(Struct, frozen=True):
+    head_port: int
+    #: The path of member 0's folder, and its `folder.identity`.
+    folder: str
+    identity: str
+    #: Why member 0 can't serve it, or "".
+    obstacle: str
+
+
+class Status(Struct, frozen=True):
+    """A helper repeats it, and gets an `Order` each time."""
+
+    is_ready: bool = False
+    #: Why it can't write to the folder, or "".
+    obstacle: str = ""
+
+
+class Order(Struct, frozen=True):
+    step: Literal["wait", "work", "stop"]
+
+
+def send(peer: socket.socket, message: Struct) -> None:
+    data = msgspec.json.encode(message)
+    peer.sendall(len(data).to_bytes(2) + data)
+
+
+def receive(peer: socket.socket, kind: type[T]) -> T:
+    """Raises OSError."""
+    return msgspec.json.decode(_read(peer, int.from_bytes(_read(peer, 2))), type=kind)
+
+
+def _read(peer: socket.socket, size: int) -> bytes:
+    data = b""
+    while len(data) < size:
+        if not (piece := peer.recv(size - len(data))):
+            raise ConnectionError("the connection was closed")
+        data += piece
+    return data
+
+
+def secure(plain: socket.socket, context: ssl.SSLContext) -> ssl.SSLSocket:
+    plain.settimeout(SILENCE_S)
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return context.wrap_socket(plain, server_side=context.protocol == ssl.PROTOCOL_TLS_SERVER)
+
+
+def relay(remote: ssl.SSLSocket, local: socket.socket) -> None:
+    """Copies in both directions until either end closes. Two threads can't share a TLS socket."""
+    directions = ((remote, local, bytearray()), (local, remote, bytearray()))
+    remote.setblocking(False)
+    local.setblocking(False)
+    with suppress(OSError):
+        while True:
+            events = {remote: 0, local: 0}
+            for source, target, unsent in directions:
+                if not unsent:
+                    _fill(unsent, source)
+                if unsent:
+                    with suppress(*_WOULD_BLOCK):
+                        del unsent[: target.send(unsent)]
+                if unsent:
+                    events[target] |= select.POLLOUT
+                else:
+                    events[source] |= select.POLLIN
+            poll = select.poll()
+            for end, mask in events.items():
+                poll.register(end, mask)
+            poll.poll(1000)
+
+
+def _fill(buffer: bytearray, source: socket.socket) -> None:
+    """Each read takes a whole TLS record, so none stays where `poll` wouldn't see it."""
+    with suppress(*_WOULD_BLOCK):
+        while len(buffer) < _BUFFER_BYTES and (piece := source.recv(_BUFFER_BYTES)):
+            buffer += piece
+        if not buffer:
+            raise ConnectionError

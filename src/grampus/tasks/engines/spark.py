@@ -1,0 +1,178 @@
+"""A standalone Spark cluster. `SparkSession` and `spark-submit` find it through SPARK_CONF_DIR."""
+
+from __future__ import annotations
+
+import base64
+import glob
+import os
+import shlex
+import shutil
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+
+from grampus.tasks.engines.member import LOOPBACK, Member, Program, require_package
+from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find_spark
+
+#: The variable with the task's working directory, for `spark_python.py`.
+CWD_VARIABLE = "_GRAMPUS_SPARK_CWD"
+#: The heaps get these parts of the memory that the daemons leave. Python needs the rest.
+_EXECUTOR_SHARE, _DRIVER_SHARE, _DAEMONS_MIB, _LEAST_HEAP_MIB = 0.5, 0.2, 1536, 480
+_PAGE_LOCK = "org.apache.spark.ui.JWSFilter"
+_LOGGING = """\
+rootLogger.level = {level}
+rootLogger.appenderRef.console.ref = console
+appender.console.type = Console
+appender.console.name = console
+appender.console.target = SYSTEM_ERR
+appender.console.layout.type = PatternLayout
+appender.console.layout.pattern = %p %c{{1}}: %m%n%ex
+logger.native.name = org.apache.hadoop.util.NativeCodeLoader
+logger.native.level = error
+"""
+
+
+def configure(member: Member) -> dict[str, str]:
+    require_package("pyspark", (MIN_SPARK,), "pyspark")
+    home, java, place = find_spark(), find_java(os.environ), member.place
+    folder = Path(place.scratch, "conf")
+    folder.mkdir()
+    (folder / "log4j2.properties").write_text(_LOGGING.format(level="warn"))
+    (folder / "daemon-log.properties").write_text(_LOGGING.format(level="info"))
+    for file in Path(member.cwd, os.environ.get("SPARK_CONF_DIR") or home / "conf").glob("*"):
+        if file.is_file():
+            shutil.copyfile(file, folder / file.name)
+    file = folder / "spark-defaults.conf"
+    users = file.read_bytes() if file.exists() else b""
+    # The last line for a setting counts.
+    file.write_bytes(_lines(_defaults(member)) + users + b"\n" + _lines(_fixed(member)))
+    (folder / "daemon.conf").write_bytes(_lines(_fixed(member) | _daemon_settings()))
+    return {
+        "SPARK_HOME": str(home),
+        "JAVA_HOME": str(java.resolve().parents[1]),
+        "SPARK_CONF_DIR": str(folder),
+        "SPARK_LOCAL_DIRS": place.scratch,
+        "SPARK_LOCAL_IP": LOOPBACK,  # For web pages. All other ports are given their host.
+        "SPARK_LOCAL_HOSTNAME": place.host,
+        # Executors get the driver's value, but each member has its Python at another path.
+        "PYSPARK_PYTHON": "grampus-python",
+        "PYSPARK_DRIVER_PYTHON": sys.executable,
+        CWD_VARIABLE: member.cwd,
+    } | _add_python(Path(place.scratch, "bin"), home)
+
+
+def _add_python(folder: Path, home: Path) -> dict[str, str]:
+    folder.mkdir()
+    (folder / "grampus-python").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n')
+    (folder / "grampus-python").chmod(0o700)
+    return {"PATH": f"{folder}:{home}/bin:{os.environ.get('PATH', os.defpath)}"}
+
+
+def _heap(member: Member, share: float) -> str:
+    return f"{max(_LEAST_HEAP_MIB, int(share * ((member.place.memory >> 20) - _DAEMONS_MIB)))}m"
+
+
+def _defaults(member: Member) -> dict[str, object]:
+    place = member.place
+    return {
+        "spark.driver.memory": _heap(member, _DRIVER_SHARE),
+        "spark.executor.memory": _heap(member, _EXECUTOR_SHARE),
+        # Otherwise Java unpacks its libraries into /tmp, where a killed process leaves them.
+        "spark.driver.defaultJavaOptions": f'-XX:-UsePerfData "-Djava.io.tmpdir={place.scratch}"',
+        "spark.executor.defaultJavaOptions": "-XX:-UsePerfData -Djava.io.tmpdir=.",
+        "spark.cores.max": place.cpus * place.nodes,
+        "spark.scheduler.minRegisteredResourcesRatio": 1,
+        "spark.python.daemon.module": "grampus.tasks.engines.spark_python",
+        "spark.ui.enabled": str(bool(member.dashboard_port)).lower(),
+        "spark.ui.port": member.dashboard_port,
+        "spark.ui.killEnabled": "false",
+        "spark.ui.showConsoleProgress": "false",
+    }
+
+
+def _fixed(member: Member) -> dict[str, object]:
+    return {
+        "spark.master": f"spark://{member.head}",
+        "spark.driver.host": member.place.host_of(0),
+        "spark.authenticate": "true",
+        "spark.authenticate.secret": member.secret,
+        "spark.network.crypto.enabled": "true",
+        "spark.network.crypto.saslFallback": "false",
+        "spark.network.crypto.authEngineVersion": 2,
+        "spark.master.rest.enabled": "false",
+    }
+
+
+def _daemon_settings() -> dict[str, object]:
+    """The pages of master and worker can't be turned off, so they get a key that nobody has."""
+    key = base64.urlsafe_b64encode(os.urandom(48)).decode()
+    return {"spark.ui.filters": _PAGE_LOCK, f"spark.{_PAGE_LOCK}.param.secretKey": key}
+
+
+def _lines(settings: Mapping[str, object]) -> bytes:
+    return "".join(f"{name}={escape(str(value))}\n" for name, value in settings.items()).encode()
+
+
+def programs(member: Member) -> list[Program]:
+    place = member.place
+    folder, work = f"{place.scratch}/conf", f"{place.scratch}/executors"
+    java_options = (
+        f"-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xms32m"
+        f' "-Djava.io.tmpdir={place.scratch}"'
+        f' "-Dlog4j2.configurationFile={folder}/daemon-log.properties"'
+    )
+    java = [
+        "env",
+        "SPARK_DAEMON_MEMORY=256m",
+        f"SPARK_DAEMON_JAVA_OPTS={java_options}",
+        "spark-class",
+    ]
+    common = [
+        "--host",
+        place.host,
+        "--webui-port",
+        "0",
+        "--properties-file",
+        f"{folder}/daemon.conf",
+    ]
+    master = Program(
+        "Spark's master",
+        [*java, "org.apache.spark.deploy.master.Master", *common, "--port", str(member.head_port)],
+        ready="I have been elected leader",
+    )
+    worker = Program(
+        "Spark's worker",
+        [
+            *(*java, "org.apache.spark.deploy.worker.Worker", *common, "--work-dir", work),
+            *("--cores", str(place.cpus), "--memory", f"{place.memory >> 20}m"),
+            f"spark://{member.head}",
+        ],
+        ready="Successfully registered with master",
+        log_files=f"{glob.escape(work)}/*/*/std*",
+    )
+    return [worker] if place.rank else [master, worker]
+
+
+@contextmanager
+def client(variables: Mapping[str, str]) -> Iterator[None]:
+    """The driver's Java reads its settings once, so it serves only one cluster."""
+    _stop_driver()
+    try:
+        yield
+    finally:
+        _stop_driver()
+
+
+def _stop_driver() -> None:
+    context = getattr(sys.modules.get("pyspark"), "SparkContext", None)
+    if context is None or (gateway := context._gateway) is None or gateway.proc is None:
+        return
+    if gateway.proc.poll() is None:
+        session = sys.modules["pyspark.sql"].SparkSession._instantiatedSession
+        if active := session or context._active_spark_context:
+            active.stop()
+    gateway.shutdown()
+    with gateway.proc as java:
+        java.kill()
+    context._gateway = context._jvm = None

@@ -1,0 +1,86 @@
+"""The parts of an engine's cluster that need no engine."""
+
+import os
+import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from grampus.domain.validation.resources import check_resources
+from grampus.domain.workflow import Resources, Shell, Task
+from grampus.tasks.engines import daemons, link
+from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
+from grampus.tasks.engines.member import LOOPBACK, Program, listen, require_package
+from grampus.tasks.failure import TaskFailure
+from tests.waiting import PATIENCE, until
+
+
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        ({}, "set both `cpu` and `memory`"),
+        ({"resources": Resources(10**9, 1000)}, "too small for Spark"),
+        ({"resources": Resources(10**10, 1000), "cache": True}, "can't be cached"),
+        ({"resources": Resources(10**10, 1000), "spark": "shared"}, "with `spark`"),
+    ],
+)
+def test_what_an_engine_refuses(options, text):
+    (fault,) = check_resources(Task("job", Shell("true"), engine="spark", **options))
+    assert text in fault[1]
+
+
+@pytest.mark.parametrize(("name", "text"), [("absent", "not installed"), ("pytest", "too old")])
+def test_a_missing_package_is_named_with_its_remedy(name, text):
+    with pytest.raises(TaskFailure, match=f"{text}.*add it>=999.1 to the task's `requires`"):
+        require_package(name, (999, 1), "it")
+
+
+@pytest.mark.parametrize(("end", "text"), [("exit 3", "exit code 3"), ("exec sleep 600", "within")])
+def test_a_daemon_that_does_not_start_is_reported_with_its_last_error(end, text):
+    script = f"echo starting; echo no agent; echo '  at Main.java'; {end}"
+    daemon = daemons.Daemon(Program("the head", ["sh", "-c", script], "ready"), {}, "/")
+    try:
+        until(lambda: len(daemon._last_lines) == 3)
+        if "sleep" in end:
+            daemon._deadline = 0
+        with pytest.raises(TaskFailure, match=f"the head .*{text}.*: no agent$"):
+            until(daemon.check)
+    finally:
+        daemon.kill()
+
+
+def context(path, secret, is_server):
+    write_key(str(path), secret, make_certificate(secret))
+    return tls_context(str(path), is_server=is_server)
+
+
+def test_a_peer_with_another_secret_is_refused(tmp_path):
+    server, client = context(tmp_path / "a", "one", True), context(tmp_path / "b", "two", False)
+    client.verify_mode = ssl.CERT_NONE
+    with listen(LOOPBACK) as listener, ThreadPoolExecutor() as pool:
+        accepted = pool.submit(lambda: link.secure(listener.accept()[0], server))
+        with link.secure(socket.create_connection(listener.getsockname()), client):
+            assert "certificate verify failed" in str(accepted.exception(PATIENCE))
+
+
+def test_the_relay_carries_both_directions_at_once(tmp_path):
+    server, client = context(tmp_path / "a", "one", True), context(tmp_path / "b", "one", False)
+    data = os.urandom(3_000_001)
+
+    def relay(plain, tls, local):
+        with link.secure(plain, tls) as remote, local:
+            link.relay(remote, local)
+
+    def read(end):
+        with end.makefile("rb") as file:
+            return file.read(len(data))
+
+    (left, inner_left), (right, inner_right) = socket.socketpair(), socket.socketpair()
+    with listen(LOOPBACK) as listener, ThreadPoolExecutor(6) as pool, left, right:
+        pool.submit(relay, socket.create_connection(listener.getsockname()), client, inner_left)
+        pool.submit(relay, listener.accept()[0], server, inner_right)
+        for end in (left, right):
+            end.settimeout(PATIENCE)
+            pool.submit(end.sendall, data)
+        assert all(each == data for each in pool.map(read, (left, right)))
