@@ -13,6 +13,7 @@ import { useKeys } from "../frame/keyboard"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count, number } from "../parts/text"
 import { href, outputPath } from "../routes/hash"
+import { DashboardButton } from "./dashboard_button"
 import { downloadLog } from "./download"
 import { merge } from "./log_order"
 import { LogPane } from "./log_pane"
@@ -116,6 +117,9 @@ export const Log = memo(function Log({ run, attempt, isLook = false, isPage = fa
               : `${isPart ? "last " : ""}${count(lines, "line")}`}
         </span>
         <span className="log-space" />
+        {isLive && whole.data && (
+          <DashboardButton run={run} task={attempt.task} lines={whole.data.stderr.lines} />
+        )}
         {find && (
           <button
             type="button"
