@@ -89,14 +89,14 @@ class EngineSite(Machines):
 
 
 @contextmanager
-def engine_site() -> Iterator[EngineSite]:
+def engine_site(**settings: str) -> Iterator[EngineSite]:
     with (
         tempfile.TemporaryDirectory(prefix="grampus-engines-") as folder,
         machines(Path(folder), "a", WORKERS, EngineSite) as site,
     ):
         site.folder.chmod(0o755)
         site.tmp.chmod(0o1777)
-        site.env |= {"GRAMPUS_CPU": "2", "GRAMPUS_MEMORY": "8G"}
+        site.env |= {"GRAMPUS_CPU": "2", "GRAMPUS_MEMORY": "8G", **settings}
         shutil.copytree(Path(__file__).with_name("project"), site.folder / "project")
         for name in (*WORKERS, *(f"{each}/home" for each in WORKERS)):
             (site.folder / name).mkdir()

@@ -222,11 +222,11 @@ def test_spark_submits_a_jar_and_its_own_examples(site, client, tmp_path):
     subprocess.run(["jar", "cf", job / "numbers.jar", "-C", tmp_path, "Numbers.class"], check=True)
     examples = "$SPARK_HOME/examples/src/main/python"
     script = (
-        "spark-submit --class Numbers numbers.jar etl_squares/all"
-        f" && spark-submit {examples}/wordcount.py etl_squares/all"
+        "spark-submit --class Numbers numbers.jar out/all"
+        f" && spark-submit {examples}/wordcount.py out/all"
         f" && spark-submit {examples}/mllib/summary_statistics_example.py"
     )
-    flags = "--name etl_jar --engine spark --nodes 2 --cpu 1 --memory 3G --writes etl_squares"
+    flags = "--name etl_jar --engine spark --nodes 2 --cpu 1 --memory 3G --writes etl_jar=out"
     with chdir(job):
         env = f"--env=PYTHONPATH={ENGINES}"
         done = site.cli("submit", *flags.split(), env, "--", "sh", "-c", script, timeout=800)
@@ -274,3 +274,14 @@ def test_local_runs_one_cluster_after_another(site, engine):
 def test_jax_needs_only_a_plain_gang(site, client):
     run = site.start(client, "", "gather_with_jax", nodes=2, env={"JAX_PLATFORMS": "cpu"})
     assert (finish(client, run), client.result(run, "job")) == ([], [1, 2])
+
+
+def test_without_mounts_a_write_fails_with_the_remedy(tmp_path):
+    (tmp_path / "rows").touch()
+    with engine_site(GRAMPUS_CONTAINMENT="subreaper") as site, site.client(60) as client:
+        assert site.cli("cluster", "isolation", "off").returncode == 0
+        client.datasets.put("etl_source", tmp_path)
+        run = site.start(client, "dask", "write_everywhere", **TABLES)
+        assert "allow user namespaces" in str(client.wait(run, timeout=300).warnings)
+        assert "Permission denied" in client.task(run, "job").reason
+        assert "inputs: [1, 1]" in log_of(client, run)

@@ -81,9 +81,17 @@ def negate(number):
     return -number
 
 
+def with_shipped_file(number):
+    from pyspark import SparkFiles
+
+    assert os.path.exists(SparkFiles.get("tpch.py"))
+    return negate(number)
+
+
 def compute(engine):
     if ENGINE == "spark":
-        return engine.sparkContext.parallelize(range(4), 4).map(negate).sum()
+        engine.sparkContext.addFile("tpch.py")
+        return engine.sparkContext.parallelize(range(4), 4).map(with_shipped_file).sum()
     if ENGINE == "dask":
         return sum(engine.gather(engine.map(negate, range(4))))
     return sum(engine.get([engine.remote(negate).remote(each) for each in range(4)]))

@@ -37,7 +37,7 @@ async def serve(options: argparse.Namespace) -> None:
     await asyncio.gather(*nannies)
     print(READY, flush=True)
     await asyncio.gather(*(each.finished() for each in nannies))
-    if scheduler is not None and scheduler.status.name != "running":
+    if scheduler is None or scheduler.status.name != "running":
         await asyncio.Event().wait()  # The task has called `shutdown`, and may go on without Dask.
 
 
