@@ -293,3 +293,12 @@ async def test_copies_do_not_pile_up_when_readers_take_those_of_writers(table):
     sizes = [copy.record.size for copy in table.one.lending.copies]
     assert len(sizes) <= 5
     assert max(sizes) == 36
+
+
+@in_loop
+async def test_overwriting_the_whole_folder_warns_but_dropping_old_days_does_not(table):
+    await table.write({f"day={day}/a": b"1" for day in (1, 2)}, "*")
+    assert (await table.write({"day=1": None, "day=3/a": b"1"}, "*")).warnings == ()
+    (warning,) = (await table.write({"day=2": None, "day=3/a": b"2"}, "*")).warnings
+    assert "didn't write, such as day=2" in warning
+    assert (await table.write({"day=4/a": b"1"}, replace=True)).warnings == ()
