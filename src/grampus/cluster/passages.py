@@ -30,6 +30,8 @@ from grampus.rpc.wire.pipe import Pipe, PipeEnd
 from grampus.rpc.wire.tickets import TICKET_BYTES
 
 MAX_PASSAGES, MAX_PER_WORKER = 2048, 256
+#: The share of these limits above which callbacks are refused, so that visitors cost no lease.
+CALLBACK_SHARE = 0.75
 #: Passages to one server that may be in their handshake. It allows one address three times as many.
 MAX_OPENING = 16
 #: Seconds to wait for a turn, to reach the target, and for the worker to use its ticket.
@@ -87,11 +89,11 @@ class Passages:
         #: When the bytes copied so far are paid for, in seconds of the event loop.
         self._paid_at = 0.0
 
-    async def open(self, worker: str, target: str) -> PassageGrant:
+    async def open(self, worker: str, target: str, is_callback: bool = False) -> PassageGrant:
         """Raises Refused, Overloaded and ServerUnreachable."""
         if target == self._own:
             return PassageGrant(b"")
-        self._check(worker, target)
+        self._check(worker, target, CALLBACK_SHARE if is_callback else 1)
         ticket = os.urandom(TICKET_BYTES)
         passage = _Passage(worker, target, self._charge, lambda: self._forget(ticket))
         self._by_ticket[ticket] = passage
@@ -106,15 +108,15 @@ class Passages:
         asyncio.get_running_loop().call_later(TICKET_S, passage.on_ticket_expired)
         return PassageGrant(ticket)
 
-    def _check(self, worker: str, target: str) -> None:
+    def _check(self, worker: str, target: str, share: float) -> None:
         if target != OWN_API and target not in self._servers():
             raise Refused(f"{target!r} is not a server of this cluster")
         if target == OWN_API and self.to_api is None:
             raise ServerUnreachable("its API isn't open yet")
-        if self._by_worker[worker] >= MAX_PER_WORKER:
-            raise Overloaded(f"it already passes on {MAX_PER_WORKER} connections of this worker")
+        if (count := self._by_worker[worker]) >= share * MAX_PER_WORKER:
+            raise Overloaded(f"it already passes on {count} connections of this worker")
         # Each takes two files, and an eighth of the files is enough for them.
-        if (count := len(self._by_ticket)) >= min(MAX_PASSAGES, file_limit() // 16):
+        if (count := len(self._by_ticket)) >= share * min(MAX_PASSAGES, file_limit() // 16):
             raise Overloaded(f"it already passes on {count} connections")
 
     async def _take_turn(self, passage: _Passage) -> None:
@@ -185,7 +187,7 @@ class Passages:
         hello = connection.greeting
         if not (isinstance(message, OpenPassage) and isinstance(hello, Hello)):
             raise ProtocolError("this lane is only for OpenPassage")
-        return await self.open(hello.node, message.target)
+        return await self.open(hello.node, message.target, message.is_callback)
 
     def on_messages(self, connection: Connection[Message], batch: list[Message]) -> None:
         raise ProtocolError("this lane is only for OpenPassage")

@@ -29,6 +29,7 @@ from grampus.gateway.certificates import RelayTls, ServerCertificates
 from grampus.gateway.messages import (
     MAX_FRAME_BYTES,
     Audience,
+    Callers,
     CheckToken,
     CodeUsed,
     Endpoints,
@@ -56,6 +57,7 @@ from grampus.rpc.file_limits import limit_connections, raise_file_limit
 from grampus.rpc.wire.frames import FrameReader, frame
 from grampus.system.event_loop import find_runner
 from grampus.system.process_log import start_child_logging
+from grampus.system.socket_handover import RELAY_CALLBACKS, listen_at
 
 log = logging.getLogger("grampus.gateway")
 
@@ -158,6 +160,8 @@ class GatewayProcess(asyncio.Protocol):
                     self._router.replace(views, wanted)
                     self._reporter.on_table(retiring)
                     self._has_table.set()
+                case Callers(workers) if self._proxy is not None and self._began is not None:
+                    self._proxy.set_callers(workers, Path(self._began.folder))
                 case Ports(ports) if isinstance(self._router, RelayRouter):
                     self._router.replace(ports)
                     self._has_table.set()
@@ -209,14 +213,17 @@ class GatewayProcess(asyncio.Protocol):
         if start.records:
             self._proxy.recorder = Recorder(Path(start.records), SystemClock())
             self._running.append(self._tasks.create_task(self._proxy.recorder.run()))
-        self._running.append(self._tasks.create_task(self._listen(self._proxy)))
+        self._running.append(self._tasks.create_task(self._listen(self._proxy, start)))
 
-    async def _listen(self, proxy: Proxy) -> None:
+    async def _listen(self, proxy: Proxy, start: Start) -> None:
         # The table follows `Start`, but maybe not in the same read. Without it, the clients in the
         # queue of the socket would be told that their service has no replica.
         await self._has_table.wait()
         tls = None if self._certificates is None else self._certificates.context
         server = await proxy.listen(self._clients, tls)
+        if start.keys is None and start.folder and tls is not None:
+            callbacks = listen_at(Path(start.folder), RELAY_CALLBACKS)
+            self._running.append(self._tasks.create_task(proxy.adopt_all(callbacks, tls)))
         self._send(Listening(os.getpid()))
         # The objects that exist now live as long as the process. The objects of a request form
         # reference cycles only while it is answered, so there is little garbage to collect.

@@ -21,7 +21,7 @@ from grampus.ledger.services.queries.views import EndpointView, Wanted
 #: user with many groups and grants some KiB.
 MAX_FRAME_BYTES = 128 << 20
 #: Increase it when a process of an earlier build must not be taken over.
-MESSAGES_NUMBER = 7
+MESSAGES_NUMBER = 8
 
 
 class Certificate(Struct, frozen=True):
@@ -52,6 +52,8 @@ class Start(Struct, frozen=True, tag="start"):
     trusted_proxies: tuple[str, ...] = ()
     #: The folder for recorded requests; "" for a relay.
     records: str = ""
+    #: The data folder, which has the socket for callbacks.
+    folder: str = ""
 
 
 class Renewed(Struct, frozen=True, tag="renewed"):
@@ -74,6 +76,12 @@ class Audience(Struct, frozen=True, tag="audience"):
     """Replaces what a gateway knows of users and addresses. It comes before the first table."""
 
     site: Site
+
+
+class Callers(Struct, frozen=True, tag="callers"):
+    """Names the workers whose relays a gateway can't dial, and which call back instead."""
+
+    workers: frozenset[str]
 
 
 class Ports(Struct, frozen=True, tag="ports"):
@@ -148,7 +156,16 @@ class Counted(Struct, frozen=True, tag="counted"):
 
 
 ToGateway = (
-    Start | Renewed | Audience | Endpoints | Ports | CodeUsed | TokenChecked | PageRefused | Stop
+    Start
+    | Renewed
+    | Audience
+    | Endpoints
+    | Callers
+    | Ports
+    | CodeUsed
+    | TokenChecked
+    | PageRefused
+    | Stop
 )
 FromGateway = Listening | UseCode | CheckToken | OpenPage | Counted
 

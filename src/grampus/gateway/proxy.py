@@ -10,6 +10,8 @@ import ssl
 import time
 from collections import Counter
 from collections.abc import Callable, Coroutine
+from functools import partial
+from pathlib import Path
 from typing import Any, Protocol, TypeVar
 from wsgiref.handlers import format_date_time
 
@@ -22,6 +24,7 @@ from grampus.gateway.connections.endpoint_connection import EndpointConnection
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.connections.replica_watch import ReplicaWatch
 from grampus.gateway.connections.route_watch import RouteWatch
+from grampus.gateway.connections.spares import Spares
 from grampus.gateway.connections.tunnel import Tunnel
 from grampus.gateway.core.answers import unavailable
 from grampus.gateway.core.replica_selection import Replica
@@ -33,6 +36,12 @@ from grampus.system.dead_peers import (
     NODE_SILENCE_S,
     abort_if_dead,
     probe_when_idle,
+)
+from grampus.system.socket_handover import (
+    SERVER_CALLBACKS,
+    accept_next,
+    connected_to,
+    receive_socket,
 )
 
 log = logging.getLogger("grampus.gateway")
@@ -56,6 +65,7 @@ TUNNEL_SILENCE_S = 3600.0
 #: An idle connection to an endpoint is closed after this time in s. Many servers close theirs after
 #: 5 s.
 IDLE_S = 4.0
+CALLBACK_IDLE_S = 15.0
 #: Garbage is collected once so many connections have closed. Each is a reference cycle with large
 #: buffers, but with too few objects to make Python's collector run.
 COLLECT_AFTER_CLOSED = 20
@@ -100,6 +110,8 @@ class Proxy:
         self.access_log = access_log
         self.recorder: Recorder | None = None
         self._relay_tls = relay_tls
+        #: By the name of each worker that calls back.
+        self._spares: dict[str, Spares] = {}
         self.second = self._loop.time()
         self.date = _http_date()
         self.clients: set[ClientConnection] = set()
@@ -151,9 +163,10 @@ class Proxy:
                 if now - tunnel.active > TUNNEL_SILENCE_S:
                     tunnel.abort()
             for connection in list(self._connections):
+                idle_s = CALLBACK_IDLE_S if connection.is_callback else IDLE_S
                 if connection.exchange is not None:
                     connection.exchange.check_route()
-                elif now - connection.idle_since > IDLE_S:
+                elif now - connection.idle_since > idle_s:
                     connection.transport.close()
             still_open = len(self.clients) + len(self._connections) + 2 * len(self._tunnels)
             closed = self._opened - still_open
@@ -195,6 +208,8 @@ class Proxy:
         """Closes all connections immediately."""
         self._watch.close()
         self._routes.close()
+        for spares in self._spares.values():
+            spares.close()
         for client in list(self.clients):
             client.abort()
         for tunnel in list(self._tunnels):
@@ -260,9 +275,15 @@ class Proxy:
 
     async def connect(self, replica: Replica[EndpointConnection]) -> EndpointConnection:
         """Opens a connection to an endpoint. Raises OSError, also after `CONNECT_TIMEOUT_S`."""
-        return await self._open(replica, lambda: EndpointConnection(replica, self._connections))
+        is_callback = replica.view.worker in self._spares
+        made = await self._open(replica, lambda: EndpointConnection(replica, self._connections))
+        made.is_callback = is_callback
+        return made
 
     async def _knock(self, replica: Replica[EndpointConnection]) -> None:
+        if (spares := self._spares.get(replica.view.worker)) is not None:
+            await spares.knock()
+            return
         host, port = _split(replica.view.relay)
         transport, _ = await self._loop.create_connection(asyncio.Protocol, host, port)
         transport.close()
@@ -273,20 +294,66 @@ class Proxy:
         view, tls = replica.view, self._relay_tls if replica.view.relay else None
         host, port = _split(view.relay) if view.relay else (LOOPBACK, view.port)
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            if (spares := self._spares.get(view.worker)) is not None:
+                transport, connection = await spares.take(), make()
+                transport.set_protocol(connection)
+                connection.connection_made(transport)
+                return connection
             transport, connection = await self._loop.create_connection(
                 make, host, port, ssl=None if tls is None else tls.context
             )
         self._opened += 1
-        if view.relay and not transport.is_closing():
+        if view.relay:
+            self._check_relay(transport, view.worker)
+        return connection
+
+    def _check_relay(self, transport: asyncio.Transport, worker: str) -> None:
+        if not transport.is_closing():
             probe_when_idle(transport.get_extra_info("socket"), NODE_SILENCE_S)
-        if tls is not None:
+        if self._relay_tls is not None:
             try:
                 session = transport.get_extra_info("ssl_object")
-                tls.check(session, view.worker, SystemClock().now())
+                self._relay_tls.check(session, worker, SystemClock().now())
             except OSError:
                 transport.abort()
                 raise
-        return connection
+
+    # Callbacks.
+
+    def set_callers(self, workers: frozenset[str], folder: Path) -> None:
+        """Reaches these workers by callbacks, which it orders from the server of that folder."""
+        for worker in self._spares.keys() - workers:
+            self._spares.pop(worker).close()
+        for worker in workers - self._spares.keys():
+            self._spares[worker] = Spares(partial(self._order, folder, worker))
+            self.start(self._spares[worker].run())
+
+    async def _order(self, folder: Path, worker: str, protocol: asyncio.Protocol) -> None:
+        assert self._relay_tls is not None
+        with connected_to(folder, SERVER_CALLBACKS) as channel:
+            channel.sendall(worker.encode())
+            sock = await receive_socket(channel)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        transport, _ = await self._loop.create_connection(
+            lambda: protocol, sock=sock, ssl=self._relay_tls.context, server_hostname=""
+        )
+        self._opened += 1
+        self._check_relay(transport, worker)
+
+    async def adopt_all(self, listener: socket.socket, tls: ssl.SSLContext) -> None:
+        """Serves the connections that a relay's worker has dialed, until it is cancelled."""
+        with listener:
+            while True:
+                self.start(self._adopt(await accept_next(listener), tls))
+
+    async def _adopt(self, channel: socket.socket, tls: ssl.SSLContext) -> None:
+        with channel, contextlib.suppress(OSError):
+            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+                sock = await receive_socket(channel)
+                # The probes also keep a router from forgetting the connection.
+                probe_when_idle(sock, NODE_SILENCE_S)
+                client = partial(ClientConnection, self)
+                await self._loop.connect_accepted_socket(client, sock, ssl=tls)
 
 
 def network_of(transport: asyncio.Transport) -> bytes:

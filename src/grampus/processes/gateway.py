@@ -81,6 +81,7 @@ class ServerGateway:
         #: Attempts that the gateway knows, as (session, n).
         self._known: frozenset[tuple[int, int]] = frozenset()
         self._feed: GatewayFeed | None = None
+        self._callers: frozenset[str] = frozenset()
         #: Why there is no feed after an error, or "".
         self._problem = ""
         #: Counts of the requests to services since the start of the present gateway process. None
@@ -150,6 +151,25 @@ class ServerGateway:
         authority = TlsFolder(self._config.data).authority_certificate() if self.tls else None
         return await call_gateway(self._config.listen.host, self.status().port, authority, call)
 
+    def set_callers(self, workers: frozenset[str]) -> None:
+        """Names the workers whose relays this machine can't dial."""
+        self._callers = workers
+        if self._feed is not None:
+            self._feed.set_callers(workers)
+
+    async def verify_relay(self, host: str, port: int, worker: str) -> None:
+        """Connects to a worker's relay as a gateway would. Raises OSError."""
+        from grampus.gateway.certificates import RelayTls
+        from grampus.rpc.tls_folder import TlsFolder
+
+        tls = RelayTls(TlsFolder(self._config.data).authority_certificate())
+        loop = asyncio.get_running_loop()
+        transport, _ = await loop.create_connection(asyncio.Protocol, host, port, ssl=tls.context)
+        try:
+            tls.check(transport.get_extra_info("ssl_object"), worker, self._clock.now())
+        finally:
+            transport.abort()
+
     def leave_behind(self) -> None:
         """Lets the gateway continue for the next start of this node when `run` is cancelled."""
         if self._feed is not None:
@@ -196,6 +216,7 @@ class ServerGateway:
             self._read_site, self._access_changed, self.list_retiring, self.find_caller,
             self._config.pages_port, self.opened_ports.open_named_page,
         )  # fmt: skip
+        self._feed.set_callers(self._callers)
         await self._feed.run()
 
     async def _read_site(self) -> Site:

@@ -517,6 +517,10 @@ class LeaderServices:
         """Returns True if a server that has published these `log_holders` has to copy logs."""
         return self._log_repair is not None and self._log_repair.is_due_after(holders)
 
+    @property
+    def gateway(self) -> ServerGateway:
+        return self._gateway
+
     def leave_gateway_behind(self) -> None:
         self._gateway.leave_behind()
 

@@ -86,6 +86,7 @@ from grampus.server.node_port.admission_setup import (
     make_join_handler,
     make_token_admin,
 )
+from grampus.server.node_port.callbacks import Callbacks
 from grampus.server.node_port.dispatcher import NodePort, max_connections
 from grampus.server.node_port.handover import Handover
 from grampus.server.node_port.keep_alive_forwarding import KeepAliveForwarder
@@ -239,6 +240,8 @@ class ClusterNode:
         )
         own = address(identity.me.host, identity.me.node_port)
         self._passages = Passages(own, MemberDirectory(replica).servers, self._group)
+        gateway = services.gateway
+        self._callbacks = Callbacks(config.data, gateway.verify_relay, gateway.set_callers)
         self._node_port = self._make_node_port()
         services.leadership.wait_out_doubt = replica.wait_out_doubt
         self._keep_alives = KeepAliveForwarder(
@@ -338,10 +341,11 @@ class ClusterNode:
             services.log_copies, services.advice_on_kept, services.listeners,
             diagnose=services.diagnostics.answer,
             passages=self._passages if identity.encrypted else None,
+            callbacks=self._callbacks if identity.encrypted else None,
         )  # fmt: skip
 
     def _accept_ticket(self, ticket: bytes, sock: socket.socket) -> None:
-        if self._passages.accept(ticket, sock):
+        if self._passages.accept(ticket, sock) or self._callbacks.accept(ticket, sock):
             return
         if (streams := self._blobs.streams) is None:
             sock.close()
@@ -415,6 +419,7 @@ class ClusterNode:
             in_background("announcing the address", lifecycle.announce_address),
             api.run(),
             services.run_gateway(),
+            in_background("ordering callbacks", self._callbacks.run),
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),

@@ -27,7 +27,15 @@ from grampus.protocol.attempts import (
     WarnAttempt,
 )
 from grampus.protocol.diagnostics import Diagnostics, GetDiagnostics
-from grampus.protocol.endpoints import EndpointContext, EndpointHealth, Health, HealthAck
+from grampus.protocol.endpoints import (
+    CallBack,
+    EndpointContext,
+    EndpointHealth,
+    Health,
+    HealthAck,
+    OfferRelay,
+    RelayChecked,
+)
 from grampus.protocol.handshake import Goodbye, Hello, Stamp, Welcome, accept_welcome
 from grampus.protocol.joining import (
     AuthorityResponse,
@@ -142,6 +150,7 @@ __all__ = [
     "AuthorityResponse",
     "BlobPiece",
     "BlobSizes",
+    "CallBack",
     "ClockStatusResponse",
     "ClusterRequest",
     "ClusterResponse",
@@ -195,6 +204,7 @@ __all__ = [
     "Message",
     "ModelFiles",
     "NamedLogPart",
+    "OfferRelay",
     "OpenBulk",
     "OpenPassage",
     "OpenPort",
@@ -221,6 +231,7 @@ __all__ = [
     "RedirectToLeader",
     "Register",
     "Registered",
+    "RelayChecked",
     "Renew",
     "Renewed",
     "Report",
@@ -266,6 +277,9 @@ Message = (
     | OpenBulk
     | OpenPassage
     | PassageGrant
+    | OfferRelay
+    | RelayChecked
+    | CallBack
     | Assign
     | Kill
     | Sync

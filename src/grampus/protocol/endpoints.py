@@ -59,3 +59,26 @@ class HealthAck(Struct, frozen=True, array_like=True, tag="health-ack"):
 
     session: Count
     done: list[tuple[int, int]]
+
+
+#: The lane on which a worker offers its relay. Servers of earlier releases refuse it.
+CALLBACKS = "callbacks"
+
+
+class OfferRelay(Struct, frozen=True, array_like=True, tag="offer-relay"):
+    """Asks a server whether it can dial the worker's relay. Answered by `RelayChecked`."""
+
+    address: Annotated[str, Meta(max_length=300)]
+    #: It couldn't the last time, so its gateways need not wait for the check.
+    calls_back: bool = False
+
+
+class RelayChecked(Struct, frozen=True, array_like=True, tag="relay-checked"):
+    #: Why the server can't dial the relay, or "".
+    problem: str
+
+
+class CallBack(Struct, frozen=True, array_like=True, tag="call-back"):
+    """Asks a worker to connect its relay to the server's node port, beginning with the ticket."""
+
+    ticket: bytes

@@ -32,7 +32,7 @@ class Hello(Struct, frozen=True, array_like=True, tag="hello"):
     """The first message of a connection, sent by the connecting side."""
 
     version: int
-    #: `control`, `bulk`, `blobs`, `keys` or `passages`.
+    #: `control`, `bulk`, `blobs`, `keys`, `passages` or `callbacks`.
     lane: str
     #: `worker`, `server`, or `join` for a process that is not a node yet.
     role: str

@@ -251,6 +251,8 @@ class OpenPassage(Struct, frozen=True, array_like=True, tag="open-passage"):
 
     #: One of `Registered.servers`, or OWN_API.
     target: Annotated[str, Meta(max_length=300)]
+    #: It is for a gateway. Those leave room for the connections on which leases depend.
+    is_callback: bool = False
 
 
 class PassageGrant(Struct, frozen=True, array_like=True, tag="passage-grant"):

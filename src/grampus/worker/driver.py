@@ -198,7 +198,9 @@ class Worker:
             self.local_host,
             self._start_task,
             lambda: self._handle_inputs(RelayChanged()),
+            routes,
         )
+        self._health_checks.check_relay = self._relay.find_problem
         self._executor = InstructionExecutor(
             self._journal,
             self._staged,

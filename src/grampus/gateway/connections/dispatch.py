@@ -238,7 +238,11 @@ class Dispatch(Accounting):
         while replica.idle and not (failures and failures.lost):
             connection = replica.idle.pop()
             if not connection.transport.is_closing():
-                if self._may_repeat or now - connection.idle_since < FRESH_S:
+                if (
+                    self._may_repeat
+                    or now - connection.idle_since < FRESH_S
+                    or connection.is_callback
+                ):
                     self._send(connection, now)
                     return
                 connection.transport.close()

@@ -49,6 +49,8 @@ class EndpointConnection(asyncio.Protocol):
         self.exchange: Asker | None = None
         #: Time of the event loop at which it became idle, in s.
         self.idle_since = math.inf
+        #: Such a connection is costly to replace, and the relay doesn't close it early.
+        self.is_callback = False
         self._parser = httptools.HttpResponseParser(self)
         #: The last answer that was passed on as it was.
         self._plain = PlainAnswer()

@@ -7,11 +7,13 @@ endpoint.
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from grampus.gateway.messages import Certificate, Ports, Renewed, Start, ToGateway
+from grampus.gateway.messages import Certificate, Ports, Renewed, Start, Stop, ToGateway
 from grampus.gateway.supervision.supervisor import ProcessSupervisor
+from grampus.system.socket_handover import RELAY_CALLBACKS, connected_to, send_socket
 
 #: Range of ports for relays. By default a relay listens at the first free one, or at any other port
 #: if none is free.
@@ -36,6 +38,7 @@ class RelayProcess:
         usual = (each for each in range(FIRST_PORT, LAST_PORT + 1) if each not in SERVER_PORTS)
         ports = [*usual, 0] if port is None else [port]
         self._name = name
+        self._folder = folder.absolute()
         self._read_certificate = read_certificate
         self._ports: dict[str, int] = {}
         self._needed = asyncio.Event()
@@ -62,6 +65,17 @@ class RelayProcess:
             if ports:
                 self._needed.set()
 
+    def adopt(self, sock: socket.socket) -> None:
+        """Gives the relay a connection to a gateway. Raises OSError."""
+        try:
+            with connected_to(self._folder, RELAY_CALLBACKS) as channel:
+                send_socket(channel, sock)
+        except FileNotFoundError:
+            # This relay was left behind by an earlier release. The next one takes callbacks.
+            if self._supervisor.pid:
+                self._supervisor.send(Stop())
+            raise
+
     def renew_certificate(self) -> None:
         """Uses the new certificate of the worker for later connections."""
         certificate = self._read_certificate()
@@ -81,4 +95,4 @@ class RelayProcess:
     def _greet(self) -> list[ToGateway]:
         certificate = self._read_certificate()
         certificates = () if certificate is None else (certificate,)
-        return [Start(certificates=certificates), Ports(self._ports)]
+        return [Start(certificates=certificates, folder=str(self._folder)), Ports(self._ports)]

@@ -14,6 +14,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from grampus.system.socket_handover import listen_at, short_address
+
 #: How long a gateway continues without a parent, and the interval at which it checks that the
 #: meeting point still exists, both in s.
 ALONE_S = 60.0
@@ -25,26 +27,14 @@ ANSWER_TIMEOUT_S = 2.0
 def new_meeting_point(folder: Path, name: str) -> socket.socket:
     """Creates the socket at which the next gateway will wait for a new parent. It replaces that of
     the previous gateway. Raises OSError."""
-    meeting_point = socket.socket(socket.AF_UNIX)
-    try:
-        with _address(folder, name) as address:
-            with suppress(FileNotFoundError):
-                os.unlink(address)
-            meeting_point.bind(address)
-            os.chmod(address, 0o600)
-        meeting_point.listen(1)
-        meeting_point.setblocking(False)
-    except OSError:
-        meeting_point.close()
-        raise
-    return meeting_point
+    return listen_at(folder, name, backlog=1)
 
 
 @contextmanager
 def hold_address(folder: Path, name: str) -> Iterator[int]:
     """Yields a descriptor of the meeting point's file, by which `next_parent` checks that the file
     still exists. Raises OSError."""
-    with _address(folder, name) as address:
+    with short_address(folder, name) as address:
         handle = os.open(address, os.O_PATH | os.O_CLOEXEC)
     try:
         yield handle
@@ -63,7 +53,7 @@ def take_over(folder: Path, name: str) -> tuple[socket.socket, socket.socket] | 
     messages = socket.socket(socket.AF_UNIX)
     messages.settimeout(ANSWER_TIMEOUT_S)
     with suppress(OSError):
-        with _address(folder, name) as address:
+        with short_address(folder, name) as address:
             messages.connect(address)
         _, given, _, _ = socket.recv_fds(messages, 1, 1)
         if given:
@@ -96,14 +86,3 @@ async def next_parent(
     except* OSError:
         pass
     return None
-
-
-@contextmanager
-def _address(folder: Path, name: str) -> Iterator[str]:
-    """Yields a path of the socket that uses a descriptor of its folder, because the address of a
-    Unix socket has at most 107 bytes."""
-    handle = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        yield f"/proc/self/fd/{handle}/{name}.sock"
-    finally:
-        os.close(handle)

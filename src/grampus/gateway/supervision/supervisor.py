@@ -24,6 +24,7 @@ import msgspec
 from grampus.gateway.messages import (
     MAX_FRAME_BYTES,
     Audience,
+    Callers,
     CheckToken,
     CodeUsed,
     Counted,
@@ -334,7 +335,7 @@ class _Link(asyncio.Protocol):
             self.send(message)
 
     def send(self, message: ToGateway) -> None:
-        if self._is_full and isinstance(message, Audience | Endpoints | Ports | Renewed):
+        if self._is_full and isinstance(message, Audience | Callers | Endpoints | Ports | Renewed):
             self._waiting[type(message)] = message
         elif self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame(encode(message)))

@@ -29,6 +29,7 @@ from grampus.gateway.core.visitors.team import Team
 from grampus.gateway.messages import (
     MESSAGES_NUMBER,
     Audience,
+    Callers,
     Certificate,
     Counted,
     Endpoints,
@@ -92,6 +93,8 @@ class GatewayFeed:
         self._access_log = "" if access_log is None else str(access_log.absolute())
         self._trusted_proxies = trusted_proxies
         self._records = str(folder.absolute() / SPOOL_FOLDER)
+        self._folder = str(folder.absolute())
+        self._callers = Callers(frozenset())
         self._keys = keys
         self._read_endpoints = read_endpoints
         self._read_wanted = read_wanted
@@ -141,6 +144,10 @@ class GatewayFeed:
             if self._certificates is not None:
                 tasks.create_task(self._renew(self._certificates))
 
+    def set_callers(self, workers: frozenset[str]) -> None:
+        self._callers = Callers(workers)
+        self._send(self._callers)
+
     async def _run_workbench(self) -> None:
         await self._has_users.wait()
         await self.workbench.run()
@@ -179,10 +186,10 @@ class GatewayFeed:
             self._gateway = os.urandom(8).hex()
         start = Start(
             self._keys, self._shown, authority, f"{version('grampus')} {MESSAGES_NUMBER}",
-            self._access_log, self._trusted_proxies, self._records if is_main else "",
+            self._access_log, self._trusted_proxies, self._records if is_main else "", self._folder,
         )  # fmt: skip
         site = replace(self.site, is_workbench=is_workbench, is_pages=is_pages)
-        return [start, Audience(site), self._endpoints]
+        return [start, Audience(site), self._callers, self._endpoints]
 
     def _on_counts(self, counted: Counted) -> None:
         versions = [VersionTraffic(*each) for each in counted.versions]

@@ -42,6 +42,7 @@ from grampus.protocol import (
     Welcome,
     version_mismatch_reason,
 )
+from grampus.protocol.endpoints import CALLBACKS
 from grampus.protocol.session import PASSAGES
 from grampus.rpc.connection import Connection
 from grampus.rpc.file_limits import ENOUGH_FILES, file_limit, limit_connections
@@ -62,6 +63,8 @@ RECHECK_INTERVAL_S = 3.0
 MAX_CONNECTIONS_PER_NODE, MAX_CONNECTIONS = 512, 16_384
 #: Connections that workers leave to servers and to nodes that join.
 RESERVED_CONNECTIONS = 64
+#: Lanes that only workers may use, and only with TLS.
+_WORKER_LANES = PASSAGES, CALLBACKS
 _TOO_MANY = (
     f"{{}} {{}} has {MAX_CONNECTIONS_PER_NODE} connections to this server already: close some"
 )
@@ -112,6 +115,7 @@ class NodePort:
         listeners: TopicListeners | None = None,
         diagnose: Diagnose | None = None,
         passages: _ClientHandler | None = None,
+        callbacks: _ClientHandler | None = None,
     ) -> None:
         """`advice_on_name` returns sentences about attempts that keep a worker's name taken."""
         self._advice_on_name = advice_on_name
@@ -136,6 +140,8 @@ class NodePort:
         }
         if passages is not None:
             self._handlers[PASSAGES] = passages
+        if callbacks is not None:
+            self._handlers[CALLBACKS] = callbacks
 
     def greet(
         self, hello: Message, peer: str, subject: Subject | None
@@ -146,9 +152,9 @@ class NodePort:
             return Goodbye("the first message must be Hello"), False, 0
         if reason := version_mismatch_reason(hello.version):
             return Goodbye(reason, "version-mismatch"), False, 0
-        wants_passages = (hello.lane, hello.role) == (PASSAGES, WORKER)
-        may_pass = wants_passages and PASSAGES in self._handlers
-        if not may_pass and hello.lane not in ("control", "bulk", "blobs", KEYS):
+        is_worker_lane = hello.role == WORKER and hello.lane in _WORKER_LANES
+        is_offered = is_worker_lane and hello.lane in self._handlers
+        if not is_offered and hello.lane not in ("control", "bulk", "blobs", KEYS):
             return (
                 Goodbye("the lane must be control, bulk, blobs or keys"),
                 False,
@@ -171,7 +177,7 @@ class NodePort:
     def _greet_node(
         self, hello: Hello, peer: str, subject: Subject | None
     ) -> tuple[Message, bool, int]:
-        if hello.lane == PASSAGES:
+        if hello.lane in _WORKER_LANES:
             return self._welcome, True, HELLO_FRAME
         if hello.lane == KEYS:
             if reason := self._refusal_reason(hello, subject):
@@ -263,7 +269,7 @@ class NodePort:
         only briefly."""
         now, hello = asyncio.get_running_loop().time(), connection.greeting
         kind = _client_kind(connection)
-        if kind not in (KEYS, WORKER, PASSAGES) or not isinstance(hello, Hello):
+        if kind not in (KEYS, WORKER, *_WORKER_LANES) or not isinstance(hello, Hello):
             return ""
         if (
             hello.role == WORKER
@@ -347,4 +353,4 @@ def _client_kind(connection: Peer) -> str:
         raise ProtocolError("the connection has not sent a Hello")
     if hello.role not in (WORKER, SERVER, JOIN):
         raise Refused("the role of a node must be server or worker")
-    return hello.lane if hello.lane in (KEYS, PASSAGES) and hello.role != JOIN else hello.role
+    return hello.lane if hello.lane in (KEYS, *_WORKER_LANES) and hello.role != JOIN else hello.role

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
 from grampus.system.side_work import log_failure
@@ -41,6 +41,8 @@ class HealthChecks:
         self._start_task = start_task
         self._on_checked = on_checked
         self._ticks = ticks
+        #: Returns why no gateway can reach the endpoints, or "".
+        self.check_relay: Callable[[], Awaitable[str]] | None = None
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._listeners: dict[int, Listener] = {}
 
@@ -62,6 +64,8 @@ class HealthChecks:
             await asyncio.sleep(wait_s)
             try:
                 problem = await probe(endpoint, listener, explain=wait_s >= EXPLAIN_INTERVAL_S)
+                if not problem and endpoint.listens and self.check_relay is not None:
+                    problem = await self.check_relay()
             except ForeignListener as error:
                 problem, is_foreign = str(error), True
             except CannotCheck as error:

@@ -1,23 +1,34 @@
 """Starts the relay of the worker, and sends it the ports of the endpoints.
 
 The relay is a process through which gateways of other machines reach the endpoints. It listens at
-the address from which this worker has connected to its server, because the servers can reach that
-one. It starts with the first endpoint.
+the address from which this worker has connected to its server. Servers that can't reach that one
+are called back (`callbacks.py`). It starts with the first endpoint.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 from collections.abc import Callable, Coroutine, Mapping
-from typing import Any, Protocol
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Protocol
 
+from grampus.system.side_work import keep_running
 from grampus.worker.core.journal_state import EndpointRecord
+
+if TYPE_CHECKING:
+    from grampus.worker.endpoints.callbacks import Callbacks
+    from grampus.worker.link.routes import Routes
 
 log = logging.getLogger("grampus.worker")
 
 #: Delay after an error of the relay, which is a bug. The endpoints continue.
 RETRY_DELAY_S = 30.0
+#: How long a health check waits for the relay to start, in seconds.
+START_S = 5.0
+#: For how many seconds the relay is still offered after its last endpoint.
+LINGER_S = 60.0
 
 
 class Relay(Protocol):
@@ -34,6 +45,10 @@ class Relay(Protocol):
 
     def set_ports(self, ports: Mapping[str, int]) -> None:
         """Replaces the table: the port of each live attempt, by its secret."""
+        ...
+
+    def adopt(self, sock: socket.socket) -> None:
+        """Serves a connection that this worker has dialed. Raises OSError."""
         ...
 
     def renew_certificate(self) -> None:
@@ -56,11 +71,18 @@ class RelaySupply:
         find_host: Callable[[], str],
         start_task: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None] | None],
         on_address: Callable[[], None],
+        routes: Routes | None = None,
     ) -> None:
         """`make` returns a relay that listens at the given address; None if the worker needs no
         relay. `find_host` returns the address of this machine, or "" while no server is connected.
-        `on_address` is called when gateways have to use another address."""
+        `on_address` is called when gateways have to use another address. Without `routes`, no
+        server is called back."""
         self._make = make
+        self._routes = routes
+        self._callbacks: Callbacks | None = None
+        self._offering: asyncio.Task[None] | None = None
+        self._is_offered = asyncio.Event()
+        self._linger: asyncio.TimerHandle | None = None
         self._find_host = find_host
         self._start_task = start_task
         self._on_address = on_address
@@ -98,7 +120,7 @@ class RelaySupply:
             self.close()
             self._host = host
             self._relay = self._make(host)
-            self._relay.on_address = self._on_address
+            self._relay.on_address = self._on_listening
             self._task = self._start_task(_run(self._relay))
             is_new = True
         if is_new:
@@ -112,6 +134,44 @@ class RelaySupply:
     def _send_ports(self) -> None:
         if self._relay is not None:
             self._relay.set_ports(dict(self._endpoints.values()))
+            self._offer()
+
+    def _on_listening(self) -> None:
+        self._offer()
+        self._on_address()
+
+    def _offer(self) -> None:
+        """Offers the relay to the servers while it has endpoints."""
+        if self._routes is None or self._relay is None or not self.address:
+            return
+        if self._linger is not None:
+            self._linger.cancel()
+        if not self._endpoints:
+            self._linger = asyncio.get_running_loop().call_later(LINGER_S, self._withdraw)
+        elif self._callbacks is None or self._callbacks.address != self.address:
+            from grampus.worker.endpoints.callbacks import Callbacks
+
+            self._withdraw()
+            self._callbacks = Callbacks(self._routes, self.address, self._relay.adopt)
+            self._offering = self._start_task(keep_running("calling back", self._callbacks.run))
+            self._is_offered.set()
+
+    def _withdraw(self) -> None:
+        if self._offering is not None:
+            self._offering.cancel()
+        self._callbacks = self._offering = None
+        self._is_offered.clear()
+
+    async def find_problem(self) -> str:
+        """Returns why no gateway can reach the endpoints, or "". At first, it waits briefly for the
+        servers to find out."""
+        if self._routes is not None and self._relay is not None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(START_S):
+                    await self._is_offered.wait()
+        if self._callbacks is None:
+            return ""
+        return await self._callbacks.find_problem(is_connected=bool(self._find_host()))
 
     def renew_certificate(self) -> None:
         if self._relay is not None:
@@ -125,6 +185,7 @@ class RelaySupply:
         if self._task is not None:
             self._task.cancel()
         self._relay = self._task = None
+        self._withdraw()
 
 
 async def _run(relay: Relay) -> None:

@@ -21,7 +21,7 @@ from grampus.protocol import HELLO_FRAME, Hello, Message, OpenPassage, PassageGr
 from grampus.protocol.session import OWN_API, PASSAGES
 from grampus.rpc.address import address
 from grampus.rpc.client import ResponsesOnly, connect
-from grampus.rpc.connection import Connection
+from grampus.rpc.connection import Connection, Handler
 from grampus.rpc.dialer import Call, Dialer
 from grampus.rpc.wire.calls import RequestTimedOut
 from grampus.rpc.wire.codec import Codec
@@ -90,12 +90,26 @@ class Routes(Dialer):
         call.on_failed = partial(self.on_failed, server)
         return call
 
-    async def prepare_through(self, entry: Address, target: str) -> Call:
+    async def prepare_callback(self, server: Address) -> Call:
+        """Raises ServerUnreachable."""
+        if (entry := self._entries.get(server)) is None:
+            return await self._direct.prepare(*server)
+        return await self.prepare_through(entry, address(*server), is_callback=True)
+
+    async def open_lane(self, server: Address, lane: str, handler: Handler[Message]) -> Peer:
+        """Raises ServerUnreachable and Refused."""
+        return await self._connect(server, lane, self, CONNECT_S, handler)
+
+    @property
+    def servers(self) -> Sequence[Address]:
+        return self._servers
+
+    async def prepare_through(self, entry: Address, target: str, is_callback: bool = False) -> Call:
         """`target` is that of `OpenPassage`. Raises ServerUnreachable."""
         try:
             lane = await self._lane(entry)
             try:
-                grant = await lane.request(OpenPassage(target), GRANT_S)
+                grant = await lane.request(OpenPassage(target, is_callback), GRANT_S)
             except RequestTimedOut:
                 lane.abort("the server does not respond", warn=False)
                 raise
@@ -239,11 +253,18 @@ class Routes(Dialer):
         self._lanes[entry] = opened
         return opened
 
-    async def _connect(self, server: Address, lane: str, dialer: Dialer, timeout_s: float) -> Peer:
+    async def _connect(
+        self,
+        server: Address,
+        lane: str,
+        dialer: Dialer,
+        timeout_s: float,
+        handler: Handler[Message] | None = None,
+    ) -> Peer:
         if self._tasks is None:
             raise ServerUnreachable("the worker isn't running")
         connection, _ = await connect(
-            *server, self._codec, ResponsesOnly(), replace(self._hello, lane=lane),
+            *server, self._codec, handler or ResponsesOnly(), replace(self._hello, lane=lane),
             accept_welcome(HELLO_FRAME, "the server refuses"), timeout_s,
             tasks=self._tasks, tls=self._tls, patient=True, dialer=dialer,
         )  # fmt: skip

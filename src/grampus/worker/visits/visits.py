@@ -132,6 +132,8 @@ class Visits:
             if self._now() > port.used_at + WAIT_S:
                 raise ServerUnreachable("the worker's relay hasn't started: see the worker's log")
             await asyncio.sleep(_CHECK_S)
+        if problem := await self._relay.find_problem():
+            raise ServerUnreachable(problem)
         return PortOpened(self._relay.address)
 
 

@@ -1,0 +1,100 @@
+"""The connections that a gateway keeps ready to a worker that calls back."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from grampus.gateway.connections import spares
+from grampus.gateway.connections.spares import MAX_ORDERED, SPARES, Spares
+from tests.integration.gateway_ground import until
+from tests.looped import looped
+
+
+class Wire:
+    def __init__(self, protocol):
+        self.protocol, self.is_closed, self.is_silent = protocol, False, False
+        protocol.connection_made(self)
+
+    def is_closing(self):
+        return self.is_closed
+
+    def write(self, data):
+        if not self.is_silent:
+            self.protocol.data_received(b"HTTP/1.1 503")
+
+    def abort(self):
+        self.is_closed = True
+        self.protocol.connection_lost(None)
+
+
+class Caller:
+    def __init__(self):
+        self.wires, self.orders, self.answers = [], 0, asyncio.Event()
+        self.answers.set()
+
+    async def order(self, protocol):
+        self.orders += 1
+        await self.answers.wait()
+        self.wires.append(Wire(protocol))
+
+
+@asynccontextmanager
+async def filled():
+    caller = Caller()
+    pool = Spares(caller.order)
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(pool.run())
+        await until(lambda: len(caller.wires) > SPARES)
+        yield pool, caller
+        pool.close()
+
+
+@looped
+async def test_spares_and_knocks_need_no_callback():
+    async with filled() as (pool, caller):
+        caller.answers.clear()
+        taken = {await pool.take() for _ in range(SPARES)}
+        await pool.knock()
+    assert len(taken) == SPARES
+    assert {each for each in caller.wires if not each.is_closed} == taken
+
+
+@looped
+async def test_a_burst_is_served_in_order_with_few_callbacks_at_a_time():
+    async with filled() as (pool, caller):
+        caller.answers.clear()
+        caller.orders = 0
+        burst = asyncio.gather(*(pool.take() for _ in range(50)))
+        await until(lambda: caller.orders)
+        assert caller.orders == MAX_ORDERED
+        caller.answers.set()
+        assert await burst == caller.wires[1:51]
+
+
+@looped
+async def test_closed_connections_are_not_handed_out():
+    async with filled() as (pool, caller):
+        for wire in caller.wires:
+            wire.abort()
+        assert not (await pool.take()).is_closed
+
+
+@looped
+async def test_silent_connections_are_replaced(monkeypatch):
+    monkeypatch.setattr(spares, "ASK_S", 0.01)
+    async with filled() as (pool, caller):
+        for wire in (old := list(caller.wires)):
+            wire.is_silent = True
+        await until(lambda: all(each.is_closed for each in old))
+        assert await pool.take() not in old
+
+
+@looped
+async def test_nobody_keeps_waiting_when_the_direct_way_returns():
+    async with filled() as (pool, caller):
+        caller.answers.clear()
+        burst = asyncio.gather(*(pool.take() for _ in range(SPARES + 1)))
+        await until(lambda: caller.orders > SPARES + 1)
+    with pytest.raises(ConnectionError):
+        await burst
