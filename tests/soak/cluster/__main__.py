@@ -1,5 +1,5 @@
 """`python -m tests.soak.cluster --seed 1 --minutes 10`: everything at once on a cluster with TLS,
-under partitions, stops and kills in an order that the seed chooses. It needs root.
+under partitions, stops and kills in an order that the seed chooses. It needs root and iptables.
 
 Leases grow at their real pace, so the first five minutes have only short faults. The long outage
 follows them, and all faults follow that.
@@ -49,7 +49,7 @@ def play(faults: Faults, chance: random.Random, seconds: float) -> Counter[str]:
     short = (
         faults.cut_leader_from_workers, faults.cut_leader_from_one_worker, faults.kill_leader,
         faults.stop_leader, faults.isolate_leader, faults.cut_leader_from_follower,
-        faults.kill_worker,
+        faults.kill_worker, faults.kill_leader_and_name_server,
     )  # fmt: skip
     do_until(GROWN_AFTER_S, *short)
     faults.wait_for_grown_lease(GROWN_MS, GROWN_AFTER_S)
@@ -74,7 +74,7 @@ def main() -> None:
     folder = Path(tempfile.mkdtemp(prefix="grampus-soak-"))
     print(f"seed {options.seed}; after a failure, the logs stay in {folder}", flush=True)
     try:
-        with busy_cluster(folder) as faults:
+        with busy_cluster(folder, is_spread=True) as faults:
             counts = play(faults, random.Random(options.seed), 60 * options.minutes)
     except pytest.skip.Exception as reason:
         skip_unless_root(reason)

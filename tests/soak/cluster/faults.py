@@ -126,6 +126,13 @@ class Faults:
         self.ground.leader(among=self.ground.others(old))
         self.restart_servers(old)
 
+    def kill_leader_and_name_server(self) -> None:
+        is_dead = self.ground.name_servers[self.lan.host]
+        is_dead.set()
+        self.kill_leader()
+        self.heal()
+        is_dead.clear()
+
     def stop_leader(self) -> None:
         self.ground.hold(old := self.ground.leader())
         self.ground.leader(among=self.ground.others(old))

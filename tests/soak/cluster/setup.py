@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from tests.acceptance.lan import machines
+from tests.acceptance.lan import Machines, SeparateMachines, machines
 from tests.receivers import WebReceiver
 from tests.soak.cluster.faults import SERVERS, WORKERS, Faults
 from tests.soak.cluster.workload import Workload
@@ -16,15 +16,20 @@ from tests.soak.cluster.workload import Workload
 
 @contextmanager
 def busy_cluster(
-    folder: Path, server: Callable[[str], list[str]] | None = None
+    folder: Path, server: Callable[[str], list[str]] | None = None, is_spread: bool = False
 ) -> Iterator[Faults]:
-    """`server` returns the command that runs the server of a name in place of `grampus`."""
+    """`server` returns the command that runs the server of a name in place of `grampus`. With
+    `is_spread`, the machines share no disk, and some are far away or behind NAT."""
     with (
-        machines(folder, SERVERS, WORKERS) as ground,
+        machines(folder, SERVERS, WORKERS, SeparateMachines if is_spread else Machines) as ground,
         closing(WebReceiver(host=ground.lan.host)) as web,
     ):
         if server is not None:
             ground.program = server
+        if is_spread:
+            ground.lan.move_away("c", delay_ms=10)
+            ground.lan.move_away("z", delay_ms=80, loss=0.005)
+            ground.lan.move_away("y", delay_ms=40, loss=0.001, nat=True)
         ground.grow()
         faults = Faults(Workload(ground, web))
         faults.start_workers(WORKERS)
