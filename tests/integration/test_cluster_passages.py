@@ -78,3 +78,15 @@ async def test_a_limit_holds_until_a_passage_ends(limit, monkeypatch):
         await asyncio.sleep(0.01)
         assert passages.claim(unused.ticket) is None
         await passages.open("w", target)
+
+
+@pytest.mark.parametrize("limit", ["MAX_PASSAGES", "MAX_PER_WORKER"])
+@looped
+async def test_callbacks_leave_room_for_the_workers_own_connections(limit, monkeypatch):
+    monkeypatch.setattr(module, limit, 4)
+    async with follower() as (passages, target, _):
+        for _ in range(3):
+            await passages.open("w", target, is_callback=True)
+        with pytest.raises(Overloaded):
+            await passages.open("w", target, is_callback=True)
+        await passages.open("w", target)
