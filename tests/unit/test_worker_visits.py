@@ -2,7 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -30,7 +30,7 @@ class Listener:
 
 @pytest.fixture
 def relay():
-    return Mock(is_missing=False)
+    return Mock(find_problem=AsyncMock(return_value=""), is_missing=False)
 
 
 @pytest.fixture
