@@ -1,6 +1,7 @@
 """A rented machine: far away, behind NAT, and with a way to only one port of one follower."""
 
 import ssl
+import sys
 import time
 from contextlib import closing, suppress
 
@@ -8,9 +9,10 @@ import httpx
 import pytest
 import websocket
 
-from tests.acceptance.lan import NAT_IDLE_S, PORT, SeparateMachines, machines
+from tests.acceptance.lan import NAT_IDLE_S, PORT, SeparateMachines, ip, machines
 from tests.acceptance.node import PATIENCE, until
 from tests.integration.workbench_ground import Page
+from tests.promises.releases import NEWEST, unpack_program
 
 pytestmark = [
     pytest.mark.peers, pytest.mark.raft, pytest.mark.workbench, pytest.mark.serving,
@@ -108,6 +110,12 @@ def test_a_pipeline_a_notebook_and_a_model_survive_two_leaders(tmp_path, monkeyp
                 until(lambda server=server: visitor.is_served(server), every=0.2)
             with closing(visitor.http), visitor.open_notebook(entry) as page:
                 assert page.run("x = 0; x") == "0"
+                until(starts.read_text)
+                opened = ground.cli("run", "open", run.id, "6006", "--no-browser")
+                assert opened.returncode == 0, opened.stderr
+                url = visitor.http.get(opened.stdout.strip(), follow_redirects=True).url
+                until(lambda: "Directory listing" in visitor.http.get(url).text, every=0.2)
+                visitor.http.cookies.clear()
                 ground.name_servers[ground.lan.host].set()
                 for step in "12":
                     until(lambda step=step: step in starts.read_text())
@@ -144,3 +152,34 @@ def lose_leader(ground, entry, visitor):
 
 def logs_of(ground):
     return "".join(each.said() for each in ground.servers.values()).splitlines()
+
+
+def test_a_gang_and_an_older_worker_say_which_address_is_out_of_reach(tmp_path):
+    older = ["env", f"PYTHONPATH={unpack_program(NEWEST, tmp_path)}"]
+    with machines(tmp_path, "ab", "vwx") as ground:
+        ground.lan.move_away("w", delay_ms=1, nat=True)
+        ground.lan.move_away("x", delay_ms=1, nat=True)
+        ground.launch("a", "--init")
+        ground.ready("a")
+        ground.join("b")
+        ground.ready("b")
+        ground.worker("v")
+        ground.worker("w")
+        ground.worker("x", "--group", "old", prefix=older)
+        gang = "workflow: gang\ntasks: {fit: {shell: sleep 600, nodes: 2, timeout: 60s}}\n"
+        program = f"{sys.executable} -m http.server $PORT --bind 127.0.0.1"
+        with ground.client() as client:
+            run = client.start(ground.write("gang.yaml", gang))
+            client.apply(
+                ground.write("files.yaml", f"service: files\ngroup: old\nshell: {program}")
+            )
+            service = client.service("files")
+            until(lambda: "its worker at 198.19.4.2:8473" in str(service.info()), every=0.5)
+            assert service.info().ready == 0
+            until(lambda: "at 198.19.3.2:3" in str(client.explain(run)), every=0.5)
+            # Only the follower gets a way in.
+            rule = ["iptables", "-I", "FORWARD", "-s", ground.lan.hosts["b"], "-j", "ACCEPT"]
+            ip("netns", "exec", f"{ground.lan.space('x')}-router", *rule)
+            service.wait(PATIENCE)
+            (warning,) = client.wait(run, PATIENCE).warnings
+            assert "at 198.19.3.2:3" in warning.text

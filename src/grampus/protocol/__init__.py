@@ -29,6 +29,7 @@ from grampus.protocol.attempts import (
 from grampus.protocol.diagnostics import Diagnostics, GetDiagnostics
 from grampus.protocol.endpoints import (
     CallBack,
+    CheckRelay,
     EndpointContext,
     EndpointHealth,
     Health,
@@ -151,6 +152,7 @@ __all__ = [
     "BlobPiece",
     "BlobSizes",
     "CallBack",
+    "CheckRelay",
     "ClockStatusResponse",
     "ClusterRequest",
     "ClusterResponse",
@@ -280,6 +282,7 @@ Message = (
     | OfferRelay
     | RelayChecked
     | CallBack
+    | CheckRelay
     | Assign
     | Kill
     | Sync

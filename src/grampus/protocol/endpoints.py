@@ -73,6 +73,13 @@ class OfferRelay(Struct, frozen=True, array_like=True, tag="offer-relay"):
     calls_back: bool = False
 
 
+class CheckRelay(Struct, frozen=True, array_like=True, tag="check-relay"):
+    """The same question from the leader, about a worker of an earlier release."""
+
+    worker: str
+    address: str
+
+
 class RelayChecked(Struct, frozen=True, array_like=True, tag="relay-checked"):
     #: Why the server can't dial the relay, or "".
     problem: str

@@ -108,6 +108,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     path: Annotated[str, Meta(max_length=4_096)] = ""
     #: What this connection goes through, such as "server b"; "" if it is direct.
     route: Annotated[str, Meta(max_length=400)] = ""
+    #: True if it calls back the gateways that can't dial its relay.
+    calls_back: bool = False
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):
@@ -191,6 +193,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     damage: Annotated[tuple[Damage, ...], Meta(max_length=MAX_NOTES)] = ()
     #: What is wrong with looking up the names of servers, or "".
     look_ups: Annotated[str, Meta(max_length=300)] = ""
+    #: Which other members a member of a gang can't connect to, by the number of its attempt.
+    unreached: dict[int, str] = {}
 
 
 class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):

@@ -26,8 +26,8 @@ _TOLD = frozenset(
         "worker-old", "worker-silent", "worker-troubled",
     }
 )  # fmt: skip
-#: The code for a task whose process has ended, and whose output is being stored.
-_STORING = frozenset({"storage"})
+#: The codes for a task whose output is being stored, and for a gang whose members can't connect.
+_WHILE_RUNNING = frozenset({"storage", "not-answering"})
 
 
 class WaitingTask:
@@ -114,7 +114,7 @@ class WaitWatch:
                         quiet_s = ask_at_s = 0.0
                         continue
                     found = first_waiting(
-                        client.explain(self._watched.id), _TOLD if stands else _STORING
+                        client.explain(self._watched.id), _TOLD if stands else _WHILE_RUNNING
                     )
             except GrampusError:
                 found = None  # The command itself reports that no server answers.

@@ -502,6 +502,7 @@ class EnvironmentsReported(Struct, frozen=True):
     session: int
     environments: dict[str, EnvironmentState] | None
     preparing: dict[int, str]
+    unreached: dict[int, str] = {}
 
 
 class SecretsLocked(Struct, frozen=True):

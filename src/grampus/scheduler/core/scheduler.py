@@ -332,7 +332,7 @@ class Scheduler:
             case EnvironmentsReported():
                 if worker := self.workers.get(event.session):
                     worker.environments.report(event.environments, now)
-                    worker.preparing = event.preparing
+                    worker.preparing, worker.unreached = event.preparing, event.unreached
                     self.booked.walk_again()
             case GpusReported():
                 if worker := self.workers.get(event.session):

@@ -20,6 +20,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Protocol
 
 from grampus.clock import Clock
@@ -193,6 +194,8 @@ class WorkerConnections:
         #: the workers when leadership ends.
         self.leadership: LeadershipInterface
         #: Called for each worker that is registered here, and for each that is sent to the leader.
+        #: Gets the name and each `Health` of a worker that doesn't call back, and what records it.
+        self.screen: Callable[[str, Health, Callable[[Health], None]], None] | None = None
         self.on_registered: Callable[[Register], None] = lambda worker: None
         self.on_redirected: Callable[[Register], None] = lambda worker: None
         #: Returns `Registered.api`.
@@ -277,6 +280,11 @@ class WorkerConnections:
                     reports.extend((each, message.ago(each)) for each in message.reports)
                 case Report():
                     reports.append((message, 0))
+                case Health() if (
+                    self.screen and message.session == session and self._needs_port(message)
+                ):
+                    record = partial(self._record_health, connection)
+                    self.screen(self._names[message.session], message, record)
                 case Health():
                     reports.extend((each, 0) for each in self._health_reports(message))
                 case Synced():
@@ -326,8 +334,8 @@ class WorkerConnections:
             self.leadership.add_inputs(
                 [WorkerTroubled(session, load.trouble, frozenset(load.stuck), held)]
             )
-        told = load.environments, load.preparing
-        if before is None or (before.environments, before.preparing) != told:
+        told = load.environments, load.preparing, load.unreached
+        if before is None or (before.environments, before.preparing, before.unreached) != told:
             self.leadership.add_inputs([EnvironmentsReported(session, *told)])
         if changed := self.gpu_watch.on_load(session, before, load, self._clock.now()):
             self.leadership.add_inputs([changed])
@@ -335,6 +343,13 @@ class WorkerConnections:
         if known is None or _is_significant(known, load):
             self._known_loads[session] = load
             self.leadership.add_inputs([LoadMeasured(session, load.cpu, load.memory)])
+
+    def _needs_port(self, health: Health) -> bool:
+        worker = self._registrations.get(health.session)
+        return worker is not None and not worker.calls_back
+
+    def _record_health(self, connection: Peer, health: Health) -> None:
+        self._report_writer.add(connection, [(each, 0) for each in self._health_reports(health)])
 
     def _health_reports(self, health: Health) -> list[ReportHealth]:
         now = self._clock.now()

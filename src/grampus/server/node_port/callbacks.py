@@ -28,7 +28,7 @@ from grampus.system.socket_handover import SERVER_CALLBACKS, accept_next, listen
 CHECK_S, TICKET_S = 1.0, 6.0
 #: For how many seconds a worker stays a caller without a line, so that it can restart.
 GRACE_S = 30.0
-_MAX_NAME_BYTES = 1024
+_MAX_NAME_BYTES, _MAX_PROBLEM = 1024, 200
 
 
 @dataclass
@@ -75,7 +75,7 @@ class Callbacks:
         line.verified = "" if problem else message.address
         if self._lines.get(worker) is line:
             self._set_caller(worker, bool(problem))
-        return RelayChecked(problem[:200])
+        return RelayChecked(problem)
 
     async def check(self, worker: str, address: str, is_verified: bool = False) -> str:
         """Returns why this machine can't dial a relay, or "". An open port isn't enough at first:
@@ -90,7 +90,7 @@ class Callbacks:
                 else:
                     await self._verify(host, port, worker)
         except (OSError, ValueError, OverflowError, GrampusError) as error:
-            return describe(error) or "no response"
+            return describe(error)[:_MAX_PROBLEM] or "no response"
         return ""
 
     def on_messages(self, connection: Connection[Message], batch: list[Message]) -> None:

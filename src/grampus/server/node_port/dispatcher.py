@@ -22,6 +22,7 @@ from grampus.protocol import (
     HELLO_FRAME,
     KEYS_FRAME,
     PROTOCOL_VERSION,
+    CheckRelay,
     CopyLogs,
     GetBlob,
     GetDiagnostics,
@@ -38,6 +39,7 @@ from grampus.protocol import (
     PutBlobs,
     ReadLogCopy,
     Register,
+    RelayChecked,
     Renew,
     Welcome,
     version_mismatch_reason,
@@ -49,6 +51,7 @@ from grampus.rpc.file_limits import ENOUGH_FILES, file_limit, limit_connections
 from grampus.rpc.subject import SERVER, WORKER, Subject
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.connections import WorkerConnections
+from grampus.server.node_port.callbacks import Callbacks
 from grampus.server.node_port.leader_handler import LeaderHandler, LeaderRequest
 from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.task_logs.reader import LogCopies
@@ -115,7 +118,7 @@ class NodePort:
         listeners: TopicListeners | None = None,
         diagnose: Diagnose | None = None,
         passages: _ClientHandler | None = None,
-        callbacks: _ClientHandler | None = None,
+        callbacks: Callbacks | None = None,
     ) -> None:
         """`advice_on_name` returns sentences about attempts that keep a worker's name taken."""
         self._advice_on_name = advice_on_name
@@ -134,7 +137,7 @@ class NodePort:
             WORKER: workers,
             JOIN: joins,
             SERVER: _ServerHandler(
-                peers, blobs, leader, logs, listeners or TopicListeners(), diagnose
+                peers, blobs, leader, logs, listeners or TopicListeners(), diagnose, callbacks
             ),
             KEYS: keys,
         }
@@ -296,7 +299,9 @@ class _ServerHandler:
         logs: LogCopies | None,
         listeners: TopicListeners,
         diagnose: Diagnose | None,
+        callbacks: Callbacks | None = None,
     ) -> None:
+        self._callbacks = callbacks
         self._diagnose = diagnose
         self._listeners = listeners
         self._logs = logs
@@ -332,6 +337,9 @@ class _ServerHandler:
         if isinstance(message, GetDiagnostics) and self._diagnose is not None:
             self._check_member(hello)
             return await self._diagnose(message)
+        if isinstance(message, CheckRelay) and self._callbacks is not None:
+            self._check_member(hello)
+            return RelayChecked(await self._callbacks.check(message.worker, message.address))
         if isinstance(message, LeaderRequest):
             self._check_member(hello)
             return await self._leader.answer(message)

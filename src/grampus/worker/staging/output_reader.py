@@ -84,7 +84,7 @@ class OutputReader:
 
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt may have metrics, files or warnings to report."""
-        if staged.miss is not None or staged.team_warnings:
+        if staged.miss is not None or staged.team_warnings or staged.unreached:
             return True
         is_cut = max(ended.stdout, ended.stderr) > DEFAULT_CAP
         return bool(staged.metrics or staged.keeps_files or staged.has_written or is_cut)
@@ -172,6 +172,8 @@ class OutputReader:
         read = await self._upload_result(staged, ended, await self._read_patiently(staged, ended))
         stream, warnings = StreamReader(), _cut_streams(staged, ended)
         warnings += sorted(staged.team_warnings)
+        if staged.unreached and (ended.cause, ended.exit) != ("exit", 0):
+            warnings.append(staged.unreached)
         if staged.metrics:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
             warnings += [*find_omissions(stream, summary), *stream.warnings]

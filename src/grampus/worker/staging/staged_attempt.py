@@ -68,6 +68,9 @@ class StagedAttempt(Struct):
     shim: int = 0
     #: The background task for it.
     task: asyncio.Task[None] | None = None
+    #: For a member of a gang: the task that probes the others, and whom it can't connect to.
+    probing: asyncio.Task[None] | None = None
+    unreached: str = ""
     #: Whether it has secrets, and their masks. These are None until the warden has sent the values,
     #: if an earlier process has launched the attempt.
     has_secrets: bool = False

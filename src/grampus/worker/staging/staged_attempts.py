@@ -384,6 +384,12 @@ class StagedAttempts:
         staged = self._staged.get(n)
         if staged is not None:
             staged.slot, staged.shim = slot, shim
+            if staged.invocation and staged.invocation.members[1:] and staged.probing is None:
+                staged.probing = self._start_task(_probe_members(staged, staged.invocation))
+
+    def unreached(self) -> dict[int, str]:
+        """Returns `Load.unreached`."""
+        return {n: each.unreached for n, each in self._staged.items() if each.unreached}
 
     def running(self) -> list[RunningAttempt]:
         """Returns the attempts that run now."""
@@ -437,6 +443,8 @@ class StagedAttempts:
                     area.preparation.remove_old_folders(in_use)
 
     def _release(self, staged: StagedAttempt) -> None:
+        if staged.probing is not None:
+            staged.probing.cancel()
         with contained("cleaning up the output of an attempt"):
             self._area(staged).output.release(staged)
         with contained("cleaning up the folders of an attempt"):
@@ -447,11 +455,23 @@ class StagedAttempts:
         """Cancels all background tasks. The attempts in `launched`, or all if that is None, keep
         their files, bundles and folders, which the next worker takes over."""
         for n, staged in self._staged.items():
+            if staged.probing is not None:
+                staged.probing.cancel()
             if launched is not None and n not in launched:
                 self._release(staged)
             elif staged.task is not None:
                 staged.task.cancel()
         self._staged.clear()
+
+
+async def _probe_members(staged: StagedAttempt, invocation: Invocation) -> None:
+    def tell(problem: str) -> None:
+        staged.unreached = problem
+
+    with contained("probing the members of a gang"):
+        from grampus.worker.staging.booked.member_routes import report_unreached
+
+        await report_unreached(invocation.members, invocation.rank, tell)
 
 
 def _not_prepared(staged: StagedAttempt, error: Exception) -> PrepareFailed:

@@ -90,6 +90,8 @@ class WorkerCapacity:
         self.homes: Mapping[str, HomeFound] = {}
         #: What attempts wait for before they start, by number. See `protocol.Load`.
         self.preparing: dict[int, str] = {}
+        #: `Load.unreached`
+        self.unreached: dict[int, str] = {}
         #: True if a user is draining the worker: it gets no new attempts.
         self.draining = False
         #: Wall time in ms at which its live attempts were started, by number, the oldest first.

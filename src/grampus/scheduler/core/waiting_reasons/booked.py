@@ -17,6 +17,14 @@ def member_name(task: TaskStatus, member: LiveAttempt) -> str:
     return f"{task.name}.{element_number(member.index) or 0}"
 
 
+def cut_off_members(scheduler: Scheduler, members: list[LiveAttempt]) -> Iterator[Reason]:
+    """Names the members that can't connect to others."""
+    placed = ((each.n, scheduler.workers[each.session]) for each in members)
+    found = [(worker.name, worker.unreached[n]) for n, worker in placed if n in worker.unreached]
+    for name, text in found[:MAX_NAMES]:
+        yield Reason(code="not-answering", text=f"on {name}, {text}", names=(name,))
+
+
 def describe_members(
     scheduler: Scheduler, task: TaskStatus, members: list[LiveAttempt]
 ) -> tuple[tuple[str, ...], str]:

@@ -21,7 +21,12 @@ from grampus.scheduler.core.booking.members import is_member, live_members
 from grampus.scheduler.core.inputs import LiveAttempt
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.scheduler import Scheduler
-from grampus.scheduler.core.waiting_reasons.booked import describe_members, gives_way, member_name
+from grampus.scheduler.core.waiting_reasons.booked import (
+    cut_off_members,
+    describe_members,
+    gives_way,
+    member_name,
+)
 from grampus.scheduler.core.waiting_reasons.elements import explain_held_elements
 from grampus.scheduler.core.waiting_reasons.endpoints import answers, starts_again
 from grampus.scheduler.core.waiting_reasons.other_dags import waiting_in_all_slots
@@ -313,6 +318,7 @@ def _live_attempt(
         if (own := scheduler.live.get(last.session, {}).get(last.n)) and is_member(own):
             members = live_members(scheduler.attempts_of(own.run), task.index)
         yield from _unreachable_members(scheduler, status, task, members, now)
+        yield from cut_off_members(scheduler, members)
         yield from gives_way(scheduler, task, last)
     if scheduler is not None and not members and (worker is None or not worker.connected):
         yield _unreachable(scheduler, worker, status, task, last, now)
