@@ -15,7 +15,7 @@ from grampus.errors import UsageError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from grampus.cli.model.progress import ProgressLine
+    from grampus.cli.transfer_progress import ProgressLine
     from grampus.config import Config
     from grampus.http_client.address import Address
     from grampus.sdk.answers import Run
@@ -186,7 +186,7 @@ class _UploadNote:
     _line: ProgressLine | None = None
 
     def __call__(self, size: int, sent: int) -> None:
-        from grampus.cli.model.progress import ProgressLine
+        from grampus.cli.transfer_progress import ProgressLine
         from grampus.sdk.models.transfer import TransferProgress
 
         self._line = self._line or ProgressLine()

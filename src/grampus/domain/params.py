@@ -11,6 +11,10 @@ from typing import Any
 
 import msgspec
 
+from grampus.domain.large_params import (
+    MAX_EVENT_PARAMS_BYTES,
+    read_placeholder,
+)
 from grampus.domain.param_keys import check_keys, gather_keys, settable_params
 from grampus.domain.param_schema import Declared, describe_allowed, format_choice, normalize_value
 from grampus.domain.scalars.suggestions import (
@@ -18,10 +22,6 @@ from grampus.domain.scalars.suggestions import (
     did_you_mean,
     few_suggestions,
     list_names,
-)
-from grampus.domain.schedules.large_params import (
-    MAX_EVENT_PARAMS_BYTES,
-    read_placeholder,
 )
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, is_template, render

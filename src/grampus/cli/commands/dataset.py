@@ -10,7 +10,6 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.commands.dataset_undone import note_undone
-from grampus.cli.model.progress import ProgressLine
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import (
     ago,
@@ -22,6 +21,7 @@ from grampus.cli.output import (
     print_table,
     short_size,
 )
+from grampus.cli.transfer_progress import ProgressLine
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:

@@ -171,7 +171,7 @@ def add(
       grampus model add delay serving:Predictor --env requirements.txt
     """
     metrics, types = _metrics(metric or []), _types(type_ or [])
-    from grampus.cli.model.progress import ProgressLine
+    from grampus.cli.transfer_progress import ProgressLine
     from grampus.sdk.notices import labeled
 
     with connect() as client, ProgressLine() as progress:
@@ -333,7 +333,7 @@ def get(
     ],
 ) -> None:
     """Download a model's files into a folder."""
-    from grampus.cli.model.progress import ProgressLine
+    from grampus.cli.transfer_progress import ProgressLine
 
     with connect() as client, ProgressLine() as progress:
         found = client.models.download(model, folder, progress)

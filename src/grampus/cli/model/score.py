@@ -245,8 +245,8 @@ def _follow(
     """Shows the progress of a run until it ends, then its result. Returns the exit code."""
     import msgspec
 
-    from grampus.cli.model.progress import note_packages
     from grampus.cli.run.wait import follow_run, print_summary
+    from grampus.cli.transfer_progress import note_packages
     from grampus.domain.model import Manifest
 
     if output is Format.text:

@@ -59,8 +59,8 @@ def update(
     """
     import msgspec
 
-    from grampus.cli.model.progress import ProgressLine, note_packages
     from grampus.cli.run.wait import follow_run, print_summary
+    from grampus.cli.transfer_progress import ProgressLine, note_packages
     from grampus.domain.model import Manifest
     from grampus.sdk.models.update_target import find_target, require_holdout
     from grampus.sdk.models.update_task import TASK, update_workflow

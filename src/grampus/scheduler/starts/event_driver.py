@@ -14,12 +14,12 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.clock import Clock
+from grampus.domain.large_params import (
+    set_large_aside,
+)
 from grampus.domain.params import PARAMS_LIMIT
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart
-from grampus.domain.schedules.large_params import (
-    set_large_aside,
-)
 from grampus.errors import GrampusError
 from grampus.ids import run_id_of_key
 from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, TEMPLATE_WARNING_VERSION

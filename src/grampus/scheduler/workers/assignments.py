@@ -27,10 +27,10 @@ from grampus.domain.flow.elements import (
     task_index,
 )
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
-from grampus.domain.run import INLINE_LIMIT, Encoding, Value
-from grampus.domain.schedules.large_params import (
+from grampus.domain.large_params import (
     MARK,
 )
+from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References

@@ -9,12 +9,12 @@ from msgspec import UNSET
 
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.flow.workflow_calls import warnings_for
+from grampus.domain.large_params import (
+    MARK,
+)
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.run_warnings import within_limits
-from grampus.domain.schedules.large_params import (
-    MARK,
-)
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 import msgspec
 
-from grampus.domain.schedules.large_params import (
+from grampus.domain.large_params import (
     read_placeholder,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction

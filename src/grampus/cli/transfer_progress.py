@@ -1,4 +1,4 @@
-"""Prints the progress of a transfer of model files.
+"""Prints the progress of a transfer of a model, a dataset or a project.
 
 On a terminal one line changes in place and disappears at the end. Elsewhere, such as in a log, a
 line is printed every 10 seconds. Nothing is shown in the first second.
