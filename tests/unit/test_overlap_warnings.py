@@ -15,6 +15,8 @@ def warnings_of(fields):
     ("fields", "advice"),
     [
         ("overlap: skip", "Add `max_active_runs: 1`"),
+        ("overlap: cancel_old, schedule: {event: t, overlap_by: '{{ event }}'}", "into `schedule`"),
+        ("max_active_runs: 2, schedule: {eu: {event: t}}", "`overlap: allow` in `schedule.eu`"),
         ("overlap: allow, max_active_runs: 2", "write `overlap: queue`"),
         ("overlap: queue, schedule: {every: 3s}", "write `overlap: queue` in `schedule`"),
         ("overlap: allow, schedule: {event: t}", "write `overlap: allow` in `schedule`"),

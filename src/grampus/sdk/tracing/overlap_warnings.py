@@ -5,7 +5,7 @@ A schedule's own `overlap` decides first. The workflow's only counts beyond `max
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterator, Mapping
 
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.sdk.notices import WarningNote
@@ -45,7 +45,7 @@ def _find(
     if workflow.schedule is not None:
         schedules["schedule"] = workflow.schedule
     if limit is None and has_overlap and overlap != "allow":
-        yield "overlap", f"has no effect without a limit. Add {spell('max_active_runs', 1)}"
+        yield "overlap", f"has no effect without a limit. {_advise(overlap, schedules, spell)}"
     if limit is not None and overlap == "allow":
         text = f"has no effect with {spell('overlap', overlap)}"
         yield "max_active_runs", f"{text}. To keep the limit, write {spell('overlap', 'queue')}"
@@ -54,11 +54,21 @@ def _find(
         if limit is not None and overlap == "skip" and not _is_planned(schedule):
             text = f"drops the {starts} that arrive at the limit of `max_active_runs`"
             yield "overlap", f"{text}. To run them later, write {spell('overlap', 'queue')}"
-        elif wanted := _find_wanted(workflow, has_overlap, schedule, place in chosen):
+        if wanted := _find_wanted(workflow, has_overlap, schedule, place in chosen):
             field = "overlap" if has_overlap and wanted == overlap else "max_active_runs"
             effect = _EFFECTS[schedule.overlap]
             text = f"doesn't apply to the {starts} of its schedule, which {effect}"
             yield field, f"{text}. To change that, write {spell('overlap', wanted)} in `{place}`"
+
+
+def _advise(overlap: str, schedules: Mapping[str, Schedule], spell: Spell) -> str:
+    """A limit is bad advice where it would drop events, or act across their groups."""
+    for place, schedule in schedules.items():
+        if schedule.overlap_by:
+            return f"To apply it to each group, move {spell('overlap', overlap)} into `{place}`"
+    if overlap == "skip" and not all(map(_is_planned, schedules.values())):
+        return "Remove it, because with a limit it would drop runs of the schedule"
+    return f"Add {spell('max_active_runs', 1)}"
 
 
 def _find_wanted(workflow: Workflow, has_overlap: bool, schedule: Schedule, is_chosen: bool) -> str:
@@ -68,7 +78,7 @@ def _find_wanted(workflow: Workflow, has_overlap: bool, schedule: Schedule, is_c
         return overlap if not is_chosen or schedule.overlap == "allow" else ""
     if is_chosen or schedule.overlap_by:
         return ""
-    if overlap == "allow" or ((limit or 1) > 1 and workflow.schedule is not None):
+    if overlap == "allow" or ((limit or 1) > 1 and len(workflow.schedules) < 2):
         return "allow"
     return overlap if has_overlap and overlap == "queue" and _is_planned(schedule) else ""
 
