@@ -75,11 +75,19 @@ def test_options_about_requests_need_a_port(option):
 
 
 ORDERS = """
-from grampus import after, on_event, shell, task, workflow
+from grampus import after, context, on_event, shell, start, task, workflow
 
 @task
 def measure(order: dict, note: str):
     return [len(order["lines"]), note]
+
+@task
+def look():
+    return [len(context().params["order"]["lines"]), context().params["note"]]
+
+@workflow(dynamic=True)
+def pack(order: dict, note: str):
+    return look()
 
 @workflow(
     schedule=on_event(
@@ -88,7 +96,9 @@ def measure(order: dict, note: str):
     )
 )
 def ship(order: dict, note: str):
-    measure(order, note)
+    measured = measure(order, note)
+    looked = look.options(after=[measured], when="{{ params.order.customer == 7 }}")()
+    start.options(after=[looked])("pack", order=order, note=note)
 
 @workflow(schedule=after("ship"))
 def mail():
@@ -111,7 +121,8 @@ def test_kept_events_of_any_size_reach_their_tasks_and_followers(ground):
         assert client.replay_events("ship").count == 2
         until(lambda: len([tick for tick in client.ticks("mail") if tick.run]) == 2)
         runs = [tick.run for tick in client.ticks("ship") if tick.run][::-1]
-        assert [client.result(run, "measure") for run in runs] == sent
+        for task in ("measure", "look", "pack"):
+            assert [client.result(run, task) for run in runs] == sent
         again = client.wait(client.submit("ship", client.run(runs[0]).params), timeout=60)
         assert client.result(again, "measure") == sent[0]
         forged = client.wait(client.submit("ship", {"order": {}, "note": sent[1][1]}), timeout=60)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.errors import UsageError
 from grampus.tasks.cache.hints import watch_fields
 from grampus.tasks.cell_secrets import (
@@ -130,7 +131,7 @@ def context() -> Context:
             fencing_token=int(env["GRAMPUS_FENCING_TOKEN"]),
             tick=at_tick(int(env["GRAMPUS_TICK"]), tz),
             tick_start=at_tick(int(start), tz),
-            params=dict(spec.get("params", {})),
+            params=_read_params(spec),
             secrets=CellSecrets(offered) if is_in_cell() else Secrets(held().secrets()),
             connections=CellConnections(offered),
             gpus=tuple(filter(None, env.get("GRAMPUS_GPUS", "").split(","))),
@@ -139,6 +140,19 @@ def context() -> Context:
         )
     except (KeyError, ValueError, OSError) as error:
         raise UsageError(f"the environment of this task is damaged: {error!r}") from error
+
+
+def _read_params(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """The large params of an event are among the attempt's inputs."""
+    params = dict(spec.get("params", {}))
+    for name, given in spec.get("inputs", {}).items():
+        param = name.removesuffix(PARAM_INPUT)
+        if param != name and given["encoding"] == "json" and given.get("path"):
+            from grampus.domain.large_params import read_placeholder
+
+            if read_placeholder(params.get(param)):
+                params[param] = json.loads(Path(given["path"]).read_bytes())
+    return params
 
 
 def at_tick(ms: int, tz: str) -> datetime.datetime:

@@ -4,7 +4,7 @@ call it in a separate process."""
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from itertools import repeat
 from typing import Any
@@ -14,8 +14,9 @@ from msgspec import Struct
 
 from grampus.domain.flow.conditions import Scope
 from grampus.domain.flow.outline import Fields, OutlineReader
+from grampus.domain.large_params import read_placeholder, set_large_aside
 from grampus.domain.param_schema import normalize_value
-from grampus.domain.params import resolve_params
+from grampus.domain.params import PARAMS_LIMIT, resolve_params
 from grampus.domain.scalars.database_values import without_types
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.stored_reason import storable_reason
@@ -73,14 +74,22 @@ def evaluate_start(
             values["tasks"][name]["output"] = without_types(values["tasks"][name]["output"])
         if item:
             values[ITEM] = item[0]
-        found, changed = resolve_given(given, values, started)
+        found, changed = resolve_given(given, values, started, _large_params_of(scope))
     except (InvalidInput, TemplateError, ValueError) as error:
         return StartParams(None, storable_reason(f"{started.name}: {error}"))
     return StartParams(found, warnings[0] if warnings else "", changed)
 
 
+def _large_params_of(scope: Scope) -> set[str]:
+    """Returns the hashes of those that the starting run has from an event."""
+    return {found[0] for found in map(read_placeholder, scope.params.values()) if found}
+
+
 def resolve_given(
-    given: Mapping[str, Any], values: Mapping[str, Any], started: StartedWorkflow
+    given: Mapping[str, Any],
+    values: Mapping[str, Any],
+    started: StartedWorkflow,
+    large: Set[str] = frozenset(),
 ) -> tuple[dict[str, Any], tuple[str, ...]]:
     """Returns all params of a run, and the names of those that JSON has changed. `given` has JSON
     values with templates over `values`. Raises InvalidInput, TemplateError or ValueError."""
@@ -105,7 +114,13 @@ def resolve_given(
     for param in started.params:
         if param.name in started.tested and param.name in found:
             _check_tested(param, found[param.name], param.name in started.passed)
-    return resolve_params(list(declared.values()), found, started.window.scope()), tuple(changed)
+    params, tick = list(declared.values()), started.window.scope()
+    if large:  # One that is passed on unchanged shares its blob.
+        whole = resolve_params(params, found, tick, of_event=True)
+        shown, blobs = set_large_aside(whole, PARAMS_LIMIT)
+        if blobs.keys() <= large and len(shown) <= PARAMS_LIMIT:
+            return msgspec.json.decode(shown), tuple(changed)
+    return resolve_params(params, found, tick), tuple(changed)
 
 
 def _check_tested(param: Param, value: Any, is_passed: bool) -> None:

@@ -22,6 +22,7 @@ from grampus.domain.flow.conditions import MAX_INPUT_BYTES, Condition, Scope, ev
 from grampus.domain.flow.elements import MAX_LIST_BYTES, MAX_STARTS
 from grampus.domain.flow.outline import located
 from grampus.domain.flow.rules import runs_on_worker
+from grampus.domain.large_params import MARK
 from grampus.domain.run import Value
 from grampus.domain.scalars.database_values import (
     MAX_GROWTH,
@@ -29,6 +30,7 @@ from grampus.domain.scalars.database_values import (
     marks_to_tags,
     size_without_marks,
 )
+from grampus.domain.schedules.event_schedule import MAX_EVENT_BYTES
 from grampus.domain.templates.template import is_template
 from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, Python, StartWorkflow
@@ -293,6 +295,7 @@ class WorkDriver:
         starts = task.action if isinstance(task.action, StartWorkflow) else None
         has_list = task.map is not None and not is_element
         scope: Scope | None = None
+        max_bytes = MAX_INPUT_BYTES + (MAX_EVENT_BYTES if MARK in work.params else 0)
         if starts is not None and not has_list:
             try:
                 work = prepare_start(work, self._workers_know(BOUND_CALL_VERSION))
@@ -300,7 +303,7 @@ class WorkDriver:
                 return Decision(*key, "fail", f"the params of the call are invalid: {error}")
         try:
             if task.when is not None and not is_element:
-                scope = await self._scope(work, MAX_INPUT_BYTES)
+                scope = await self._scope(work, max_bytes)
                 condition = evaluate_at_once(task.when, scope)
                 if condition is None:
                     question = ConditionQuestion(task.when, scope)
@@ -310,19 +313,19 @@ class WorkDriver:
                     return Decision(*key, condition.outcome, condition.reason)
             if starts is not None and not has_list:
                 # Another read of slow outputs could alternate with that for `when` without end.
-                scope = scope or await self._scope(work, MAX_INPUT_BYTES)
+                scope = scope or await self._scope(work, max_bytes)
                 return await decide_start(self._evaluator, work, scope)
             if isinstance(task.action, Approve):
                 asked = Condition("go", task.action.text.strip())
                 if is_template(task.action.text):
-                    scope = scope or await self._scope(work, MAX_INPUT_BYTES)
+                    scope = scope or await self._scope(work, max_bytes)
                     asked = await self._evaluator.ask(
                         TextQuestion(task.action.text, scope), Condition
                     )
                 await self._warn(work, asked)
                 return Decision(*key, asked.outcome, asked.reason)
             if not has_list and partition_templates(task):
-                scope = scope or await self._scope(work, MAX_INPUT_BYTES)
+                scope = scope or await self._scope(work, max_bytes)
                 named = await self._name_partitions(epoch, work, scope)
                 return Decision(*key, named.outcome, named.reason)
             if not has_list:

@@ -72,7 +72,7 @@ from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.large_inputs import splits_files
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_covered, read_window
-from grampus.ledger.runs.queries.work.arguments import passed_inputs, passed_names
+from grampus.ledger.runs.queries.work.arguments import large_params, passed_inputs, passed_names
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.member_files import read_member_files
@@ -262,6 +262,8 @@ class AssignmentBuilder:
             passed := passed_inputs(self._queries, order.run, named.references)
         ):
             inputs = self._within_limit(inputs | passed)
+        if MARK in run.params and isinstance(task.action, Python | Notebook):  # For `context()`.
+            inputs |= large_params(self._queries, order.run, References(all_params=True))
         if isinstance(task.action, Notebook) and task.action.path is not None:
             note = run_note(self._queries, order.run, task_index(order.index))
             inputs |= {} if note is None else {NOTE_INPUT: note}

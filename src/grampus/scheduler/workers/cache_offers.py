@@ -20,6 +20,7 @@ from grampus.domain.cache.keys import (
 from grampus.domain.datasets.formats import cache_key_of_view
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.graph import references_of
+from grampus.domain.large_params import MARK, read_placeholder
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.templates.covered import TICK_COVERED
 from grampus.domain.templates.template import tick_scope
@@ -86,10 +87,15 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
     given |= referenced_values(task, {"params": params, "tick": tick, "run": run})
     if invocation.tick_covered is not None and TICK_COVERED in references_of(task).newer:
         given[TICK_COVERED] = invocation.tick_covered
+    inputs = invocation.inputs
+    if MARK in invocation.params:  # A large param counts by its placeholder, if the task uses it.
+        shown = msgspec.json.decode(invocation.params).items()
+        large = {name + PARAM_INPUT: read_placeholder(value) for name, value in shown}
+        inputs = {name: value for name, value in inputs.items() if not large.get(name)}
     if task.dynamic:
-        given["its arguments"] = invocation.inputs
+        given["its arguments"] = inputs
     else:
-        for name, value in invocation.inputs.items():
+        for name, value in inputs.items():
             if name.endswith(PARAM_INPUT):
                 given[f"the argument {name.removesuffix(PARAM_INPUT)}"] = value
             else:

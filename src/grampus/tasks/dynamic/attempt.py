@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from grampus.domain.flow.calls import input_name
-from grampus.domain.flow.elements import ITEM_INPUT
+from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.workflow import Python
 from grampus.tasks.callables import find
 from grampus.tasks.changes.checks import Checks
@@ -82,7 +82,7 @@ def write_exception(output: str, error: Exception, spec: Spec) -> None:
 
 @equal_paths()
 def _load_arguments(spec: Spec) -> tuple[list[Any], dict[str, Any]]:
-    others = dict(spec.inputs)
+    others = {name: x for name, x in spec.inputs.items() if not name.endswith(PARAM_INPUT)}
     own = replace(spec, inputs={ITEM_INPUT: others.pop(ITEM_INPUT)})
     results = load_inputs(replace(spec, inputs=others))
     inputs = [results[input_name(position)] for position in range(len(results))]

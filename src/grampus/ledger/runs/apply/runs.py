@@ -147,7 +147,7 @@ def create_run(
     that task. `part` contains the tasks that have ended before the run begins."""
     _insert(tx, command, graph, reason, alone)
     if MARK in command.params and tx.version >= KEPT_EVENT_VERSION:
-        keep_large_params(tx, command, of_event=event is not None)
+        keep_large_params(tx, command, owner[0] if owner else "", of_event=event is not None)
     if tx.actor is not None and not (trial or owner or part):
         record_start(tx, command.run, tx.actor.run)
     if graph.package_lists and tx.version >= PACKAGE_VERSION:

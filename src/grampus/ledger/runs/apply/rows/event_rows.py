@@ -90,12 +90,14 @@ def leave_group(tx: RunTransaction, at: int, run: str) -> None:
         advance_group(tx, at, schedule, group)
 
 
-def keep_large_params(tx: RunTransaction, submit: SubmitRun, *, of_event: bool) -> None:
-    """Any other run only gets a blob that a run of its workflow has, as when it repeats that."""
+def keep_large_params(tx: RunTransaction, submit: SubmitRun, owner: str, *, of_event: bool) -> None:
+    """Any other run only gets a blob that its `owner` has, or a run of its own workflow."""
     for name, value in msgspec.json.decode(submit.params).items():
         if (placeholder := read_placeholder(value)) is not None:
             blob, size = placeholder
             sql = "SELECT 1 FROM large_param WHERE hash = ? AND workflow = ? AND size = ? LIMIT 1"
             is_known = of_event or tx.db.one(sql, (blob, submit.workflow, size))
+            sql = "SELECT 1 FROM large_param WHERE run = ? AND hash = ? AND size = ?"
+            is_known = is_known or tx.db.one(sql, (owner, blob, size))
             row = submit.run, name, submit.workflow, blob if is_known else None, size
             tx.db.execute("INSERT INTO large_param VALUES (?, ?, ?, ?, ?)", row)

@@ -54,10 +54,10 @@ def passed_inputs(queries: RunQueries, run: str, used: References) -> dict[str, 
     if caller is not None and (graph := queries.graph(*caller[2:])) is not None:
         found = stored_arguments(queries, caller[0], graph, caller[1], names)
     passed = {name + PARAM_INPUT: found.get(name) or _gone(name) for name in names}
-    return _large_params(queries, run, used) | passed
+    return large_params(queries, run, used) | passed
 
 
-def _large_params(queries: RunQueries, run: str, used: References) -> dict[str, Value]:
+def large_params(queries: RunQueries, run: str, used: References) -> dict[str, Value]:
     if not queries.has_version(KEPT_EVENT_VERSION):
         return {}
     found, sql = {}, "SELECT name, hash, size FROM large_param WHERE run = ? ORDER BY name"
