@@ -2,7 +2,6 @@ import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { ScheduleAnswer, TickPage } from "../api/types"
 import { count } from "../parts/text"
-import { Mark } from "../states/mark"
 
 const TICKS_MS = 15_000
 
@@ -11,7 +10,7 @@ export function KeptEvents({ schedule }: { schedule: ScheduleAnswer }) {
   if (!schedule.kept) return null
   return (
     <span>
-      <Mark state="PAUSED" silent /> <b>{count(schedule.kept, "event")} kept</b> without a run:{" "}
+      <b>{count(schedule.kept, "event")} kept</b> without a run:{" "}
       <code>grampus schedule replay {schedule.name}</code>
     </span>
   )

@@ -102,6 +102,7 @@ export const ScheduleRow = memo(function ScheduleRow(props: ScheduleRowProps) {
       </div>
       {schedule.kept > 0 && (
         <p className="schedule-trouble">
+          <Mark state="PAUSED" silent />
           <KeptEvents schedule={schedule} />
         </p>
       )}
