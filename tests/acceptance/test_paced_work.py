@@ -125,5 +125,7 @@ def test_kept_events_of_any_size_reach_their_tasks_and_followers(ground):
             assert [client.result(run, task) for run in runs] == sent
         again = client.wait(client.submit("ship", client.run(runs[0]).params), timeout=60)
         assert client.result(again, "measure") == sent[0]
+        rerun = client.wait(client.rerun(runs[0], "pack"), timeout=60)
+        assert client.result(rerun, "pack") == sent[0]
         forged = client.wait(client.submit("ship", {"order": {}, "note": sent[1][1]}), timeout=60)
         assert "names an event whose run is gone" in client.task(forged, "measure").reason
