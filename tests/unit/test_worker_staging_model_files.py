@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 from pathlib import Path
 
 import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.model import Manifest, ModelFile, ModelFormat
+from grampus.errors import ServerUnreachable
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.worker.staging import model_files
 from grampus.worker.staging.model_files import BadModel, ModelFolders
 
 
@@ -95,3 +98,32 @@ def test_a_file_outside_of_the_folder_is_refused(ground: Ground, path: str) -> N
 def test_a_file_cannot_be_a_folder_too(ground: Ground, paths: tuple[str, str]) -> None:
     with pytest.raises(BadModel, match="twice"):
         ground.make(ground.folders(), ground.add({path: [b"x"] for path in paths}))
+
+
+@pytest.mark.parametrize("failure", [ServerUnreachable("a gap"), asyncio.CancelledError()])
+@pytest.mark.parametrize("meanwhile", ["nothing", "evicted", "changed", "deleted"])
+def test_an_interrupted_download_continues(ground: Ground, monkeypatch, failure, meanwhile) -> None:
+    monkeypatch.setattr(model_files, "_BATCH_BYTES", 0)
+    hash, folders = ground.add({"w.bin": [b"one", b"two", b"three"]}), ground.folders()
+
+    async def fetch_until_gap(part: str) -> None:
+        if part == ground.blobs.put(b"three"):
+            raise failure
+
+    for _ in range(2):
+        with pytest.raises(type(failure)):
+            asyncio.run(folders.make(hash, fetch_until_gap))
+    assert folders.acquire(hash) is None
+    (idle,) = asyncio.run(folders.list_idle())
+    if meanwhile == "evicted":
+        asyncio.run(idle.drop())
+    elif meanwhile == "changed":
+        (idle.key / "files/w.bin").write_bytes(b"onetwX")
+    elif meanwhile == "deleted":
+        shutil.rmtree(idle.key)
+
+    path = ground.make(folders, hash)
+    asyncio.run(idle.drop())
+    assert (path / "files/w.bin").read_bytes() == b"onetwothree"
+    assert (ground.blobs.put(b"one") in ground.fetched) == (meanwhile != "nothing")
+    assert list(path.parent.iterdir()) == [path]

@@ -19,6 +19,7 @@ import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -57,6 +58,8 @@ MANIFEST, FILES = "manifest.json", "files"
 _HASHES = "hashes.json"
 #: About this many bytes of a model are on the disk twice, as blobs and in its folder.
 _BATCH_BYTES = 8 * PART_BYTES
+#: How many interrupted downloads are kept, so that they can continue.
+_MAX_INTERRUPTED = 4
 _PIECE = 1 << 20
 _CHANGED = "the file {} of the model was changed: it does not have its hash"
 
@@ -104,6 +107,8 @@ class ModelFolders:
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
         #: The folders that this process has compared with their hashes.
         self._checked: dict[str, ModelFolder] = {}
+        #: By the hash of the manifest, the oldest first.
+        self._interrupted: dict[str, _Writer] = {}
 
     def __contains__(self, hash: str) -> bool:
         return hash in self._checked and hash in self._kept
@@ -181,19 +186,38 @@ class ModelFolders:
         self._forget_removed()
         for path in old:
             await asyncio.to_thread(remove, str(path))
-        folder = self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}"
-        seal, writer = SealedFolder(str(folder), "", MARK_FILES), _Writer(folder, self._blob_path)
+        writer = await self._take_writer(hash)
+        folder = writer.folder
+        seal = SealedFolder(str(folder), "", MARK_FILES)
         try:
-            await asyncio.to_thread(writer.begin, manifest, hash)
+            if not writer.parts:
+                await asyncio.to_thread(writer.begin, manifest, hash)
             await self._fill(writer, manifest, fetch)
             size = await asyncio.to_thread(writer.complete, manifest)
             await asyncio.to_thread(seal.check)
             self._kept.add(hash, folder, size)
-        except BaseException:
-            await asyncio.to_thread(remove, str(folder))
+        except BaseException as error:
+            if writer.parts and writer.is_waiting and not isinstance(error, DiskFull):
+                self._interrupted[hash] = writer
+                if len(self._interrupted) > _MAX_INTERRUPTED:
+                    await self._drop_interrupted(next(iter(self._interrupted)))
+            else:
+                await asyncio.to_thread(remove, str(folder))
             raise
         claim = self._kept.claim(hash)
         self._checked[hash] = ModelFolder(folder, manifest, claim, seal, time.monotonic())
+
+    async def _take_writer(self, hash: str) -> _Writer:
+        """Returns that of an interrupted download if its files are intact, or else a new one."""
+        writer = self._interrupted.get(hash)
+        if writer and await asyncio.to_thread(writer.is_intact) and hash in self._interrupted:
+            return self._interrupted.pop(hash)
+        await self._drop_interrupted(hash)
+        return _Writer(self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}", self._blob_path)
+
+    async def _drop_interrupted(self, hash: str) -> None:
+        if writer := self._interrupted.pop(hash, None):
+            await asyncio.to_thread(remove, str(writer.folder))
 
     async def _fill(self, writer: _Writer, manifest: Manifest, fetch: FetchBlob) -> None:
         """Copies a few parts at a time and removes their blobs, so a model only has to fit once."""
@@ -202,6 +226,8 @@ class ModelFolders:
             for file in manifest.files
             for part in file.parts
         )
+        for _ in range(writer.parts):
+            left.popleft()
         cleanup = None if self._transfer is None else self._transfer.cleanup
         # A worker that shares its server's store has all the blobs already.
         in_transit = 0 if cleanup is None else max((part.size for part in left), default=0)
@@ -213,7 +239,9 @@ class ModelFolders:
                 batch.append(left.popleft())
             hashes = list(dict.fromkeys(part.hash for part in batch))
             async with nullcontext() if cleanup is None else cleanup.joining(hashes):
+                writer.is_waiting = True
                 await transfer_each(fetch, hashes)
+                writer.is_waiting = False
                 await asyncio.to_thread(writer.append, batch)
 
     async def _make_room(self, needed: int, written: int) -> int:
@@ -237,21 +265,36 @@ class ModelFolders:
             self._forget_removed()
             self._on_evicted()
 
-        return self._kept.list_idle(on_evicted)
+        return self._kept.list_idle(on_evicted) + [
+            Idle(writer.folder, writer.written, 0, partial(self._drop_interrupted, hash))
+            for hash, writer in self._interrupted.items()
+        ]
 
 
 class _Writer:
     """Writes the folder of a version. Its methods block, and raise BadModel and OSError."""
 
     def __init__(self, folder: Path, blob_path: Callable[[str], str]) -> None:
-        self._folder, self._files, self._blob_path = folder, folder / FILES, blob_path
+        self.folder, self._files, self._blob_path = folder, folder / FILES, blob_path
         self._digests = defaultdict[str, "hashlib._Hash"](hashlib.sha256)
-        self.written = 0
+        #: How many bytes and parts the files have.
+        self.written = self.parts = 0
+        #: True while the next parts are being fetched, so that none is half written.
+        self.is_waiting = False
+
+    def is_intact(self) -> bool:
+        try:
+            return all(
+                _hash(self._files / path) == digest.hexdigest()
+                for path, digest in self._digests.items()
+            )
+        except OSError:
+            return False
 
     def begin(self, manifest: Manifest, hash: str) -> None:
         self._files.mkdir(mode=0o700, parents=True)
-        shutil.copyfile(self._blob_path(hash), self._folder / MANIFEST)
-        os.chmod(self._folder / MANIFEST, 0o400)
+        shutil.copyfile(self._blob_path(hash), self.folder / MANIFEST)
+        os.chmod(self.folder / MANIFEST, 0o400)
         for file in manifest.files:
             (self._files / file.path).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             (self._files / file.path).touch()
@@ -271,6 +314,7 @@ class _Writer:
                     self.written += target.write(piece)
             if own.hexdigest() != part.hash:
                 raise BadModel(_CHANGED.format(part.path))
+            self.parts += 1
 
     def complete(self, manifest: Manifest) -> int:
         """Makes the files read-only, and returns the size of the folder in bytes."""
@@ -279,10 +323,10 @@ class _Writer:
                 raise BadModel(f"the file {file.path} of the model has not {file.size} bytes")
             os.chmod(self._files / file.path, 0o400)
         hashes = {file.path: self._digests[file.path].hexdigest() for file in manifest.files}
-        (self._folder / _HASHES).write_bytes(msgspec.json.encode(hashes))
+        (self.folder / _HASHES).write_bytes(msgspec.json.encode(hashes))
         for parent, _, _ in os.walk(self._files):
             os.chmod(parent, 0o500)
-        return size_of(self._folder)
+        return size_of(self.folder)
 
 
 def model_variables(model: ModelFiles, folder: Path, manifest: Manifest) -> dict[str, str]:
