@@ -30,7 +30,9 @@ _ALONE = (
 )
 _WORKERS = (
     "this is a single node (grampus up), which has no join tokens: a worker of this machine joins"
-    " it with --token-file DATA/worker-credential, of the node's data folder"
+    " it with --token-file DATA/worker-credential, of the node's data folder. For workers on other"
+    " machines, stop the node, run `grampus server start --init --data DATA --listen ADDRESS:8470`,"
+    " and repeat this command"
 )
 
 
