@@ -14,11 +14,13 @@ from grampus.errors import ServerUnreachable
 from grampus.http_client import proxied
 from grampus.http_client.address import Address
 from grampus.http_client.connections import ConnectionPool, NotConnected
+from grampus.http_client.problems import describe_failure
 from grampus.rpc import dialer, names
 from grampus.rpc.dialer import Dialer
 from grampus.rpc.names import Names
 from grampus.rpc.tls import Https
 from grampus.rpc.tls_folder import TlsFolder
+from grampus.system.http_proxy import HttpProxy
 from tests.connect_proxy import connect_proxy
 from tests.looped import looped
 from tests.waiting import PATIENCE
@@ -165,3 +167,32 @@ def test_a_client_shows_the_proxy_no_token(case, dns, tmp_path, monkeypatch):
             assert ask() == 204
         assert bool(proxy.seen) == (case == "proxied")
         assert b"hunter2" not in b"".join(proxy.seen)
+
+
+@pytest.mark.parametrize("password", ["a#b", "12/3", "a?b@c", "[x]", "a:b&c"])
+@pytest.mark.parametrize("scheme", ["", "http://", "HTTP://"])
+def test_the_password_of_a_proxy_needs_no_encoding(scheme, password):
+    proxy = HttpProxy(f"{scheme}me:{password}@{NAME}:3128/")
+    assert (proxy.host, proxy.port) == (NAME, 3128)
+    assert b64encode(f"me:{password}".encode()) in proxy.request(HERE, 1)
+
+
+@pytest.mark.parametrize("direct", [TimeoutError("timed out"), OSError(101, "No route")])
+@pytest.mark.parametrize(("scheme", "told"), [("http", "with 403"), ("socks5", "HTTPS_PROXY")])
+def test_a_client_says_why_the_proxy_has_failed(direct, scheme, told, monkeypatch):
+    connect, address = socket.create_connection, Address(f"https://{NAME}:1", None, None)
+
+    def reach_only_the_proxy(server, timeout_s):
+        if server[0] == NAME:
+            raise direct
+        return connect(server, timeout_s)
+
+    monkeypatch.setattr(socket, "create_connection", reach_only_the_proxy)
+    with connect_proxy({}) as proxy:
+        monkeypatch.setenv("https_proxy", f"{scheme}://{proxy.at}")
+        monkeypatch.setenv("no_proxy", "")
+        with pytest.raises(NotConnected) as failure:
+            ConnectionPool().send(
+                address, "GET", "/", None, {}, connect_timeout=PATIENCE, read_timeout=PATIENCE
+            )
+    assert told in describe_failure(address, failure.value)

@@ -206,6 +206,11 @@ def outcome_unknown_error(tried: Sequence[str]) -> OutcomeUnknown:
 
 def describe_failure(address: Address, error: ExchangeFailed) -> str:
     """Returns one line about a failed exchange: the address, the reason and what to do."""
+    about_proxy = getattr(error.__cause__, "__notes__", ())
+    return ", and ".join([_describe_direct_failure(address, error), *about_proxy])
+
+
+def _describe_direct_failure(address: Address, error: ExchangeFailed) -> str:
     if isinstance(error, TimedOut):
         return f"{address.url}: no response in time"
     if isinstance(error, NotConnected):

@@ -26,7 +26,7 @@ def connect(
     server: tuple[str, int], proxy_url: str, trust: ssl.SSLContext | None, timeout_s: float
 ) -> socket.socket:
     """Returns the first connection whose handshake succeeds. Without `trust`, the handshake is left
-    to the caller. Raises OSError."""
+    to the caller. Raises the direct way's OSError, with a note on why the proxy has failed."""
     race = _Race(
         partial(trust.wrap_socket, server_hostname=server[0]) if trust else socket.socket.dup
     )
@@ -55,8 +55,8 @@ def connect(
     for error in errors.values():
         if isinstance(error, ssl.SSLError):
             raise error  # A server has answered, and the advice depends on this error.
-    kind = TimeoutError if isinstance(errors[False], TimeoutError) else OSError
-    raise kind(f"{errors[False]}, and {errors[True]}")
+    errors[False].add_note(str(errors[True]))
+    raise errors[False]
 
 
 def _is_down(server: tuple[str, int], error: Exception) -> bool:

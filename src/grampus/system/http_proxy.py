@@ -11,9 +11,11 @@ from ipaddress import ip_address, ip_network
 from urllib.parse import unquote, urlsplit
 
 MAX_ANSWER_BYTES = 16 * 1024
+_CHECK_LOGIN = "; check the login in HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT"
 _ADVICE = {
     403: "; ask its administrator to allow CONNECT to this port",
-    407: "; set HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT",
+    401: _CHECK_LOGIN,
+    407: _CHECK_LOGIN,
 }
 
 
@@ -24,16 +26,19 @@ class ProxyError(OSError):
 class HttpProxy:
     def __init__(self, url: str) -> None:
         """Raises ProxyError."""
+        scheme, _, rest = (url if "://" in url else f"http://{url}").partition("://")
+        # A URL parser would end the password at a "#", "/" or "?", and take the user for the host.
+        login, _, place = rest.rpartition("@")
         try:
-            parts = urlsplit(url if "://" in url else f"http://{url}")
+            parts = urlsplit(f"{scheme}://{place}")
             self.host, self.port = parts.hostname or "", parts.port or 80
         except ValueError:
             parts = None
         if parts is None or parts.scheme != "http" or not self.host:
             raise ProxyError("HTTPS_PROXY must have the form http://[USER:PASSWORD@]HOST:PORT")
         self._login = ""
-        if parts.username is not None:
-            login = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
+        if login:
+            login = unquote(login if ":" in login else f"{login}:")
             self._login = f"Proxy-Authorization: Basic {b64encode(login.encode()).decode()}\r\n"
 
     def __str__(self) -> str:

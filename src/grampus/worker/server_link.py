@@ -497,7 +497,7 @@ class ServerLink:
             self._on_confirmed(sent)
             self._listener.on_registered(answer.session)
             self.on_messages(connection, early)
-            where = f"{address_text(*address)} through {connection.route}"
+            where = f"{address_text(*address)} (through {connection.route})"
             log.info(
                 "control connection: registered at %s, which leads",
                 where if connection.route else connection.peer,

@@ -162,6 +162,7 @@ class Relay:
                 connection = await self._dial(address, self._contexts.get(address))
             except OSError as error:
                 why = "no response in time" if isinstance(error, TimeoutError) else str(error)
+                why = ", and ".join([why, *getattr(error, "__notes__", ())])
                 failures.append(f"{address.url} ({why})")
                 continue
             self._addresses.remove(address)
