@@ -4,6 +4,7 @@ import asyncio
 import random
 import socket
 import threading
+import time
 from contextlib import contextmanager, suppress
 from unittest.mock import AsyncMock, Mock
 from urllib.parse import urlsplit
@@ -12,7 +13,7 @@ import pytest
 from cli_node import found
 from msgspec.structs import replace
 
-from grampus.api.requests import resumed_bodies
+from grampus.api.requests import bodies, resumed_bodies
 from grampus.errors import NoQuorum, ServerUnreachable
 from grampus.http_client import transfers
 from grampus.http_client.transport import Transport
@@ -115,3 +116,11 @@ def test_a_worker_whose_uploads_fail_says_so(tmp_path, monkeypatch, error, leade
 
     monkeypatch.setattr(output_reader, "STUCK_UPLOAD_S", 0)
     asyncio.run(run())
+
+
+def test_the_server_waits_out_a_gap_that_the_connection_survives(link, monkeypatch):
+    monkeypatch.setattr(bodies, "BODY_TIMEOUT_S", 0.05)
+    gaps = iter([0.5])
+    path = f"/api/v1/bundles/{HASH}"
+    transfers.upload(link.transport, path, DATA, lambda sent: time.sleep(next(gaps, 0)))
+    assert link.passed < 10_000_000

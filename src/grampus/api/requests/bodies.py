@@ -42,7 +42,7 @@ Model = TypeVar("Model", bound=BaseModel)
 
 
 async def read_body(
-    request: Request, limit: int, what: str = "a body here"
+    request: Request, limit: int, what: str = "a body here", max_pause_s: float | None = None
 ) -> AsyncIterator[bytes]:
     """Yields the body in pieces. Raises HttpProblem if it has more than `limit` bytes, if it pauses
     too long, or if the connection ends."""
@@ -51,7 +51,7 @@ async def read_body(
         raise _too_large(what, limit)
     size, has_more = 0, True
     while has_more:
-        message = await _receive(request)
+        message = await _receive(request, max_pause_s or BODY_TIMEOUT_S)
         if message["type"] == "http.disconnect":
             raise HttpProblem("malformed", "the connection was closed before the end of the body")
         piece, has_more = message.get("body", b""), message.get("more_body", False)
@@ -62,14 +62,14 @@ async def read_body(
             yield piece
 
 
-async def _receive(request: Request) -> Message:
+async def _receive(request: Request, timeout_s: float) -> Message:
     if request.scope.pop(BODY_HAS_ARRIVED, False):
         return await request.receive()
     try:
-        async with asyncio.timeout(BODY_TIMEOUT_S):
+        async with asyncio.timeout(timeout_s):
             return await request.receive()
     except TimeoutError:
-        raise HttpProblem("request-timeout", f"no data for {BODY_TIMEOUT_S:.0f} seconds") from None
+        raise HttpProblem("request-timeout", f"no data for {timeout_s:.0f} seconds") from None
 
 
 def _too_large(what: str, limit: int) -> HttpProblem:

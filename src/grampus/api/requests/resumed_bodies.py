@@ -22,6 +22,8 @@ from grampus.api.requests.bodies import read_body
 #: Uploads beyond these limits work too, but can't be continued.
 MAX_UPLOADS, MAX_KEPT_BYTES = 64, 512 * 1024**2
 KEEP_S, _PIECE_BYTES = 600.0, 1024**2
+#: The client has to give up first. It would send all the rest before it read a refusal.
+MAX_PAUSE_S = 200.0
 _HEADER = re.compile(r"([0-9a-f]{32}); offset=([0-9]{1,12})")
 
 
@@ -56,7 +58,7 @@ async def read_resumable(request: Request, limit: int, what: str) -> AsyncIterat
     try:
         for at in range(0, offset, _PIECE_BYTES):
             yield await asyncio.to_thread(os.pread, received.fd, min(_PIECE_BYTES, offset - at), at)
-        async for piece in read_body(request, limit - offset, what):
+        async for piece in read_body(request, limit - offset, what, MAX_PAUSE_S):
             await _keep(received, offset, piece)
             offset += len(piece)
             yield piece
