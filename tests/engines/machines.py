@@ -47,13 +47,25 @@ class EngineSite(Machines):
         os.chown(path := super().token(role), NOBODY, NOBODY)
         return path
 
-    def cli(self, *arguments, timeout=120):
-        env = self.env | {
+    def _login(self):
+        return self.env | {
             "GRAMPUS_SERVER": f"https://{self.address('a')}",
             "GRAMPUS_TOKEN_FILE": str(self.folder_of("a") / "token"),
             "GRAMPUS_CA": str(self.folder_of("a") / "tls/ca.pem"),
         }
-        command = [*self.base_command, *arguments]
+
+    @contextmanager
+    def opened(self, *arguments):
+        """Yields a link. Browsers don't trust the cluster's CA, so the command relays the page."""
+        command = [*self.base_command, *arguments, "--no-browser"]
+        with subprocess.Popen(command, env=self._login(), stdout=subprocess.PIPE) as relay:
+            try:
+                yield relay.stdout.readline().decode().strip()
+            finally:
+                relay.kill()
+
+    def cli(self, *arguments, timeout=120):
+        command, env = [*self.base_command, *arguments], self._login()
         return subprocess.run(command, env=env, capture_output=True, text=True, timeout=timeout)
 
     def start_worker(self, name):

@@ -4,7 +4,6 @@ import glob
 import os
 import re
 import shutil
-import ssl
 import subprocess
 import sys
 from contextlib import chdir, suppress
@@ -142,17 +141,18 @@ def test_the_dashboard_opens_and_restarts_disturb_nothing(site, client, engine):
     run = site.start(client, engine, "stay", env={"ENGINE_DASHBOARD": "on"})
     wait_for_line(client, run, "the sum is -6")
     command = re.search(r"grampus (run open .*)`", log_of(client, run))[1].split()
-    opened = site.cli(*command, "--no-browser")
-    trust = ssl.create_default_context(cafile=site.folder_of("a") / "tls/ca.pem")
-    assert opened.returncode == 0, opened.stderr
-    with httpx.Client(verify=trust, trust_env=False, follow_redirects=True, timeout=60) as browser:
-        page = browser.get(opened.stdout.strip())
+    browser = httpx.Client(trust_env=False, follow_redirects=True, timeout=60)
+    with site.opened(*command) as link, browser:
+        page = browser.get(link)
+        for cookie in browser.cookies.jar:
+            cookie.secure = False  # Browsers count loopback as secure.
+        page = browser.get(page.url)
         assert page.status_code == 200, (page.url, page.text)
         scripts = [page.url.join(x) for x in re.findall(r'src="([^":]+\.js[^"]*)"', page.text)]
         assert {browser.get(each).status_code for each in scripts} == {200}
         if engine == "ray":
             assert browser.get(page.url.join("api/jobs/")).json()
-    assert httpx.get(page.url, verify=trust, trust_env=False).status_code == 401
+        assert httpx.get(page.url, trust_env=False).status_code == 401
     if engine == "dask":
         for name in ("a", *WORKERS):
             site.kill(name)
@@ -279,7 +279,7 @@ def test_jax_needs_only_a_plain_gang(site, client):
 def test_without_mounts_a_write_fails_with_the_remedy(tmp_path):
     (tmp_path / "rows").touch()
     with engine_site(GRAMPUS_CONTAINMENT="subreaper") as site, site.client(60) as client:
-        assert site.cli("cluster", "isolation", "off").returncode == 0
+        assert site.cli("cluster", "isolation", "off", "--yes").returncode == 0
         client.datasets.put("etl_source", tmp_path)
         run = site.start(client, "dask", "write_everywhere", **TABLES)
         assert "allow user namespaces" in str(client.wait(run, timeout=300).warnings)
