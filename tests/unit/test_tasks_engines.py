@@ -50,6 +50,13 @@ def test_a_daemon_that_does_not_start_is_reported_with_its_last_error(end, text)
         daemon.kill()
 
 
+def test_a_start_is_repeated_only_as_often_as_allowed(tmp_path):
+    program = Program("the head", ["sh", "-c", "printf x >>starts"], "ready", restarts=2)
+    with pytest.raises(TaskFailure, match="the head ended"):
+        until(daemons.Daemons([program], {}, str(tmp_path)).advance)
+    assert (tmp_path / "starts").read_text() == "xxx"
+
+
 def context(path, secret, is_server):
     write_key(str(path), secret, make_certificate(secret))
     return tls_context(str(path), is_server=is_server)

@@ -39,6 +39,10 @@ class Daemon:
         self._reader = threading.Thread(target=self._read_output, daemon=True)
         self._reader.start()
 
+    @property
+    def is_late(self) -> bool:
+        return not self.is_ready and time.monotonic() > self._deadline
+
     def _read_output(self) -> None:
         assert self._process.stdout is not None
         with self._process.stdout as output:
@@ -68,7 +72,7 @@ class Daemon:
         if (code := self._process.poll()) is not None:
             self._reader.join(1)
             what = f"was ended by signal {-code}" if code < 0 else f"ended with exit code {code}"
-        elif not self.is_ready and time.monotonic() > self._deadline:
+        elif self.is_late:
             what = f"was not ready within {START_TIMEOUT_S:g} s"
         else:
             return
@@ -80,6 +84,9 @@ class Daemon:
 
     def kill(self) -> None:
         with suppress(OSError):
+            if self._program.grace:
+                os.killpg(self._process.pid, signal.SIGTERM)
+                self._reader.join(self._program.grace)
             os.killpg(self._process.pid, signal.SIGKILL)
         with suppress(subprocess.TimeoutExpired):  # It may wait for a folder that is cut off.
             self._process.wait(1)
@@ -93,6 +100,7 @@ class Daemons:
     def __init__(self, programs: Sequence[Program], variables: Mapping[str, str], cwd: str) -> None:
         self._programs, self._variables, self._cwd = programs, variables, cwd
         self._started: list[Daemon] = []
+        self._restarts = 0
 
     @property
     def ready_count(self) -> int:
@@ -104,8 +112,15 @@ class Daemons:
 
     def advance(self) -> None:
         """Call it regularly. Raises TaskFailure."""
-        for each in self._started:
-            each.check()
+        for each, program in zip(self._started, self._programs, strict=False):
+            try:
+                each.check()
+            except TaskFailure:
+                if each.is_ready or each.is_late or self._restarts >= program.restarts:
+                    raise
+                _log(f"grampus: starting {program.name} again\n".encode())
+                self._restarts += 1
+                self._started.pop().kill()
         if self.ready_count == len(self._started) < len(self._programs):
             program = self._programs[len(self._started)]
             self._started.append(Daemon(program, self._variables, self._cwd))

@@ -37,7 +37,9 @@ def programs(member: Member) -> list[Program]:
     place = member.place
     processes = max(1, min(place.cpus, place.executor_memory // _LEAST_PROCESS_MEMORY))
     argv = [
-        *(sys.executable, "-P", "-m", "grampus.tasks.engines.dask_node"),
+        # The tracker of `multiprocessing` removes Dask's semaphores, and would warn about that.
+        *(sys.executable, "-W", "ignore:resource_tracker"),
+        *("-P", "-m", "grampus.tasks.engines.dask_node"),
         f"--host={place.host}",
         f"--processes={processes}",
         f"--threads={place.cpus}",
@@ -45,7 +47,7 @@ def programs(member: Member) -> list[Program]:
     ]
     if not place.rank:
         argv += [f"--scheduler-port={member.head_port}", f"--dashboard={member.dashboard_port}"]
-    return [Program("Dask's node", argv, READY, is_logged=True)]
+    return [Program("Dask's node", argv, READY, is_logged=True, grace=2)]
 
 
 @contextmanager

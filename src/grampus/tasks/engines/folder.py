@@ -64,6 +64,7 @@ class HelperFolder:
     ) -> None:
         self._member, self._own = member, member.place.folder
         self._sshfs: subprocess.Popen[bytes] | None = None
+        self._log = Path(member.place.scratch, "sshfs.log")
         #: Why executors can't write to it, or "".
         self.obstacle = ""
         if os.path.isdir(welcome.folder) and identity(welcome.folder) == welcome.identity:
@@ -78,7 +79,8 @@ class HelperFolder:
 
     def check(self) -> None:
         if self._sshfs is not None and self._sshfs.poll() is not None:
-            raise TaskFailure("it has lost the folder of member 0, because sshfs has ended")
+            said = self._log.read_text(errors="replace").strip()[-500:]
+            raise TaskFailure(f"it has lost member 0's folder, because sshfs has ended: {said}")
 
     def _cover(self, obstacle: str, connect: Callable[[], ssl.SSLSocket]) -> str:
         syscalls.unshare_mounts()
@@ -95,7 +97,11 @@ class HelperFolder:
     def _mount(self, connect: Callable[[], ssl.SSLSocket]) -> str:
         """Mounts without `fusermount`, which is setuid. Returns why that failed, or ""."""
         uid, gid, program = os.geteuid(), os.getegid(), shutil.which("sshfs") or "sshfs"
-        with _start_relay(connect) as stream, open("/dev/fuse", "r+b", buffering=0) as device:
+        with (
+            _start_relay(connect) as stream,
+            open("/dev/fuse", "r+b", buffering=0) as device,
+            self._log.open("wb") as log,
+        ):
             options = f"fd={device.fileno()},rootmode=40000,user_id={uid},group_id={gid}"
             try:
                 syscalls.mount("grampus", self._own, "fuse.sshfs", 0, options)
@@ -106,6 +112,7 @@ class HelperFolder:
                 [program, "-f", "-o", options, f":{self._own}", f"/dev/fd/{device.fileno()}"],
                 stdin=stream.fileno(),
                 stdout=stream.fileno(),
+                stderr=log,
                 pass_fds=[device.fileno()],
                 env={},  # A library path of the task could lead into the mount.
                 preexec_fn=_outlast_executors,

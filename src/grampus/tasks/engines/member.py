@@ -106,6 +106,10 @@ class Program(NamedTuple):
     is_logged: bool = False
     #: A pattern for further files that belong there.
     log_files: str = ""
+    #: How often it is started again if it ends before it is ready.
+    restarts: int = 0
+    #: The seconds between SIGTERM and SIGKILL, if it has files outside the scratch folder.
+    grace: float = 0
 
 
 class Engine(Protocol):

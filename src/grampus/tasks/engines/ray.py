@@ -71,7 +71,8 @@ def programs(member: Member) -> list[Program]:
 
 
 def _node(*argv: str) -> Program:
-    return Program("Ray's node", list(argv), ready="Ray runtime started")
+    """On a busy machine, a node gives up waiting for its own agents."""
+    return Program("Ray's node", list(argv), ready="Ray runtime started", restarts=2)
 
 
 @contextmanager
