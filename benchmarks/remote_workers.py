@@ -19,7 +19,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from tests.acceptance.lan import PORT, SeparateMachines, machines
+from tests.acceptance.lan import SeparateMachines, machines
 from tests.acceptance.node import COMMAND
 from tests.acceptance.test_behind_nat import Visitor
 from tests.waiting import until
@@ -35,11 +35,21 @@ def seconds(work: Callable[[], object]) -> float:
     return time.monotonic() - began
 
 
+def compare(what: str, *ways: Callable[[], object], times: int = 30, pause_s: float = 0) -> None:
+    """The first way takes a gateway that is called back, and the second one that dials."""
+    rounds = []
+    for _ in range(times):
+        time.sleep(pause_s)
+        rounds.append([1000 * seconds(way) for way in ways])
+    called_back, direct = map(statistics.median, zip(*rounds, strict=True))
+    print(f"{what}: {called_back:.0f} ms by callback, {direct:.0f} ms direct")
+
+
 class NamedMachines(SeparateMachines):
     """The servers know each other, and are known to workers, by name."""
 
     def launch(self, name: str, *options: str):
-        names = "--advertise", f"{name}.test:{PORT}", "--tls-name", self.lan.hosts[name]
+        names = "--advertise", f"{name}.test", "--tls-name", self.lan.hosts[name]
         return super().launch(name, *options, *names)
 
     def ready(self, name: str) -> None:
@@ -73,16 +83,14 @@ class Bench:
 
     def requests(self) -> None:
         os.environ["WEBSOCKET_CLIENT_CA_BUNDLE"] = str(self.site.folder_of("a") / "tls/ca.pem")
+        self.lan.let_in(WORKER, "c")
         visitor = Visitor(self.site, self.client)
-        until(lambda: visitor.is_served("a"))
-        predict = partial(visitor.predict, "a")
-        with visitor.open_notebook("a") as page:
-            page.run("1")
-            for what, work in (("prediction", predict), ("cell", partial(page.run, "1"))):
-                ms = 1000 * statistics.median(seconds(work) for _ in range(30))
-                print(f"a {what}: {ms:.0f} ms, or {ms / DELAY_MS:.2f} round trips")
-        time.sleep(20)
-        print(f"a prediction after a pause: {1000 * seconds(predict) / DELAY_MS:.2f} round trips")
+        until(lambda: visitor.is_served("b") and visitor.is_served("c"))
+        predictions = [partial(visitor.predict, server) for server in "bc"]
+        compare("a prediction", *predictions)
+        with visitor.open_notebook("b") as called_back, visitor.open_notebook("c") as direct:
+            compare("a cell", partial(called_back.run, "1"), partial(direct.run, "1"))
+        compare("a prediction after a pause", *predictions, times=3, pause_s=17)
 
     def transfers(self) -> None:
         self.lan.limit(LAPTOP, UP_MBIT)

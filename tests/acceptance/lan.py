@@ -7,6 +7,7 @@ from __future__ import annotations
 import os
 import secrets
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -93,6 +94,8 @@ class Lan:
         """Puts a router and a long wire between a machine and its cable. `delay_ms` is the round
         trip, and `loss` the share of packets that is dropped each way. Behind NAT, the machine has
         an inner address, and the router its former one. Call it before anything else."""
+        if not Path("/dev/net/tun").exists() or (nat and not shutil.which("iptables")):
+            pytest.skip("a distant machine needs /dev/net/tun and iptables")
         space, public, at = self.space(name), self.hosts[name], list(self.hosts).index(name)
         own = f"{INNER_NET}.{at}.2" if nat else public
         router = self._routers[name] = f"{space}-router"
@@ -144,6 +147,10 @@ class Lan:
         rule = "iptables -A FORWARD -i inner -p tcp"
         allowed = f"{rule} -d {self.hosts[target]} --dport {port} -j ACCEPT"
         _run_in(self._routers[name], allowed, f"{rule} -j DROP")
+
+    def let_in(self, name: str, other: str) -> None:
+        """The other machine can connect to the inner address of one behind NAT."""
+        _run_in(self._routers[name], f"iptables -I FORWARD -s {self.hosts[other]} -j ACCEPT")
 
     def serve_names(self) -> dict[str, threading.Event]:
         """Starts two name servers, which know each machine as NAME.test. Returns their addresses,

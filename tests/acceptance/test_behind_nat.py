@@ -9,7 +9,7 @@ import httpx
 import pytest
 import websocket
 
-from tests.acceptance.lan import NAT_IDLE_S, PORT, SeparateMachines, ip, machines
+from tests.acceptance.lan import NAT_IDLE_S, PORT, SeparateMachines, machines
 from tests.acceptance.node import PATIENCE, until
 from tests.integration.workbench_ground import Page
 from tests.promises.releases import NEWEST, unpack_program
@@ -178,8 +178,7 @@ def test_a_gang_and_an_older_worker_say_which_address_is_out_of_reach(tmp_path):
             assert service.info().ready == 0
             until(lambda: "at 198.19.3.2:3" in str(client.explain(run)), every=0.5)
             # Only the follower gets a way in.
-            rule = ["iptables", "-I", "FORWARD", "-s", ground.lan.hosts["b"], "-j", "ACCEPT"]
-            ip("netns", "exec", f"{ground.lan.space('x')}-router", *rule)
+            ground.lan.let_in("x", "b")
             service.wait(PATIENCE)
             (warning,) = client.wait(run, PATIENCE).warnings
             assert "at 198.19.3.2:3" in warning.text
