@@ -19,6 +19,9 @@ def configure(member: Member) -> dict[str, str]:
     require_package("ray", (2, 61), "ray[default]")
     defaults = {
         "RAY_USAGE_STATS_ENABLED": "0",
+        # Otherwise a call to a helper that was cut off hangs for minutes.
+        "RAY_grpc_client_keepalive_time_ms": "20000",
+        "RAY_grpc_client_keepalive_timeout_ms": "40000",
         # No Prometheus has the token, and two clusters can't share the default ports.
         "AUTOSCALER_METRIC_PORT": "0",
         "DASHBOARD_METRIC_PORT": "0",
