@@ -34,6 +34,7 @@ _MACHINE = """set -e
 mount -t tmpfs -o uid={user} none {other}
 mknod -m 666 {other}/fuse c 10 229
 mount --bind {other}/fuse /dev/fuse
+hostname {host}
 export HOME={home} GRAMPUS_STATE={home}/state
 exec setpriv --reuid={user} --regid={user} --clear-groups env "$@"
 """
@@ -70,11 +71,13 @@ class EngineSite(Machines):
 
     def start_worker(self, name):
         other = self.folder / WORKERS.replace(name, "")
-        script = _MACHINE.format(home=self.folder / name / "home", other=other, user=NOBODY)
+        script = _MACHINE.format(
+            home=self.folder / name / "home", other=other, user=NOBODY, host=self.lan.hosts[name]
+        )
         self.worker(
             name,
             f"--label=name={name}",
-            prefix=["unshare", "-m", "sh", "-c", script, "sh"],
+            prefix=["unshare", "-mu", "sh", "-c", script, "sh"],
         )
 
     def start(self, client, engine, call=None, *, workflow="etl_job", **options):
