@@ -184,7 +184,7 @@ def test_without_sshfs_a_write_fails_with_the_remedy(site, client):
     assert "inputs: [8, 8]" in log_of(client, run)
 
 
-def test_without_sshfs_a_bucket_works(site, client, tmp_path):
+def test_executors_use_a_bucket(site, client, tmp_path):
     if not (minio := Path(os.environ.get("MINIO_BIN", ""), "minio")).exists():
         pytest.skip("needs MinIO: make test-peers")
     (tmp_path / "disk/lake").mkdir(parents=True)
@@ -192,11 +192,13 @@ def test_without_sshfs_a_bucket_works(site, client, tmp_path):
     settings = {"HOME": str(tmp_path), "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
     settings |= {"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "admin-secret"}
     env = {"AWS_ACCESS_KEY_ID": "admin", "AWS_SECRET_ACCESS_KEY": "admin-secret"}
-    env |= {"AWS_ENDPOINT_URL": f"http://{address}", "NO_MARKS": "1", "PATH": "/nowhere"}
+    env |= {"AWS_ENDPOINT_URL": f"http://{address}"}
     command = ["ip", "netns", "exec", site.lan.space("a"), minio, "server", f"--address={address}"]
     with subprocess.Popen([*command, tmp_path / "disk"], env=os.environ | settings) as server:
         try:
-            run = site.start(client, "ray", "through_bucket", env=env, reads=TABLES["reads"])
+            run = site.start(
+                client, "ray", "through_bucket", env=env, reads=TABLES["reads"], files=["mark-*"]
+            )
             assert (finish(client, run), client.result(run, "job")) == ([], [True, [0, 1]])
         finally:
             server.kill()

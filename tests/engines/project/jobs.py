@@ -29,11 +29,10 @@ def rank():
     """Runs in executors, and holds them until every member has one."""
     own = int(os.environ.get("GRAMPUS_RANK", "0"))
     print(f"member {own} works.", flush=True)
-    if "NO_MARKS" not in os.environ:
-        Path(f"mark-{own}").touch()
-        deadline, nodes = time.monotonic() + 90, int(os.environ.get("GRAMPUS_NODES", "1"))
-        while len(list(Path().glob("mark-*"))) < nodes and time.monotonic() < deadline:
-            time.sleep(0.1)
+    Path(f"mark-{own}").touch()
+    deadline, nodes = time.monotonic() + 90, int(os.environ.get("GRAMPUS_NODES", "1"))
+    while len(list(Path().glob("mark-*"))) < nodes and time.monotonic() < deadline:
+        time.sleep(0.1)
     if own and "HANG" in os.environ:
         print("the helper is stuck.", flush=True)
         time.sleep(900)
