@@ -158,10 +158,8 @@ def programs(member: Member) -> list[Program]:
 def client(variables: Mapping[str, str]) -> Iterator[None]:
     """The driver's Java reads its settings once, so it serves only one cluster."""
     _stop_driver()
-    try:
-        yield
-    finally:
-        _stop_driver()
+    yield
+    _stop_driver()  # Not after an exception, which still needs Java for its text.
 
 
 def _stop_driver() -> None:
