@@ -83,13 +83,13 @@ def negate(number):
 def with_shipped_file(number):
     from pyspark import SparkFiles
 
-    assert os.path.exists(SparkFiles.get("tpch.py"))
+    assert os.path.exists(SparkFiles.get("jobs.py"))
     return negate(number)
 
 
 def compute(engine):
     if ENGINE == "spark":
-        engine.sparkContext.addFile("tpch.py")
+        engine.sparkContext.addFile("jobs.py")
         return engine.sparkContext.parallelize(range(4), 4).map(with_shipped_file).sum()
     if ENGINE == "dask":
         return sum(engine.gather(engine.map(negate, range(4))))
