@@ -1,6 +1,7 @@
 """A rented machine: far away, behind NAT, and with a way to only one port of one follower."""
 
 import ssl
+import subprocess
 import sys
 import time
 from contextlib import closing, suppress
@@ -111,11 +112,7 @@ def test_a_pipeline_a_notebook_and_a_model_survive_two_leaders(tmp_path, monkeyp
             with closing(visitor.http), visitor.open_notebook(entry) as page:
                 assert page.run("x = 0; x") == "0"
                 until(starts.read_text)
-                opened = ground.cli("run", "open", run.id, "6006", "--no-browser")
-                assert opened.returncode == 0, opened.stderr
-                url = visitor.http.get(opened.stdout.strip(), follow_redirects=True).url
-                until(lambda: "Directory listing" in visitor.http.get(url).text, every=0.2)
-                visitor.http.cookies.clear()
+                visit_task(ground, run)
                 ground.name_servers[ground.lan.host].set()
                 for step in "12":
                     until(lambda step=step: step in starts.read_text())
@@ -132,6 +129,22 @@ def test_a_pipeline_a_notebook_and_a_model_survive_two_leaders(tmp_path, monkeyp
         assert starts.read_text() == "12"
         assert "fenced" not in ground.workers["w"].said()
         assert not any(" on worker w" in line and " lost " in line for line in logs_of(ground))
+
+
+def visit_task(ground, run):
+    """The command keeps running as a local proxy, because browsers don't know the authority."""
+    command = [*ground.base_command, "run", "open", run.id, "6006", "--no-browser"]
+    with (
+        subprocess.Popen(command, env=ground.env, stdout=subprocess.PIPE, text=True) as opened,
+        httpx.Client(trust_env=False, follow_redirects=True, timeout=PATIENCE) as browser,
+    ):
+        try:
+            url = browser.get(opened.stdout.readline().strip()).url
+            # Unlike httpx, a browser sends a secure cookie to loopback without TLS.
+            browser.headers["Cookie"] = "; ".join(map("=".join, browser.cookies.items()))
+            until(lambda: "Directory listing" in browser.get(url).text, every=0.2)
+        finally:
+            opened.kill()
 
 
 def lose_leader(ground, entry, visitor):
