@@ -3446,6 +3446,8 @@ export interface components {
             ended: string[][];
             /** @default null */
             endpoint: components["schemas"]["Endpoint"] | null;
+            /** @default null */
+            engine: ("dask" | "ray" | "spark") | null;
             /** @default {} */
             env: {
                 [key: string]: string;
