@@ -245,7 +245,10 @@ class ClusterNode:
         gateway = services.gateway
         self._callbacks = Callbacks(config.data, gateway.verify_relay, gateway.set_callers)
         if identity.encrypted:
-            listening = partial(reads.query, list_listening)
+
+            async def listening(session: int) -> list[int]:
+                return await reads.query(list_listening, session)
+
             older = OlderRelays(self._callbacks.check, replica, peers, listening, group)
             services.workers.screen = older.screen
         self._node_port = self._make_node_port()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, cast
 
 from fastapi import Query
 
@@ -61,7 +61,8 @@ async def _settle(
     first, count = kept.first, 0
     while True:
         command = SettleEvents(backend.clock.now(), name, first, kept.last, discards, by)
-        events = await propose_newer(backend, command, lambda _: "replays need a newer version")
+        answer = await propose_newer(backend, command, lambda _: "replays need a newer version")
+        events = cast("list[int]", answer)
         count += len(events)
         if len(events) < MAX_SETTLED:
             break
