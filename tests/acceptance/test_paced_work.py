@@ -117,8 +117,10 @@ def test_kept_events_of_any_size_reach_their_tasks_and_followers(ground):
         ]
         until(lambda: client.schedule("ship").kept == 3)
         assert "3 events kept" in ground.cli("schedule", "resume", "ship").stderr
-        assert client.discard_events("ship", events[0]).count == 1
-        assert client.replay_events("ship").count == 2
+        ground.cli("schedule", "discard", "ship", "--event", str(events[0]), "--yes")
+        assert client.schedule("ship").kept == 2
+        ground.cli("schedule", "replay", "ship")
+        assert client.schedule("ship").kept == 0
         until(lambda: len([tick for tick in client.ticks("mail") if tick.run]) == 2)
         runs = [tick.run for tick in client.ticks("ship") if tick.run][::-1]
         for task in ("measure", "look", "pack"):

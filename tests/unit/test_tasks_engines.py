@@ -10,8 +10,9 @@ import pytest
 from grampus.domain.validation.resources import check_resources
 from grampus.domain.workflow import Resources, Shell, Task
 from grampus.tasks.engines import daemons, link
+from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
-from grampus.tasks.engines.member import LOOPBACK, Program, listen, require_package
+from grampus.tasks.engines.member import LOOPBACK, Member, Place, Program, listen, require_package
 from grampus.tasks.failure import TaskFailure
 from tests.waiting import PATIENCE, until
 
@@ -91,3 +92,20 @@ def test_the_relay_carries_both_directions_at_once(tmp_path):
             end.settimeout(PATIENCE)
             pool.submit(end.sendall, data)
         assert all(each == data for each in pool.map(read, (left, right)))
+
+
+def test_a_helper_works_once_the_head_is_ready_and_is_given_up_when_it_leaves(tmp_path):
+    place = Place(folder=str(tmp_path), scratch=str(tmp_path), cpus=1, memory=1, certificate="")
+    member = Member(engine="dask", place=place, secret="one", cwd="/", head_port=7)
+    client = context(member.key_file, "one", False)
+    port = HelperPort(member)
+    with listen(LOOPBACK) as listener, ThreadPoolExecutor() as pool:
+        pool.submit(lambda: port._serve(listener.accept()[0]))
+        with link.secure(socket.create_connection(listener.getsockname()), client) as helper:
+            link.send(helper, link.Hello(1, "status"))
+            assert link.receive(helper, link.Welcome).head_port == 7
+            for step in ("wait", "work"):
+                port.is_head_ready = step == "work"
+                link.send(helper, link.Status())
+                assert link.receive(helper, link.Order).step == step
+    assert port.lost == {1: "has ended"}
