@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 import msgspec
+import pytest
 
+from grampus.domain.large_params import set_large_aside
 from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import Action, Http, Python, Score, Shell, Sleep, Task, Workflow
 from grampus.errors import SecretMissing, VaultLocked
@@ -41,7 +43,7 @@ class Vault:
 
 
 def invocations(
-    book: Models, *tasks: Action | Task, vault: Vault | None = None
+    book: Models, *tasks: Action | Task, vault: Vault | None = None, params=b"{}", workers=dict
 ) -> list[Invocation]:
     """Submits a run of these tasks, and returns what workers get for them."""
     listed = [
@@ -52,10 +54,12 @@ def invocations(
     ]
     flow = Workflow("s", tuple(listed))
     version = book.do(ApplyWorkflow2(0, "s", 3, pack_definition(flow.content())))[0]
-    book.do(SubmitRun(1, "r1", "s", version, b"{}", "x", 0, 1))
+    book.do(SubmitRun(1, "r1", "s", version, params, "x", 0, 1))
     keys = KeyQueries(book.ledger.database)
     contexts = EndpointContexts("token", keys, lambda: "http://x:1", lambda: 0)
-    builder = AssignmentBuilder(book.queries, lambda data: "", contexts, lambda: 1_000, vault)
+    builder = AssignmentBuilder(
+        book.queries, lambda data: "", contexts, lambda: 1_000, vault, workers
+    )
     built = [builder.build(SendAssign(1, 1, "r1", index, 1, 7)) for index in range(len(tasks))]
     return [assign.invocation for assign in built if assign is not None]
 
@@ -118,3 +122,12 @@ def test_nothing_is_assigned_while_the_secrets_are_locked() -> None:
 def test_a_description_is_no_template() -> None:
     first = Task("", Shell("true"), description="fills {{ name }} and {{ tasks.t1.output }}")
     assert [made.inputs for made in invocations(Models(), first, Shell("true"))] == [{}, {}]
+
+
+@pytest.mark.parametrize("version", [12, 13])
+def test_a_worker_that_would_show_code_a_placeholder_refuses_it(version):
+    params, _ = set_large_aside({"order": "x" * 1000}, 100)
+    python, shell = invocations(
+        Models(), Python("a:b"), Shell("x"), params=params, workers=lambda: {1: version, 2: 12}
+    )
+    assert ("Upgrade" in python.refusal, shell.refusal) == (version == 12, "")

@@ -27,9 +27,7 @@ from grampus.domain.flow.elements import (
     task_index,
 )
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
-from grampus.domain.large_params import (
-    MARK,
-)
+from grampus.domain.large_params import MARK
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
@@ -55,6 +53,7 @@ from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
 from grampus.ledger.apply_versions import (
     COLUMN_VERSION,
+    KEPT_EVENT_VERSION,
     OUTLINE_VERSION,
     SPLIT_VERSION,
     TRIAL_VERSION,
@@ -263,7 +262,11 @@ class AssignmentBuilder:
         ):
             inputs = self._within_limit(inputs | passed)
         if MARK in run.params and isinstance(task.action, Python | Notebook):  # For `context()`.
-            inputs |= large_params(self._queries, order.run, References(all_params=True))
+            large = large_params(self._queries, order.run, References(all_params=True))
+            inputs |= large
+            known = self._worker_versions().get(order.session, KEPT_EVENT_VERSION)
+            if large and known < KEPT_EVENT_VERSION:
+                refusal = "its worker is too old for an event this large. Upgrade it, and rerun"
         if isinstance(task.action, Notebook) and task.action.path is not None:
             note = run_note(self._queries, order.run, task_index(order.index))
             inputs |= {} if note is None else {NOTE_INPUT: note}
