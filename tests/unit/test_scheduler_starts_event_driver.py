@@ -6,17 +6,20 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+import msgspec
 import pytest
 
 from grampus.domain.schedules.event_schedule import EventStart
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
-from grampus.ledger.topics.queries import waiting_schedules
+from grampus.ledger.topics.queries import next_events, waiting_schedules
+from grampus.scheduler.expressions.evaluator import ExpressionFailed
 from grampus.scheduler.expressions.process import EventQuestion
 from grampus.scheduler.starts import event_driver
 from grampus.scheduler.starts.event_driver import EventDriver
 from tests.unit.runs_book import Book
+from tests.unit.test_kept_events import Shop
 
 
 class Time:
@@ -109,3 +112,19 @@ def test_events_wait_for_a_leader_that_knows_their_time_zone(
     book = a_book(6, a_new="America/Atlantis", b_known="UTC")
     assert fired(book, Time()) == 6 * ["b_known"]
     assert waiting_schedules(book.queries) == ["a_new"]
+
+
+@pytest.mark.parametrize("costly", ["where", "params"])
+def test_an_event_whose_expression_exceeds_a_limit_stays_in_its_group(monkeypatch, costly):
+    class LimitedEvaluator(Evaluator):
+        async def ask(self, question, _):
+            if getattr(question.schedule, costly):
+                raise ExpressionFailed("takes too long")
+            return msgspec.json.decode(msgspec.json.encode(question), type=EventQuestion).answer()
+
+    monkeypatch.setattr(event_driver, "Evaluator", LimitedEvaluator)
+    shop = Shop()
+    shop.order("ann")
+    driver = EventDriver(Ledger(shop), Ledger(shop), Time())
+    (command,) = asyncio.run(driver._commands(shop.epoch, *next_events(shop.queries, "w", 1)))
+    assert (command.group, command.fire.outcome) == ("ann", "failed")

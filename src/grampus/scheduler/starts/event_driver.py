@@ -14,9 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.clock import Clock
-from grampus.domain.large_params import (
-    set_large_aside,
-)
+from grampus.domain.large_params import set_large_aside
 from grampus.domain.params import PARAMS_LIMIT
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart
@@ -137,6 +135,16 @@ class EventDriver:
             await self._store(hash, _in_one_piece(data))
         return shown
 
+    async def _find_group(self, question: EventQuestion) -> str:
+        """Evaluates `overlap_by` alone. Returns "" if there is none, or if it fails too."""
+        if question.schedule.overlap_by is None:
+            return ""
+        alone = replace(question, schedule=replace(question.schedule, where=None, params={}))
+        try:
+            return (await self._evaluator.ask(alone, EventStart)).group
+        except ExpressionFailed:
+            return ""
+
     async def _commands(self, epoch: int, event: WaitingEvent) -> list[_Command]:
         question = EventQuestion(
             event.schedule,
@@ -148,7 +156,8 @@ class EventDriver:
         try:
             start = await self._evaluator.ask(question, EventStart)
         except ExpressionFailed as error:
-            start = EventStart("failed", reason=f"`where` or `params`: {error}")
+            group = await self._find_group(question)
+            start = EventStart("failed", reason=f"`where` or `params`: {error}", group=group)
         params = None if start.params is None else await self._encode(start.params)
         if params is not None and len(params) > PARAMS_LIMIT:
             reason = f"the params are too large: {len(params)} bytes, of {PARAMS_LIMIT} at most"
