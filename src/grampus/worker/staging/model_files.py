@@ -210,7 +210,8 @@ class ModelFolders:
     async def _take_writer(self, hash: str) -> _Writer:
         """Returns that of an interrupted download if its files are intact, or else a new one."""
         writer = self._interrupted.get(hash)
-        if writer and await asyncio.to_thread(writer.is_intact) and hash in self._interrupted:
+        is_intact = writer is not None and await asyncio.to_thread(writer.is_intact)
+        if is_intact and hash in self._interrupted:
             return self._interrupted.pop(hash)
         await self._drop_interrupted(hash)
         return _Writer(self._kept.folder / f"{hash[:16]}.{os.urandom(4).hex()}", self._blob_path)
