@@ -10,15 +10,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from grampus.consensus.peers.connections import Peers
-from grampus.consensus.raft.replica import RaftReplica
 from grampus.errors import GrampusError
 from grampus.ledger.apply_versions import CALLBACK_VERSION
 from grampus.protocol import CheckRelay, Health, RelayChecked
 from grampus.server.node_port.callbacks import CHECK_S
+
+if TYPE_CHECKING:
+    from grampus.consensus.raft.replica import RaftReplica
 
 #: Stands for the address. The ledger ignores a report with the last one's number and address.
 NO_RELAY = "unreachable"
