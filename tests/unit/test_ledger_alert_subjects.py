@@ -85,9 +85,9 @@ def test_an_event_whose_params_do_not_fit_is_told() -> None:
     events = [book.send()[0] for _ in range(3)]
     for event, outcome in zip(events, ("failed", "failed", "skipped"), strict=True):
         book.fire(event, params=None, outcome=outcome, reason="param `id` is no text")
+    why = "param `id` is no text. After the fix, run: grampus schedule replay w"
     assert told(book.ledger) == [
-        ("failed", f"w did not start: event {event} of hook/orders: param `id` is no text")
-        for event in events[:2]
+        ("failed", f"w did not start: event {event} of hook/orders: {why}") for event in events[:2]
     ]
 
 
