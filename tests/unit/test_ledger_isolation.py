@@ -5,6 +5,7 @@ from itertools import count
 import pytest
 
 from grampus.domain.access.roles import ADMIN, Grant, Role
+from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.access.commands import AddPerson, GrantRole
@@ -18,7 +19,9 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     pack_definition,
 )
+from grampus.ledger.team_rows import find_team
 from tests.unit.test_ledger_access import Book, Team, refused
+from tests.unit.test_ledger_models import Models
 
 NUMBERS = count()
 
@@ -159,3 +162,20 @@ def test_a_trial_that_authors_can_retry_joins_their_team():
     assert read_isolation(book.queries).trusted == {"etl_tried": "etl_*", "w": ""}
     book.do(SetIsolation(22, "on"), RetryRun(30, "etl_tried", "", "anna"))
     assert team_of_run(book.ledger.database, "etl_tried") == "etl_*"
+
+
+def test_a_team_is_found_without_reading_every_grant():
+    db, patterns, plans = Models().ledger.database, [], []
+
+    class Explaining:
+        def query(self, sql, values):
+            plans.append(next(iter(db.query(f"EXPLAIN QUERY PLAN {sql}", values)))[-1])
+            return db.query(sql, values)
+
+    db.execute("INSERT INTO access VALUES ('bob', 'etl_b', 'viewer')")
+    for pattern in ("etl_*", "etl_a*", "etl_a", "e*", "*"):
+        db.execute("INSERT INTO access VALUES ('ann', ?, 'author')", (pattern,))
+        patterns.append(pattern)
+        for name in ("etl", "etl_", "etl_a", "etl_ab", "etl_b", "ml"):
+            assert find_team(Explaining(), name) == best_pattern(patterns, name)
+    assert all(plan.startswith("SEARCH") for plan in plans)

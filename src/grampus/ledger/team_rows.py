@@ -13,7 +13,17 @@ def awaits_team(db: Database, name: str, version: int) -> bool:
     if name.startswith(BUILT_IN) or isolated_after(db) is None:
         return False
     sql = "SELECT 1 FROM version_scope WHERE workflow = ? AND version = ? AND NOT is_trusted"
-    return not db.one(sql, (name, version)) and bool(best_pattern(author_patterns(db), name))
+    return not db.one(sql, (name, version)) and bool(find_team(db, name))
+
+
+def find_team(db: Database, name: str) -> str | None:
+    """Returns the longest pattern of any author that matches the name."""
+    patterns = [name, *(f"{name[:end]}*" for end in range(len(name) + 1))]
+    sql = (
+        "SELECT DISTINCT pattern FROM access WHERE role = 'author'"
+        f" AND pattern IN ({', '.join('?' * len(patterns))})"
+    )
+    return best_pattern([pattern for (pattern,) in db.query(sql, patterns)], name)
 
 
 def isolated_after(db: Database) -> int | None:

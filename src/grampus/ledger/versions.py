@@ -240,6 +240,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.services", "schema_13.sql"),
         ("grampus.ledger.pools", "schema_13.sql"),
         ("grampus.ledger.topics", "schema_13.sql"),
+        ("grampus.ledger.access", "schema_13.sql"),
         ("grampus.ledger.deployments", "schema_13.sql"),
         ("grampus.ledger.run_warnings", "schema_13.sql"),
         ("grampus.ledger.datasets", "schema_13_claims.sql"),

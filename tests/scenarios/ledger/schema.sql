@@ -9,6 +9,7 @@ CREATE TABLE accepted_time (
 CREATE TABLE access (
     who TEXT NOT NULL, pattern TEXT NOT NULL, role TEXT NOT NULL, PRIMARY KEY (who, pattern)
 ) WITHOUT ROWID;
+CREATE INDEX access_of_authors ON access (pattern) WHERE role = 'author';
 
 CREATE TABLE airflow_ending (
     run TEXT NOT NULL, idx INTEGER NOT NULL, attempt INTEGER NOT NULL, state TEXT NOT NULL,

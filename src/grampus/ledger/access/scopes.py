@@ -19,7 +19,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.subject import Handler
-from grampus.ledger.team_rows import author_patterns, isolated_after
+from grampus.ledger.team_rows import find_team, isolated_after
 from grampus.storage.sqlite import Database
 
 #: The scope of a run that was deleted during a request of its task. It matches no name.
@@ -74,7 +74,7 @@ def keep_scope(handler: Handler, tx: RunTransaction, command: Any) -> object:
 
 def _place_admins_version(db: Database, name: str, version: int) -> None:
     has_teams = isolated_after(db) is not None and not name.startswith(BUILT_IN)
-    team = best_pattern(author_patterns(db), name) if has_teams else None
+    team = find_team(db, name) if has_teams else None
     db.execute(
         "UPDATE version_scope SET pattern = coalesce(?1, pattern),"
         " is_trusted = ?1 IS NULL AND pattern = '*' WHERE workflow = ?2 AND version = ?3",
