@@ -9,8 +9,14 @@ from grampus.domain.run_warnings import (
     TOO_MANY_WARNINGS,
     within_limits,
 )
+from grampus.domain.training.outcome import Transfers
 from grampus.domain.workflow import Shell, Task
-from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, WarnRun
+from grampus.ledger.run_warnings.commands import (
+    AnnotateAttempt,
+    RecordProcess,
+    RecordTransfers,
+    WarnRun,
+)
 from grampus.ledger.runs.commands import DeleteRun
 from grampus.ledger.runs.queries.attempt_outcomes import read_outcomes
 from tests.unit.runs_book import Book
@@ -116,3 +122,14 @@ def test_an_attempt_keeps_the_record_of_its_process():
     shown = {"earlier": ["a"], "count": 1, "why_new": "", "why_ended": "a thread"}
     assert (key, dict(outcome_fields(outcome)["process"])) == ((1, 1), shown)
     assert read_outcomes(Book(version=12).ledger.database, "r1", 0, 2) == {}
+
+
+def test_an_attempt_keeps_its_transfers():
+    book = Book(Task("a", Shell("x")), Task("b", Shell("x")))
+    book.submit("r1")
+    book.start("r1", 0)
+    book.start("r1", 1)
+    book.do(RecordTransfers(11, book.session, 2, Transfers(fetched=7, uploaded=3)))
+    ((key, outcome),) = read_outcomes(book.ledger.database, "r1", 0, 2).items()
+    shown = outcome_fields(outcome)["transfers"]
+    assert (key, shown.fetched, shown.uploaded) == ((1, 1), 7, 3)

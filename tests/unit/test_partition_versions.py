@@ -414,3 +414,9 @@ def test_the_indexes_find_the_same_undo_points_as_the_whole_history(site, monkey
         found[name] = read_undo_points(site.db, name)
     monkeypatch.setattr("grampus.ledger.datasets.history.has_partitions", lambda db: False)
     assert found == {name: read_undo_points(site.db, name) for name in found}
+
+
+def test_dropping_partitions_leaves_the_others(site):
+    site.put_some({"day=1": "a", "day=10": "b", "day=2": "c"})
+    assert site.drop("day=1*") == (2, True)
+    assert site.table() == {"day=2": "c"}
