@@ -38,3 +38,16 @@ def test_a_lock_that_is_only_held_in_the_middle_of_the_attempt(tmp_path, monkeyp
         assert not ended.team_warnings
 
     asyncio.run(run())
+
+
+def test_all_names_within_the_limit_count_except_those_that_are_shared(tmp_path, monkeypatch):
+    own, machine = tmp_path / "own", tmp_path / "tmp"
+    for top in (own, machine):
+        (top / "etl").mkdir(parents=True)
+        for name in ("etl/load", "shared", outside_locks.CLAIM_FILE):
+            (top / name).touch()
+    monkeypatch.setattr(outside_locks, "_TEMPORARY", (str(machine),))
+    monkeypatch.setattr(outside_locks, "_MAX_NAMES", 4)
+    view = Mock(on_disk=lambda path: path if path.endswith("/shared") else None)
+    view.walls.replacing = [(str(own), str(machine))]
+    assert set(outside_locks._find_namesakes(view)) == {f"{machine}/etl", f"{machine}/etl/load"}
