@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import inspect
 from typing import Any
 
 import pytest
 
+import grampus
 from grampus import Retry, cron, task, workflow
-from grampus.sdk.tracing.unknown_options import unknown_option
+from grampus.errors import InvalidInput
+from grampus.sdk.loading.load import load as load_file
+from grampus.sdk.tracing.option_advice import CALL_OPTIONS
+from grampus.sdk.tracing.unknown_options import unknown_name
 
 
 @task
@@ -51,7 +56,7 @@ def test_a_loop_over_an_output_is_a_map() -> None:
     [
         (lambda: task(retries=3), "task() has no option `retries` (here it is `retry`)"),
         (lambda: task(time_out=3), "task() has no option `time_out` (did you mean `timeout`?)"),
-        (lambda: workflow(tz="UTC"), "workflow() has no option `tz` (here it is `schedule`)"),
+        (lambda: workflow(tz="UTC"), "workflow() has no option `tz`: write schedule=cron(..., tz="),
         (
             lambda: load.options(trigger_rule="all_done"),
             "options() has no option `trigger_rule` (here it is `after`)",
@@ -67,7 +72,7 @@ def test_a_loop_over_an_output_is_a_map() -> None:
 def test_names_of_other_systems_lead_to_ours(declare: Any, message: str) -> None:
     with pytest.raises(TypeError) as caught:
         declare()
-    assert unknown_option(caught.value, load.options).startswith(message)
+    assert unknown_name(caught.value).startswith(message)
 
 
 def test_a_function_of_the_user_keeps_its_own_error() -> None:
@@ -75,4 +80,42 @@ def test_a_function_of_the_user_keeps_its_own_error() -> None:
 
     with pytest.raises(TypeError) as caught:
         task(retry=1)  # type: ignore[call-arg]
-    assert unknown_option(caught.value, load.options) == ""
+    assert unknown_name(caught.value) == ""
+
+
+DECLARATIONS = "task workflow service model_service cron every on_event after Retry Notify Deadline"
+
+
+@pytest.mark.parametrize("name", [*DECLARATIONS.split(), "options"])
+def test_one_error_names_all_unknown_options_and_the_allowed_ones(name: str) -> None:
+    declare = getattr(load if name == "options" else grampus, name)
+    with pytest.raises(TypeError) as caught:
+        declare(xxx=1, yyy=2)
+    faults, allowed, *_ = str(caught.value).split(". ")
+    assert faults == f"{name}() has no option `xxx`; no option `yyy`"
+    parameters = inspect.signature(declare).parameters.values()
+    named = [x.name for x in parameters if x.kind in (x.KEYWORD_ONLY, x.POSITIONAL_OR_KEYWORD)]
+    assert allowed == f"Allowed: {', '.join(sorted(named))}"
+
+
+def test_the_advice_knows_every_option_of_a_call() -> None:
+    of_call, of_task = (set(inspect.signature(x).parameters) for x in (load.options, task))
+    assert of_call - of_task == set(CALL_OPTIONS)
+
+
+@pytest.mark.parametrize(
+    ("code", "message"),
+    [
+        ("task(pip=[], memory=1)", r"py:2: task.. has no .*`requires`.*`resources`.*Allowed: "),
+        ("task(max_parallel=2)", r"TASK.options\(max_parallel="),
+        ("from grampus import artifact", "'artifact' from 'grampus'. It has: .*files"),
+        ("import grampus; grampus.flow", "'flow'. It has: .*workflow"),
+        ("@workflow(on_failure=[print])\ndef w(): shell('true')", "use `notify`"),
+        ("@workflow\ndef w(): shell('true', xxx=1, yyy=2)", "(?s)`xxx`.*retry.*`yyy`"),
+        ("@workflow\ndef w(): http('http://a', xxx=1)", "`xxx`.*headers.*timeout"),
+    ],
+)
+def test_a_wrong_guess_in_a_file_gets_the_choices(tmp_path, code: str, message: str) -> None:
+    (tmp_path / "guess.py").write_text(f"from grampus import http, shell, task, workflow\n{code}")
+    with pytest.raises(InvalidInput, match=message):
+        load_file(tmp_path / "guess.py")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from grampus.sdk.calls import active_trace, without_python
+from grampus.sdk.calls import active_trace, known_options
 from grampus.sdk.loading.approve_fields import read_approve
 from grampus.sdk.tracing.refs import Output
 
@@ -51,7 +51,7 @@ def approve(
         if value is not None
     }
     action = read_approve(trace.reader, raw, field)
-    return trace.add_task(node, action, without_python(trace, node, options))
+    return trace.add_task(node, action, known_options(trace, node, options, approve))
 
 
 def _declared(value: object) -> object:

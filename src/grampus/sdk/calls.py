@@ -8,6 +8,7 @@ the workflow may be given.
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -15,6 +16,7 @@ from grampus.domain.workflow import Http, Notebook, Score, Shell, Sleep, Sql, Wa
 from grampus.errors import UsageError
 from grampus.ids import is_name
 from grampus.sdk.tracing import field_reader
+from grampus.sdk.tracing.foreign_names import our_name
 from grampus.sdk.tracing.refs import UNKNOWN, Computed, expression_of
 from grampus.sdk.tracing.trace import Trace, current_trace
 
@@ -153,7 +155,9 @@ def shell(command: str, *, name: str | None = None, **options: Any) -> Any:
     made = trace.reader.read_fields(
         {"shell": command}, f"tasks.{node}", {"shell": field_reader.text}
     )
-    return trace.add_task(node, Shell(made.get("shell", "")), without_python(trace, node, options))
+    return trace.add_task(
+        node, Shell(made.get("shell", "")), known_options(trace, node, options, shell)
+    )
 
 
 def http(
@@ -196,7 +200,7 @@ def http(
     made = _fields(trace, node, "http", {key: given[key] for key in HTTP}, HTTP)
     if url is None and connection is None:
         trace.add_problem(f"tasks.{node}.http", "`url` is missing")
-    return trace.add_task(node, make_http(made), without_python(trace, node, options))
+    return trace.add_task(node, make_http(made), known_options(trace, node, options, http))
 
 
 def sql(
@@ -239,7 +243,7 @@ def sql(
     if url is None and connection is None:
         trace.add_problem(f"tasks.{node}.sql", "`url` or `connection` is missing")
     action = make_sql(trace.reader, made, f"tasks.{node}.sql")
-    return trace.add_task(node, action, without_python(trace, node, options))
+    return trace.add_task(node, action, known_options(trace, node, options, sql))
 
 
 def notebook(
@@ -280,7 +284,7 @@ def notebook(
     trace = active_trace("notebook")
     node = trace.claim_name(name or "notebook", explicit=name is not None)
     made = _fields(trace, node, "notebook", {key: given[key] for key in NOTEBOOK}, NOTEBOOK)
-    return trace.add_task(node, Notebook(**made), without_python(trace, node, options))
+    return trace.add_task(node, Notebook(**made), known_options(trace, node, options, notebook))
 
 
 def score(
@@ -333,7 +337,7 @@ def score(
     trace = active_trace("score")
     node = trace.claim_name(name or "score", explicit=name is not None)
     made = _fields(trace, node, "score", given, SCORE)
-    return trace.add_task(node, make_score(made), without_python(trace, node, options))
+    return trace.add_task(node, make_score(made), known_options(trace, node, options, score))
 
 
 def sleep(duration: str | int | float, *, name: str | None = None, **options: Any) -> Any:
@@ -359,7 +363,9 @@ def sleep(duration: str | int | float, *, name: str | None = None, **options: An
     made = trace.reader.read_fields(
         {"sleep": duration}, f"tasks.{node}", {"sleep": field_reader.duration}
     )
-    return trace.add_task(node, Sleep(made.get("sleep", 0)), without_python(trace, node, options))
+    return trace.add_task(
+        node, Sleep(made.get("sleep", 0)), known_options(trace, node, options, sleep)
+    )
 
 
 def wait(
@@ -383,7 +389,8 @@ def wait(
         wait(after="copy_tables/orders", tick="-4h")
 
     `file`: an absolute path that all workers in the group can see. The wait ends once nothing has
-        been written to the file for 10 seconds. The output is the path.
+        been written to the file for 10 seconds. The output is the path, or a list of the matching
+        paths if `file` is a pattern. To start a run for each new file, use `on_event` instead.
     `until`: a date and time, or a time of day, meaning its first occurrence at or after the run's
         tick.
     `after`: another workflow, or one of its tasks, as in "load/orders". Waits until its latest
@@ -412,7 +419,7 @@ def wait(
     trace = active_trace("wait")
     node = trace.claim_name(name or "wait", explicit=name is not None)
     made = _fields(trace, node, "wait", given, WAIT)
-    return trace.add_task(node, Wait(**made), without_python(trace, node, options))
+    return trace.add_task(node, Wait(**made), known_options(trace, node, options, wait))
 
 
 def active_trace(kind: str) -> Trace:
@@ -444,7 +451,17 @@ def _fields(
     return trace.reader.read_fields(raw, field, known)
 
 
-def without_python(trace: Trace, node: str, options: Mapping[str, Any]) -> Mapping[str, Any]:
+def known_options(
+    trace: Trace, node: str, options: Mapping[str, Any], function: Callable[..., Any]
+) -> Mapping[str, Any]:
+    """Returns the `**options` of a call of `function`. Each unknown one becomes a problem."""
     if "python" in options:
         trace.add_problem(f"tasks.{node}", "`python` is for tasks with a Python function only")
-    return {key: value for key, value in options.items() if key != "python"}
+    given = {key: value for key, value in options.items() if key != "python" and value is not None}
+    known = {*field_reader.OPTIONS, "after", "cleanup", "requires", "retry"} - {"python"}
+    for name in [name for name in given if name not in known]:
+        allowed = sorted(known.union(inspect.signature(function).parameters) - {"options"})
+        text = f"unknown field `{name}`{our_name(name, allowed)}"
+        trace.reader.add_problem(f"tasks.{node}.{name}", text, allowed=", ".join(allowed))
+        del given[name]
+    return given

@@ -20,6 +20,7 @@ from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
+from grampus.sdk.known_options import checks_options
 from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.target import HasTarget, Target
@@ -39,6 +40,7 @@ Duration = str | int | float | timedelta
 Datasets = Mapping[str, str | os.PathLike[str] | Mapping[str, object]]
 
 
+@checks_options
 @dataclass(frozen=True)
 class Retry:
     """Configures how often and when a failed task is retried.
@@ -183,6 +185,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         options = {**self._options, "map": as_sent(function, {first: elements})[first]}
         return _add(trace, function, options, *call_with(Item(trace, ITEM)))
 
+    @checks_options
     def options(
         self,
         *,
@@ -305,6 +308,7 @@ def task(
 ) -> Callable[[Callable[P, R]], TaskFunction[P, R]]: ...
 
 
+@checks_options
 def task(
     function: Callable[..., Any] | None = None,
     /,

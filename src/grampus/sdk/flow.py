@@ -30,9 +30,10 @@ from grampus.sdk.declarations.start import call_workflow, returned_task, start
 from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
-from grampus.sdk.declare import Duration, TaskFunction, first_line
+from grampus.sdk.declare import Duration, first_line
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
+from grampus.sdk.known_options import checks_options
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
@@ -54,6 +55,7 @@ if TYPE_CHECKING:
     from grampus.tasks.spec import Spec
 
 
+@checks_options
 @dataclass(frozen=True)
 class Deadline:
     """Defines when a workflow is late. A missed deadline raises the `late` alert, but doesn't stop
@@ -78,6 +80,7 @@ class Deadline:
         return {field.name: getattr(self, field.name) for field in fields(self)}
 
 
+@checks_options
 class Notify:
     """Defines whom to notify about a workflow's runs.
 
@@ -480,6 +483,7 @@ def _is_known(problem: Problem, problems: Sequence[Problem]) -> bool:
     return any((p.message, p.field) == (problem.message, problem.field) for p in problems)
 
 
+@checks_options
 def workflow(
     function: Callable[..., Any] | None = None,
     /,
@@ -608,10 +612,10 @@ def exception_problem(error: BaseException, folder: Path) -> Problem:
         return Problem(
             f"{type(error).__name__}: {error.msg}", display_path(error.filename), error.lineno
         )
-    from grampus.sdk.tracing.unknown_options import unknown_method, unknown_option
+    from grampus.sdk.tracing.unknown_options import unknown_method, unknown_name
 
     text = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
-    text = unknown_option(error, TaskFunction.options) or unknown_method(error) or text
+    text = unknown_name(error) or unknown_method(error) or text
     file, line = None, None
     for frame in traceback.extract_tb(error.__traceback__):
         if Path(frame.filename).is_relative_to(folder):

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration
+from grampus.sdk.known_options import checks_options
 from grampus.sdk.tracing.trace import current_trace
 
 
@@ -52,6 +53,7 @@ class Timing:
         return known
 
 
+@checks_options
 def cron(
     line: str,
     *,
@@ -98,6 +100,7 @@ def cron(
     )  # fmt: skip
 
 
+@checks_options
 def every(
     interval: Duration,
     *,
@@ -126,6 +129,7 @@ def every(
     )  # fmt: skip
 
 
+@checks_options
 def on_event(
     topic: str,
     *,
@@ -168,6 +172,7 @@ def on_event(
     )
 
 
+@checks_options
 def after(
     *workflows: str | Declared,
     per: str | None = None,

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.sdk.declare import Duration
+from grampus.sdk.known_options import checks_options
 from grampus.sdk.tracing import declared
 from grampus.sdk.tracing.field_reader import FieldReader
 from grampus.sdk.tracing.requirements import read_requires
@@ -47,6 +48,7 @@ class ModelService:
         return Traced(workflow, {}, tuple(problems), (), reader.places, replicas)
 
 
+@checks_options
 def model_service(
     name: str,
     model: str,
@@ -86,7 +88,7 @@ def model_service(
     For the other parameters, see `service`.
     """
     options = {key: value for key, value in locals().items() if key != "name"}
-    caller = sys._getframe(1)
+    caller = sys._getframe(2)  # Above the frame of `checks_options`.
     source = Path(caller.f_code.co_filename)
     return declared.record(
         ModelService(name, str(caller.f_globals.get("__name__", "")), source, options)

@@ -10,6 +10,7 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 
 from grampus.domain.workflow import Python
 from grampus.sdk.declare import Duration, first_line
+from grampus.sdk.known_options import checks_options
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing import declared
 from grampus.sdk.tracing.field_reader import FieldReader
@@ -116,6 +117,7 @@ def service(
 ) -> Callable[[Callable[P, R]], ServiceFunction[P, R]]: ...
 
 
+@checks_options
 def service(
     function: Callable[..., Any] | None = None,
     /,

@@ -329,12 +329,12 @@ def _without_tuples(value: Any) -> Any:
     return value
 
 
-def one_of(values: tuple[str, ...]) -> Convert:
+def one_of(values: tuple[str, ...], advice: str = "") -> Convert:
     """Returns a converter that allows these values only."""
 
     def convert(value: Any) -> Any:
         if value not in values:
-            raise ValueError(", ".join(values))
+            raise ValueError(", ".join(values) + advice)
         return value
 
     return convert
@@ -404,7 +404,7 @@ OPTIONS: dict[str, Convert] = {
 DEADLINE: dict[str, Convert] = {"by": text, "after": duration, "tz": text}
 NOTIFY: dict[str, Convert] = {"on": names, "to": text}
 HEAD: dict[str, Convert] = {
-    "on_failure": one_of(get_args(OnFailure)),
+    "on_failure": one_of(get_args(OnFailure), "; to send an alert, use `notify`"),
     "atomic": boolean,
     "max_active_runs": integer,
     "overlap": one_of(get_args(Overlap)),

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import inspect
-import re
 from collections.abc import Callable, Iterable
 from typing import Any
 
 import grampus
-from grampus.sdk.tracing.foreign_names import our_name
+from grampus.sdk.known_options import UnknownOptions
 
-#: Matches the message of Python for an unknown argument.
-_UNKNOWN = re.compile(
-    r"(TaskFunction\.)?(\w+)(?:\.__init__)?\(\) got an unexpected keyword argument '(\w+)'"
-)
 #: What to write in place of methods that tasks and workflows have in other tools.
 _METHODS = {
     **dict.fromkeys(("expand", "partial"), "write {0}.map(items), followed by the fixed arguments"),
@@ -33,24 +28,14 @@ def unknown_method(error: BaseException) -> str:
     return f"{name} has no method `{error.name}`: {_METHODS[error.name].format(name)}"
 
 
-def unknown_option(error: BaseException, options: Callable[..., Any]) -> str:
-    """Returns the message for a TypeError about an option that `@task`, `options()` or another
-    function of this package does not have. Empty for other errors. `options`: that of a task."""
-    found = _UNKNOWN.match(str(error)) if isinstance(error, TypeError) else None
-    if found is None:
-        return ""
-    owner, name, option = found.groups()
-    function = options if owner else getattr(grampus, name, None)
-    if not callable(function) or option in (known := _parameters(function)):
-        return ""  # The error comes from a function of the user with the same name.
-    if (name, option) == ("workflow", "catchup"):
-        return "workflow() has no option `catchup`: write schedule=cron(..., missed=...)"
-    if name == "workflow" and option in ("reads", "writes"):
-        return f"workflow() has no option `{option}`: only tasks have datasets, so move it to @task"
-    if option in ("connections", "secrets") and "env" in known:
-        source = "connections.NAME.url" if option == "connections" else "secrets.NAME"
-        return f'{name}() has no option `{option}`: write env={{"NAME": "{{{{ {source} }}}}"}}'
-    return f"{name}() has no option `{option}`{our_name(option, known)}"
+def unknown_name(error: BaseException) -> str:
+    """Returns the message for an option or import that Grampus lacks. Empty for other errors."""
+    if isinstance(error, UnknownOptions):
+        return str(error)
+    is_import = type(error) is ImportError and error.name == "grampus"
+    if is_import or (isinstance(error, AttributeError) and error.obj is grampus):
+        return f"{str(error).partition(' (')[0]}. It has: {', '.join(grampus.__all__)}"
+    return ""
 
 
 def misplaced_options(
