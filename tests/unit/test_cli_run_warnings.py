@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from grampus.cli.run.summary import brief_reason, describe_warning
+from grampus.cli.run.summary import brief_reason, describe_warnings
 from grampus.sdk.answers import RunWarning
 
 
@@ -19,7 +19,7 @@ from grampus.sdk.answers import RunWarning
 )
 def test_a_warning_names_its_place(task, attempt, count, expected):
     warning = RunWarning(text="lost", task=task, attempt=attempt, count=count)
-    assert describe_warning(warning) == expected
+    assert list(describe_warnings([warning])) == [expected]
 
 
 @pytest.mark.parametrize(

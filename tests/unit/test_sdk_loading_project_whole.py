@@ -73,6 +73,13 @@ def test_workflows_are_found_by_importing_or_named_in_a_warning(tmp_path: Path, 
         ("flows/helper.py", "import no_such_module", "cannot be imported.*inside the task"),
         ("grampus.yaml", "project: p\nparts: [conf]", "needs the line `format: 2`"),
         ("grampus.yaml", FILES["grampus.yaml"] + "\nparts: [taems/*]", "matches no folder"),
+        ("grampus.yaml", "project: p\nscratch: [logs]", "needs the line `format: 2`"),
+        ("grampus.yaml", FILES["grampus.yaml"] + "\nscratch: [../logs]", "outside of the project"),
+        (
+            "grampus.yaml",
+            "{project: p, format: 2, workflows: flows, scratch: logs, exclude: grampus.yaml}",
+            "needs grampus.yaml on the workers",
+        ),
         ("model.bin", "version https://git-lfs.github.com/spec/v1", "LFS pointer"),
         (
             "flows/s.yaml",

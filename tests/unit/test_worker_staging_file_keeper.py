@@ -329,3 +329,29 @@ def test_files_in_a_model_or_dataset_are_no_leftovers(attempt, monkeypatch):
     write_files(attempt.folder, {"model.pt": "trained further", "out/b": ""})
     [warning] = attempt.end(stored=reader.stored_paths).warnings
     assert [name in warning for name in ("model.pt", "out/b", "out/a")] == [True, True, False]
+
+
+@pytest.mark.parametrize(
+    ("scratch", "named"),
+    [
+        ("[]", "model.pt, files in .cache/, files in sub/logs/"),
+        (".cache", "model.pt, files in sub/logs/"),
+        ("[./.cache/, logs]", "model.pt"),
+        ("[.cach, /logs, '*.pt', a.log]", "files in .cache/, sub/logs/b.log"),
+        ("[.cache, sub/logs, model.pt]", None),
+    ],
+)
+def test_a_folder_is_named_once_unless_it_is_scratch(attempt, scratch, named):
+    left = [*(f".cache/{n}/part" for n in range(9)), "sub/logs/a.log", "sub/logs/b.log"]
+    write_files(attempt.folder, dict.fromkeys(left, ""))
+    write_files(attempt.top, {"code/grampus.yaml": f"project: p\nformat: 2\nscratch: {scratch}"})
+    attempt.staged.source = str(attempt.top / "code")
+    warnings = attempt.end().warnings
+    assert [text.split(". ")[0] for text in warnings] == [f"{DELETED} with {named}"] * bool(named)
+    assert all("under `scratch`" in text for text in warnings)
+
+
+def test_a_result_that_points_into_scratch_is_still_a_loss(attempt):
+    write_files(attempt.top, {"code/grampus.yaml": "scratch: [model.pt]"})
+    attempt.staged.source = str(attempt.top / "code")
+    assert attempt.end(as_json(str(attempt.folder / "model.pt")), result_is_read=True).broken

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from grampus.cli.origin import print_origin
@@ -94,8 +94,8 @@ def print_run(
     if run.outdated:
         print(f"outdated  its date {escape(run.outdated)}")
         print(f"          to repair it: grampus backfill start {run.workflow} --only outdated")
-    for warning in run.warnings:
-        print(f"warning   {describe_warning(warning)}")
+    for warning in describe_warnings(run.warnings):
+        print(f"warning   {warning}")
     for name, value in shown_params(run).items():
         print(f"param     {escape(name)} = {escape(param_text(value))}")
     print()
@@ -152,20 +152,29 @@ def shown_params(run: Run) -> dict[str, Any]:
     return dict(run.params.get("conf") or {}) if run.dag_run else run.params
 
 
-def describe_warning(warning: RunWarning) -> str:
-    """Returns a warning with the place where it happened, safe to print."""
+def describe_warnings(warnings: Iterable[RunWarning]) -> Iterator[str]:
+    """Yields each different warning once, with the places where it happened, safe to print."""
+    places: dict[str, list[str]] = {}
+    for warning in warnings:
+        places.setdefault(warning.text, []).append(_place_of(warning))
+    for text, found in places.items():
+        where = "; ".join(filter(None, found))
+        yield escape(f"{where}: {text}" if where else text)
+
+
+def _place_of(warning: RunWarning) -> str:
     where = warning.task
     if warning.attempt > 1:
         where += f", attempt {warning.attempt}"
     if where and warning.count > 1:
         where += f" and {warning.count - 1:,} more"
-    return escape(f"{where}: {warning.text}" if where else warning.text)
+    return where
 
 
 def print_warnings(run: Run) -> None:
     """Prints the warnings of a run to stderr."""
-    for warning in run.warnings:
-        note(f"warning: {describe_warning(warning)}")
+    for warning in describe_warnings(run.warnings):
+        note(f"warning: {warning}")
 
 
 def brief_reason(run: Run) -> str:

@@ -32,7 +32,7 @@ from grampus.tasks.changes.commands import check_saved
 from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.launch import plan
 from grampus.tasks.returned_paths import check_recorded_folders
-from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
+from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.disk.owner import Disk
@@ -41,7 +41,14 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.dbt_output import without_dbt_output
-from grampus.worker.staging.left_files import advise_dataset, find_dangling, judge
+from grampus.worker.staging.left_files import (
+    advise_dataset,
+    advise_scratch,
+    find_dangling,
+    judge,
+    name_by_folder,
+    without_scratch,
+)
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 _MAX_WRITTEN_FILES, _MAX_RETURNED_PATHS = 100_000, 100
@@ -169,7 +176,7 @@ class FileKeeper:
             leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]
         if loss and written:
             loss += f". Its files are still on its worker, in {self._hold()}"
-        elif leftovers:
+        elif leftovers := without_scratch(staged.source, leftovers):
             # A pattern that matches nothing may be a misspelling of one of these.
             is_wanted = folder.holds_leftovers or (has_succeeded and bool(left_out or dangling))
             warnings += self._leave(leftovers, is_wanted, has_succeeded or is_deferred)
@@ -197,7 +204,7 @@ class FileKeeper:
 
     def _leave(self, leftovers: list[str], is_wanted: bool, has_succeeded: bool) -> list[str]:
         """Returns the warning for files that were not asked for. Holds them if `is_wanted`."""
-        names = name_files(leftovers, self._mask)
+        names = name_by_folder(leftovers, self._mask)
         disk = shutil.disk_usage(self._folder.path)
         if is_wanted and not self._staged.has_secrets and disk.free > _FREE_SHARE * disk.total:
             return [
@@ -206,7 +213,7 @@ class FileKeeper:
             ]
         if not has_succeeded or not (missed := without_dbt_output(self._folder.path, leftovers)):
             return []
-        names = name_files(missed, self._mask)
+        names = name_by_folder(missed, self._mask)
         if (invocation := self._staged.invocation) and plan(invocation.spec).task.airflow:
             text = f"its folder was deleted with {names}, so no other task sees them"
             return [f"{text}. To keep Airflow's home, {SHARING_ADVICE}"]
@@ -214,8 +221,8 @@ class FileKeeper:
             names += ". To keep MLflow's runs and models, set `mlflow: true` on the task"
         return [
             f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
-            " to another task, return its Path. Write temporary ones to a temporary directory, or"
-            f" delete them. {advise_dataset(missed, self._folder.datasets, self._mask)}"
+            f" to another task, return its Path. {advise_scratch(self._staged.source)}."
+            f" {advise_dataset(missed, self._folder.datasets, self._mask)}"
         ]
 
     def _hold(self) -> str:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
+from grampus.errors import UsageError
 from grampus.tasks.tracking.file_archive import LeftOut, describe, name_files
 from grampus.worker.core.journal_state import FolderRecord
 
@@ -43,6 +45,46 @@ def judge(
         else:
             warnings.append(text)
     return Verdict("; ".join(losses), warnings)
+
+
+def without_scratch(source: str, files: list[str]) -> list[str]:
+    """Returns the files that `scratch` doesn't match, in the project of the bundle at `source`."""
+    if not source or not files:
+        return files
+    from grampus.system.project_root import listed_in
+
+    try:
+        if not (lines := listed_in(Path(source), "scratch")):
+            return files
+        from grampus.sdk.checkout.file_rule import patterns
+
+        scratch = patterns(lines, "scratch")
+    except (OSError, UsageError):  # It has no project file, or one that nobody has checked.
+        return files
+    return [file for file in files if not scratch.match_file(file)]
+
+
+def advise_scratch(source: str) -> str:
+    """Says where temporary files get no warning."""
+    from grampus.system.project_root import format_2_root
+
+    if source and format_2_root(Path(source)) == Path(source):
+        return "List temporary ones under `scratch` in grampus.yaml"
+    return "Write temporary ones to a temporary directory, or delete them"
+
+
+def name_by_folder(files: Sequence[str], mask: Callable[[str], str]) -> str:
+    """Names relative paths. A folder with several is named once, so that it hides no others.
+    Its files aren't counted, because only warnings with the same text are merged."""
+    by_top: dict[str, list[str]] = {}
+    for file in files:
+        # A secret can contain a slash, so it is masked before the path is cut.
+        by_top.setdefault(file.partition("/")[0], []).append(mask(file))
+    names = [
+        f"files in {os.path.commonpath(group)}/" if group[1:] else group[0]
+        for group in by_top.values()
+    ]
+    return name_files(names)
 
 
 def advise_dataset(

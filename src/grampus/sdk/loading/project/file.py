@@ -21,13 +21,16 @@ from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
 _FIELDS = (
-    "project", "format", "checks", "reuse", "workflows", "exclude", "parts", "pools", "alerts",
+    "project", "format", "checks", "reuse", "workflows", "exclude", "parts", "scratch", "pools",
+    "alerts",
 )  # fmt: skip
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
 #: the API.
 _RULE = {
     "on": "on", "to": "to", "run": "run", "for": "workflows", "tags": "tags", "owners": "owners",
 }  # fmt: skip
+#: The fields with patterns as in a `.gitignore`.
+_PATTERNS = ("exclude", "scratch")
 _LISTS = ("on", "tags", "owners")
 
 
@@ -47,6 +50,8 @@ class ProjectFile(Struct, frozen=True):
     format: int = 1
     #: Patterns of folders whose files are sent only with their own workflows.
     parts: tuple[str, ...] = ()
+    #: Patterns of paths that tasks leave without a warning. Workers read them from the bundle.
+    scratch: tuple[str, ...] = ()
 
 
 def read_project_file(root: Path) -> ProjectFile:
@@ -81,6 +86,7 @@ def read_project_file(root: Path) -> ProjectFile:
         places,
         fields.get("format", 1),
         tuple(str(PurePosixPath(each)) for each in _listed(fields.get("parts", []))),
+        tuple(_listed(fields.get("scratch", []))),
     )
 
 
@@ -107,18 +113,19 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     elif number == 2 and not fields.get("workflows"):
         text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
         yield Problem(text, field="format")
-    elif number == 1 and "parts" in fields:
-        yield Problem("needs the line `format: 2`", field="parts")
+    elif number == 1:
+        for field in sorted(fields.keys() & {"parts", "scratch"}):
+            yield Problem("needs the line `format: 2`", field=field)
     if type(level := fields.get("checks", 1)) is not int or level not in (1, 2):
         yield Problem("is not a known level", field="checks", found=repr(level), allowed="1, 2")
     if (reuse := fields.get("reuse", False)) is not False and reuse != "run":
         allowed = "run or false; only a task can have true"
         yield Problem("cannot be used", field="reuse", found=repr(reuse), allowed=allowed)
-    for field in ("workflows", "exclude", "parts"):
+    for field in ("workflows", "exclude", "parts", "scratch"):
         for path in _listed(fields.get(field, [])):
             if not isinstance(path, str) or not path or "\0" in path:
                 yield Problem("has to be a path, or a list of paths", field=field, found=repr(path))
-            elif ".." in path.split("/") or (field != "exclude" and path.startswith("/")):
+            elif ".." in path.split("/") or (field not in _PATTERNS and path.startswith("/")):
                 yield Problem("is outside of the project's root", field=field, found=repr(path))
             elif path.startswith("!"):
                 yield Problem("patterns with ! are not supported", field=field, found=repr(path))

@@ -149,6 +149,10 @@ class WholeProject:
         for pattern in (pattern for pattern, found in self._parts.items() if not found):
             problem = Problem("matches no folder", field="parts", found=repr(pattern))
             problems.append(with_location(problem, self._file.places))
+        patterns(self._file.scratch, "scratch")  # Raises for a pattern that workers can't read.
+        if self._file.scratch and self.root / PROJECT_FILE not in self.files:
+            text = f"needs {PROJECT_FILE} on the workers, so don't exclude or ignore that file"
+            problems.append(with_location(Problem(text, field="scratch"), self._file.places))
         for name in self._selection.links:
             text = f"{name} is a link to a folder, or to a file outside of the project"
             problems.append(Problem(f"{text}: copy it here, or add it to `exclude`", self._at))
