@@ -128,16 +128,22 @@ class Machines:
 
 
 class Timeline:
-    """Prints what happened, with the seconds since the start of the run. At a terminal, a last line
-    shows the tasks."""
+    """Prints what happened, with the seconds since the start of the run. Some events are only seen
+    later, so lines wait for `flush`. At a terminal, a last line shows the tasks."""
 
     def __init__(self) -> None:
         self.began = time.time()
         self.clear = "\r\x1b[K" if sys.stdout.isatty() else ""
+        self.waiting: list[tuple[float, str]] = []
 
     def add(self, text: str, at: float | None = None) -> None:
-        since = (time.time() if at is None else at) - self.began
-        print(f"{self.clear}  {since:6.2f} s  {text}", flush=True)
+        self.waiting.append((time.time() if at is None else at, text))
+
+    def flush(self) -> None:
+        """Prints the waiting lines by their times. Call it once no earlier event can turn up."""
+        for at, text in sorted(self.waiting):
+            print(f"{self.clear}  {at - self.began:6.2f} s  {text}", flush=True)
+        self.waiting.clear()
 
     def show_progress(self, run: Any) -> None:
         if self.clear:
@@ -254,6 +260,7 @@ def show(machines: Machines, client: Client, out: Path) -> int:
     timeline.add(f"the workflow starts: {run.tasks} tasks")
     bystanders = Bystanders(client)
     timeline.add("a program registers as dashboard, and two listen for events")
+    timeline.flush()
 
     def has_succeeded(count: int) -> bool:
         found = client.run(run.id)
@@ -267,6 +274,7 @@ def show(machines: Machines, client: Client, out: Path) -> int:
         pid = machines.kill(leader)
         killed = time.time()
         timeline.add(f"kill -9 {pid}: {leader}, the leader, is dead", killed)
+        timeline.flush()
         successor = wait_for(
             lambda: next_leader(others, leader), ELECTION_TIMEOUT, "no other server leads"
         )
@@ -277,6 +285,8 @@ def show(machines: Machines, client: Client, out: Path) -> int:
         )
         task, worker, at = first
         timeline.add(f"{task} starts on {worker}, {at - killed:.2f} s after the kill", at)
+        if not others.run(run.id).final:
+            timeline.flush()
         bystanders.show(timeline)
         machines.server(leader)
         machines.wait_ready(leader)
@@ -285,11 +295,14 @@ def show(machines: Machines, client: Client, out: Path) -> int:
 
         def ended_run() -> Any:
             found = others.run(run.id)
+            if not found.final:
+                timeline.flush()
             timeline.show_progress(found)
             return found if found.final else None
 
         ended = wait_for(ended_run, RUN_TIMEOUT, "the run did not end", CALM_LOOK)
         timeline.add(f"the workflow has ended: {ended.state}", ended.ended.timestamp())
+        timeline.flush()
         # The attempts of a task with `map` are those of its elements.
         tasks = [
             others.task(run.id, part.name)
@@ -306,12 +319,13 @@ def next_leader(client: Client, dead: str) -> str | None:
 
 
 def first_start(client: Client, run: str, after: float) -> tuple[str, str, float] | None:
-    """The first task whose process started after that time, with its worker."""
+    """The first task to run of those assigned after that time, with its worker and its start.
+    One that the old leader had assigned would start even if the cluster never recovered."""
     starts = [
         (attempt.running.timestamp(), task.name, attempt.worker)
         for task in client.tasks(run)
         for attempt in task.attempts
-        if attempt.running is not None and attempt.running.timestamp() > after
+        if attempt.running is not None and attempt.started.timestamp() > after
     ]
     if not starts:
         return None

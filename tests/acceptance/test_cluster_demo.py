@@ -43,7 +43,9 @@ def test_the_workflow_survives_the_leader(tmp_path: Path) -> None:
         r"All 12 tasks succeeded, each exactly once",
         r"Report: file://.*/out/report.html",
     ]
-    assert re.search(r"(.|\n)*".join(told), out), out + err
+    assert [line for line in told if not re.search(line, out)] == [], out + err
+    times = [float(at) for at in re.findall(r"(?m)^ +([\d.]+) s  ", out)]
+    assert times == sorted(times), out
     assert not any((ground.folder / "out" / name).exists() for name in DATA)
     until(lambda: not ground.processes(), 20)
 
