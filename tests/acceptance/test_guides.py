@@ -42,9 +42,13 @@ def follow(reader: Reader, chapter: str) -> None:
     for name in chapter.split():
         page = (DOCS / f"{name}.md").read_text()
         assert "```console" in page, name
-        for command, shown in reader.commands(page):
-            end = time.monotonic() + PATIENCE
-            while found := difference(reader, command, shown):
-                assert REPEATABLE.match(command), found
-                assert time.monotonic() < end, found
-                time.sleep(1)
+        follow_page(reader, page)
+
+
+def follow_page(reader: Reader, page: str) -> None:
+    for command, shown in reader.commands(page):
+        end = time.monotonic() + PATIENCE
+        while found := difference(reader, command, shown):
+            assert REPEATABLE.match(command), found
+            assert time.monotonic() < end, found
+            time.sleep(1)

@@ -22,9 +22,11 @@ PAGES = {
     for path in sorted(DOCS.glob("*/*.md"))
     if str(path.relative_to(DOCS)) not in GENERATED
 }
-#: Their examples need Spark, models or an app, so tests of their own run them.
+#: Their examples need Spark, models, an app or a node, so tests of their own run them.
 RUN_ELSEWHERE = [
+    "data/scaling.md",
     "data/spark.md",
+    "start/how-do-i.md",
     *(f"serving/{name}.md" for name in ("models", "serving", "services", "updates")),
 ]
 #: Page, file name and text of each block that names its file in its first line.
