@@ -8,7 +8,11 @@ RUN apt-get update && apt-get install -y --no-install-recommends python3-pip
 WORKDIR /source
 COPY raft raft
 RUN python3 -m pip wheel --no-deps -w /wheels ./raft
-COPY pyproject.toml README.md LICENSE ./
+COPY pyproject.toml *.md LICENSE ./
+# The wheel includes the manual, and the files that it links to.
+COPY docs docs
+COPY deploy deploy
+COPY examples examples
 COPY src src
 RUN python3 -m pip wheel --no-deps -w /wheels .
 

@@ -9,6 +9,7 @@ from typing import Any
 import typer
 
 from grampus.cli.app import app
+from grampus.cli.manual import manual_folder
 from grampus.cli.names import ALIASES
 
 #: The options that nearly every command has. Only the top-level help shows them.
@@ -32,7 +33,7 @@ def _command(command: Any, words: list[str], parent: Any) -> Iterator[str]:
     context = command.context_class(
         command, info_name=words[-1], parent=parent, terminal_width=100, **command.context_settings
     )
-    text = command.get_help(context)
+    text = command.get_help(context).replace(str(manual_folder()), "…/grampus/manual/docs")
     if parent is not None:
         text = _TOKEN.sub("", _COMMON.sub("", text + "\n"))
         text = re.sub(r"\nOptions:\n(?!  )", "", text)

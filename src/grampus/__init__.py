@@ -31,6 +31,8 @@ one task's files to another.
 
 `service` declares a long-running program, and `model_service` serves a model. `Client` starts and
 controls runs and services. Errors are subclasses of `GrampusError`, in `grampus.errors`.
+
+The manual is installed with this package, in `manual/docs`. `grampus --help` prints its path.
 """
 
 from __future__ import annotations

@@ -50,6 +50,16 @@ class Installed(Site):
     def install(self, what: str) -> None:
         self.run([str(self.bin / "python"), "-m", "pip", "install", "--no-compile", what])
 
+    def check_manual(self) -> None:
+        """The help names an installed folder that has every page, and all that they link to."""
+        text = subprocess.check_output([self.bin / "grampus", "--help"], env=self.env, text=True)
+        manual = Path(text.splitlines()[-1].strip())
+        assert manual.is_relative_to(self.bin.parent)
+        for source in (ROOT / "docs").rglob("*.md"):
+            page = manual / source.relative_to(ROOT / "docs")
+            for link in re.findall(r"\]\(([^:#)\s]+\.\w+)[#)]", page.read_text()):
+                assert (page.parent / link).exists(), (page, link)
+
     def install_what_is_named(self) -> str:
         """Types the line that a server names which finds no grampus_raft; that line."""
         code, said = self.launch("a", "--init").ended()
@@ -94,7 +104,7 @@ def test_wheels_make_a_cluster_where_there_is_no_rust(
     with zipfile.ZipFile(grampus) as files:
         names = files.namelist()
     assert [name for name in names if name.startswith("grampus/testing/")] == []
-    assert [name for name in names if name.endswith(".md")] == [
+    assert [name for name in names if name.endswith(".md") and "/manual/" not in name] == [
         "grampus/console/static/licenses.md"
     ]
 
@@ -102,6 +112,7 @@ def test_wheels_make_a_cluster_where_there_is_no_rust(
     site = Installed(tmp_path / "site", "abc", path="/nowhere")
     try:
         site.install(str(grampus))
+        site.check_manual()
         assert str(wheels) in site.install_what_is_named()
         site.grow()
         with site.client(servers="c") as client:
@@ -122,10 +133,10 @@ def test_a_git_url_brings_both_where_there_is_rust(
     tmp_path: Path, rust: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sources = tmp_path / "sources"
-    for name in ("src", "raft"):
+    for name in ("src", "raft", "docs", "deploy", "examples"):
         ignored = shutil.ignore_patterns("target", "__pycache__", "Cargo.lock")
         shutil.copytree(ROOT / name, sources / name, ignore=ignored)
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
+    for name in ("pyproject.toml", "LICENSE", *(page.name for page in ROOT.glob("*.md"))):
         shutil.copy(ROOT / name, sources)
     git = ["git", "-C", str(sources), "-c", "user.name=test", "-c", "user.email=test@localhost"]
     for words in (["init", "-q"], ["add", "."], ["commit", "-q", "--no-gpg-sign", "-m", "all"]):
@@ -137,6 +148,7 @@ def test_a_git_url_brings_both_where_there_is_rust(
     site.env["CARGO_TARGET_DIR"] = str(ROOT / "raft/target")
     try:
         site.install(f"git+{sources.as_uri()}")
+        site.check_manual()
         line = site.install_what_is_named()
         assert re.search(rf"git\+{sources.as_uri()}@\w+#subdirectory=raft", line)
         site.found()

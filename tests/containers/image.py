@@ -49,7 +49,7 @@ def build(work: Path) -> None:
 
 def build_if_outdated() -> None:
     sources = run(
-        "git", "-C", CHECKOUT, "ls-files", "Containerfile", "pyproject.toml", "src", "raft"
+        "git", "-C", CHECKOUT, "ls-files", "Containerfile", "pyproject.toml", "docs", "src", "raft"
     )
     changed = max((CHECKOUT / name).stat().st_mtime for name in sources.splitlines())
     if DESCRIPTION.exists() and DESCRIPTION.stat().st_mtime > changed:

@@ -15,7 +15,7 @@ from tests.platforms.debian import cached, run
 from tests.platforms.manual import CHECKOUT
 
 RELEASE = "1ab573c2"
-_SOURCES = ("pyproject.toml", "README.md", "LICENSE", "src")
+_SOURCES = ("pyproject.toml", "README.md", "LICENSE", "docs", "src")
 _SITE = f"grampus/lib/python{debian.PYTHON}/site-packages"
 #: With these files, pip reaches the same index as on this machine.
 _SHARED = ("/etc/resolv.conf", "/etc/hosts", "/etc/pip.conf", "/etc/ssl/certs/ca-certificates.crt")

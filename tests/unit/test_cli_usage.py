@@ -186,6 +186,11 @@ def test_a_noun_without_a_verb_shows_its_verbs(grampus: Run, noun: str, verbs: s
     ("arguments", "told"),
     [
         (["--frobnicate"], "no such option"),
+        (["backfill", "start", "w", "--start", "1", "--end=2", "-Z"], "also unknown: --end, -Z\n"),
+        (["backfill", "start", "w", "--start", "1"], " --from, "),
+        (["run", "start", "--x", "--key", "--y", "--z", "--", "--w"], "also unknown: --z\n"),
+        (["secret", "set"], "list, put"),
+        (["runs"], "Did you mean 'grampus run list'"),
         (["workflow", "aply"], "apply"),
         (
             ["logs", "last"],
@@ -358,3 +363,16 @@ def test_every_command_of_run_and_every_option_of_submit_has_a_section():
     listed = " ".join(OPTION_SECTIONS["submit"].values()).split()
     assert set(listed) <= options
     assert options - set(listed) == {"command", "--output", "--server", "--token-file", "--ca"}
+
+
+def test_a_new_project_leads_to_the_manual(grampus: Run, tmp_path: Path) -> None:
+    manual = Path(grampus("--help")[1].splitlines()[-1].strip())
+    notes = tmp_path / "shop/AGENTS.md"
+    grampus("init", str(notes.parent))
+    pages = re.findall(r"`(\S+\.md)`", notes.read_text())
+    assert "start/how-do-i.md" in pages
+    assert [page for page in pages if not (manual / page).is_file()] == []
+
+    notes.write_text("Our own rules")
+    assert "kept    AGENTS.md" in grampus("init", str(notes.parent))[1]
+    assert notes.read_text() == "Our own rules"

@@ -68,6 +68,7 @@ class LeafCommand(TyperCommand):
         return check_repeats(super().make_parser(ctx), self.params, ctx)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        given = list(args)  # The parser consumes its list.
         try:
             return super().parse_args(ctx, args)
         except Exception as error:  # The class for an unknown option differs between versions too.
@@ -75,7 +76,23 @@ class LeafCommand(TyperCommand):
                 word = error.option_name.lstrip("-")
                 meant = [f"{max(p.opts, key=len)} {word}" for p in self.params if _offers(p, word)]
                 error.possibilities = meant or error.possibilities
+                if others := self._unknown_options(ctx, given)[1:]:
+                    error.add_note(f"  also unknown: {', '.join(others)}")
             raise
+
+    def _unknown_options(self, ctx: Any, args: list[str]) -> list[str]:
+        """Returns all of them. The parser stops at the first, so it tries again without that."""
+        unknown: list[str] = []
+        while True:
+            try:
+                super().make_parser(ctx).parse_args(args=list(args))
+            except Exception as error:
+                name = getattr(error, "option_name", "")
+                if hasattr(error, "possibilities") and name not in unknown:
+                    unknown.append(name)
+                    args = [word for word in args if word.partition("=")[0] != name]
+                    continue
+            return unknown
 
     def invoke(self, ctx: Any) -> Any:
         if not IS_LINUX and ctx.command_path.partition(" ")[2] in _ONLY_LINUX:
@@ -218,6 +235,8 @@ class RootGroup(Group):
             return [f"grampus {SUGGESTIONS[word]}"]
         nouns = [noun for noun in GROUPS if word in self.commands[noun].commands]
         found = [f"grampus {noun} {word}" for noun in nouns]
+        if (noun := word.removesuffix("s")) in GROUPS and "list" in self.commands[noun].commands:
+            found.insert(0, f"grampus {noun} list")
         return ["grampus deploy --rollback", *found] if word == "rollback" else found
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
@@ -225,6 +244,13 @@ class RootGroup(Group):
         lines |= {name: noun.help for name, noun in GROUPS.items()}
         rows = {name: (name, line) for name, line in lines.items()}
         _write_sections(formatter, SECTIONS, rows, "Other commands")
+
+    def format_epilog(self, ctx: Any, formatter: Any) -> None:
+        from grampus.cli.manual import manual_folder
+
+        super().format_epilog(ctx, formatter)
+        # The path isn't wrapped, so that you can copy it.
+        formatter.write(f"\nManual (see index.md and start/how-do-i.md):\n  {manual_folder()}\n")
 
 
 class _LazyCommands(Mapping[str, Any]):

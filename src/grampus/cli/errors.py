@@ -18,6 +18,7 @@ import traceback
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import typer
 
@@ -145,12 +146,28 @@ def _report_usage(error: Exception) -> int:
         note(message)
     else:
         note(f"{_error_label()} {message[:1].lower()}{message[1:]}")
+        _print_notes(error)
         if context is not None:
+            if hasattr(error, "possibilities"):
+                note(f"  allowed: {', '.join(_visible_options(context.command))}")
+            elif message.startswith("No such command"):
+                note(f"  allowed: {', '.join(_visible_commands(context))}")
             takes_params = any("--param" in each.opts for each in context.command.params)
             if takes_params and _STRAY_PARAM.search(message):
                 note("  to pass params, write -p before each: -p KEY=VALUE")
             note(f"see: {context.command_path} --help")
     return 2
+
+
+def _visible_options(command: Any) -> list[str]:
+    options = (each for each in command.params if each.param_type_name == "option")
+    return sorted({"--help", *(max(each.opts, key=len) for each in options if not each.hidden)})
+
+
+def _visible_commands(context: Any) -> list[str]:
+    commands = context.command.commands
+    # At the top, none is hidden, and looking one up would import it.
+    return sorted(name for name in commands if not (context.parent and commands[name].hidden))
 
 
 def _report_bug(error: Exception) -> int:

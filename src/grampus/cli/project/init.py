@@ -28,7 +28,8 @@ def init(
 ) -> None:
     """Create a project with a workflow, a test and a CI job.
 
-    Files that exist are never overwritten. A folder that has workflows already gets no example.
+    Its AGENTS.md points coding assistants to the manual. Files that exist are never overwritten.
+    A folder that has workflows already gets no example.
 
     \b
     Example:

@@ -35,6 +35,9 @@ workflows: %(workflows)s
 # Paths that are neither searched nor sent to workers:
 # exclude: [drafts, dbt/target]
 
+# Folders in which tasks may leave files without a warning:
+# scratch: [.cache, logs]
+
 # pools:
 #   warehouse: 3
 
@@ -88,6 +91,36 @@ def test_orders_are_added_up():
     assert run.outputs["summarize"] == "$62.49"
 """
 _CONFTEST = "# This file makes pytest import modules from the project's root, as Grampus does.\n"
+_AGENTS = """\
+# Working on this project
+
+This is a Grampus project. Its API differs from Prefect's and Airflow's, so read the manual before
+you write a workflow. It is installed as Markdown: the last line of `grampus --help` is its folder.
+
+| For | Read |
+|---|---|
+| Complete programs for common needs | `start/how-do-i.md` |
+| What a workflow function can contain | `workflows/python.md`, `workflows/dynamic.md` |
+| Params, and data between tasks | `workflows/params.md`, `workflows/data.md` |
+| Schedules, events and waits | `scheduling/schedules.md`, `workflows/sensors.md` |
+| Data that lasts from run to run | `data/datasets.md`, `data/partitions.md` |
+| Training and serving | `training/submit.md`, `serving/serving.md` |
+| Every option | `reference/python.md`, `reference/workflow-file.md`, `reference/commands.md` |
+| All other pages | `index.md` |
+
+A `@workflow` function runs once, when you publish it, and its calls of tasks return placeholders.
+To use `if` or `for` on results, write `@workflow(dynamic=True)`. Each task has its own folder, so
+return what the next one needs.
+
+## Check a change
+1. `grampus workflow validate .` finds mistakes, and needs no node.
+2. `my_workflow.local()` runs it in a test: see `workflows/testing.md`.
+3. `grampus run start FILE --trial --wait` runs it on a node (`grampus up`) without publishing it.
+4. `grampus run explain last` says why a run waits or failed. `grampus run logs last` has its logs.
+
+**`grampus run start FILE` without `--trial` publishes the file,** including its schedule.
+`grampus deploy` publishes the whole project, and `--dry-run` shows what that would change.
+"""
 _JOB = """\
 # Tests every change, shows the plan of a pull request, and deploys %(branch)s.
 # In the settings of the repository, under "Secrets and variables", add:
@@ -218,7 +251,7 @@ def project_files(
     values["install"] = _INSTALL % values
     line = "#   GRAMPUS_PACKAGE     variable: what pip installs as Grampus, such as git+URL@REF\n"
     values["more"] = line * ("vars." in values["requirement"])
-    files = {root / PROJECT_FILE: _PROJECT % values}
+    files = {root / PROJECT_FILE: _PROJECT % values, root / "AGENTS.md": _AGENTS}
     if with_example:
         files |= {
             root / "workflows/orders.py": _WORKFLOW % values,

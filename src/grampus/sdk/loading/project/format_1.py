@@ -151,5 +151,5 @@ def _is_aside(name: str) -> bool:
         is_hidden(name)
         or name.startswith(("tests/", "test/", "docs/"))
         or file.startswith(("test_", "README", "LICENSE", "requirements"))
-        or file in (PROJECT_FILE, "conftest.py", "__init__.py", *PROJECT_FILES)
+        or file in (PROJECT_FILE, "AGENTS.md", "conftest.py", "__init__.py", *PROJECT_FILES)
     )
