@@ -106,7 +106,7 @@ def test_the_advice_knows_every_option_of_a_call() -> None:
 @pytest.mark.parametrize(
     ("code", "message"),
     [
-        ("task(pip=[], memory=1)", r"py:2: task.. has no .*`requires`.*`resources`.*Allowed: "),
+        ("task(pip=[], memory=1)", r"py:2: .*`requires`.*`resources`.*Allowed: "),
         ("task(max_parallel=2)", r"TASK.options\(max_parallel="),
         ("from grampus import artifact", "'artifact' from 'grampus'. It has: .*files"),
         ("import grampus; grampus.flow", "'flow'. It has: .*workflow"),

@@ -193,7 +193,11 @@ tasks:
         (5, "defaults.retry.maximum", "unknown field `maximum` (did you mean `max"),
         (5, "defaults.grup", "unknown field `grup` (did you mean `group`?)"),
         (6, "max_active_runs", "(found 'many'; allowed: a whole number)"),
-        (7, "on_failure", "(found 'panic'; allowed: stop, continue)"),
+        (
+            7,
+            "on_failure",
+            "(found 'panic'; allowed: stop, continue; to send an alert, use `notify`)",
+        ),
         (10, "tasks.extract.shell", "unknown param `dya` (did you mean `day`?)"),
         (13, "tasks.extract.timeout", "(found '20q'; allowed: a number of seconds, or text such"),
         (14, "tasks.extract.retires", "unknown field `retires` (here it is `retry`)"),
