@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import selectors
 import time
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -103,6 +104,25 @@ class FakeAddresses:
         return tuple(f"127.0.0.1:{port}" for port in self._cluster.ports)
 
 
+class PauseCounter(selectors.DefaultSelector):
+    """Adds up how long the event loop chooses to wait, which a busy machine doesn't change."""
+
+    seconds = 0.0
+
+    def select(self, timeout=None):
+        begun = time.monotonic()
+        ready = super().select(timeout)
+        if not ready:
+            self.seconds += min(time.monotonic() - begun, timeout or 0)
+        return ready
+
+
+class PausingLoop(asyncio.SelectorEventLoop):
+    def __init__(self):
+        self.pauses = PauseCounter()
+        super().__init__(self.pauses)
+
+
 class FakeCluster:
     """Three servers, and a worker that knows some of them."""
 
@@ -168,11 +188,13 @@ class FakeCluster:
             self.handlers[before].disconnect_all("this server is no longer the leader")
 
     async def settled(self, leader: int) -> float:
-        """Waits for both connections to `leader`. Returns the seconds until the registration."""
-        begun = time.monotonic()
+        """Waits for both connections to `leader`. Returns the seconds of all pauses until the
+        registration."""
+        pauses = asyncio.get_running_loop().pauses
+        begun = pauses.seconds
         async with asyncio.timeout(PATIENCE):
             await self.registered.wait()
-            taken = time.monotonic() - begun
+            taken = pauses.seconds - begun
             assert WorkerConnected(SESSION, offer=ANY) in self.leaderships[leader].events
         for _ in range(500):
             if "w1" in self.handlers[leader]._bulk:
@@ -216,7 +238,8 @@ def play(
                 for server in cluster.servers:
                     await server.close()
 
-    asyncio.run(main())
+    with asyncio.Runner(loop_factory=PausingLoop) as runner:
+        runner.run(main())
 
 
 @pytest.fixture
