@@ -199,6 +199,13 @@ class Settings:
 class Closing:
     def __del__(self): pass
 SETTINGS, CLOSING, LATER = Settings(), Closing(), []
+def in_c(mode):
+    import ctypes
+    libc = ctypes.CDLL(None)
+    libc.fopen.restype = ctypes.c_void_p
+    file = ctypes.c_void_p(libc.fopen(b"t.txt", mode))
+    libc.fputs(b"a", file) if mode == b"w" else libc.fgetc(file)
+    libc.fclose(file)
 def append(n, path=T):
     with open(path, "a") as file:
         file.write(str(n))
@@ -215,6 +222,15 @@ def each(n):
         ("n and T.read_text(); append(n, 'new'); os.replace('new', T)", "read t.txt"),
         ("db = sqlite3.connect('db'); db.execute(f'create table t{n}(a)'); db.close()", "read db"),
         ("append(n, f'{n}.csv'); glob.glob('*.csv')", "listed a folder"),
+        ("os.system(f'echo {n} >> t.txt; cat t.txt')", "read t.txt"),
+        ("os.system(f'test -f t.txt || echo {n} > t.txt; cat t.txt')", "read t.txt"),
+        ("os.system(f'mkdir -p a/b; echo {n} > a/b/{n}.csv; cat a/b/0*')", "read 0.csv"),
+        ("in_c(b'r' if n else b'w')", "read t.txt"),
+        ("in_c(b'w'); in_c(b'r')", ""),
+        ("os.system(f'echo {n} > t.txt; cat t.txt')", ""),
+        ("os.system(f'echo {n} >> t.txt')", ""),
+        ("os.system(f'rm -f t.txt; seq 0 {n} > t.txt; cat t.txt')", ""),
+        ("T.write_text('a' * (n + 1)); os.system('cat t.txt')", ""),
         ("SEEN.append(n)", "batched.SEEN"),
         ("IS_FIRST = False", "batched.IS_FIRST"),
         ("MODEL = (MODEL or 0) + n", "batched.MODEL"),

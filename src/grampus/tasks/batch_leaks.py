@@ -30,7 +30,7 @@ def watching_leaks(
     variables, environment = _Globals(spec.bundle), _Environment()
 
     def watched(item: Any) -> Any:
-        files.turn += 1
+        files.begin_turn()
         if files.turn <= 2:  # The first element may set a global that was None, such as a model.
             variables.add_new()
         environment.remember()
@@ -39,6 +39,7 @@ def watching_leaks(
         finally:
             environment.compare(is_first=files.turn == 1)
             os.chdir(folder)
+            files.end_turn()
 
     try:
         with files.watching():

@@ -14,10 +14,11 @@ WATCHED = "GRAMPUS_WATCHED"
 HINT = "/dev/null/grampus/"
 #: Where an environment has its copy of the project, from which workspace members are imported.
 INSTALLED_PROJECT = "/project"
-#: The modules that list folders and open source files to import them, or to show a line.
+#: The modules that list folders and open source files to import them, or to show a line. A batch
+#: lists its folder to see what its elements add.
 _IMPORTERS = frozenset({
     "importlib._bootstrap_external", "_frozen_importlib_external", "importlib.metadata",
-    "importlib_metadata", "tokenize",
+    "importlib_metadata", "tokenize", "grampus.tasks.batch_files",
 })  # fmt: skip
 _sent: set[tuple[str, str]] = set()
 
