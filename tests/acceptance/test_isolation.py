@@ -381,8 +381,12 @@ def test_a_lock_in_tmp_excludes_outside_programs_or_warns(teams):
         assert warnings_of(teams, teams.run_task(shell=script)) == []
 
 
-def test_a_shell_task_is_told_once_where_patterns_find_nothing(teams):
-    text = "workflow: etl_pattern\ntasks: {t: {shell: 'ls TOP || echo unlisted'}}"
+@pytest.mark.parametrize(
+    "task", ["shell: LIST", "python: {call: 'os:system', args: {command: LIST}}"]
+)
+def test_a_task_is_warned_once_where_the_patterns_of_programs_find_nothing(teams, task):
+    task = task.replace("LIST", "'ls TOP || echo unlisted'")
+    text = f"workflow: etl_pattern\ntasks: {{t: {{{task}}}}}"
     first, second = teams.run("pattern.yaml", text), teams.run("pattern.yaml", text)
     is_empty = "unlisted" in teams.log(first, "t")
     assert ["finds nothing" in text for text in warnings_of(teams, first)] == [True] * is_empty

@@ -2,6 +2,7 @@
 
 import asyncio
 import fcntl
+from contextlib import contextmanager
 from unittest.mock import Mock
 
 import pytest
@@ -12,42 +13,87 @@ from grampus.worker.teams import outside_locks
 from tests.waiting_async import until
 
 
-@pytest.mark.parametrize("name", ["load.lock", "etl/locks/load"])
-def test_a_lock_that_is_only_held_in_the_middle_of_the_attempt(tmp_path, monkeypatch, name):
-    own, machine = tmp_path / "own", tmp_path / "tmp"
-    for top in (own, machine):
-        (top / name).parent.mkdir(parents=True)
-        (top / name).touch()
-    monkeypatch.setattr(outside_locks, "_TEMPORARY", (str(machine),))
-    monkeypatch.setattr(area, "LOCK_INTERVAL_S", 0.001)
-    team = Mock()
-    team.around.view.walls.replacing = [(str(own), str(machine))]
-    areas = area.Areas(lambda _: team, lambda: "mounts", Mock(), tmp_path)
+class Machine:
+    def __init__(self, top):
+        self.own, self.tmp = top / "own", top / "tmp"
+        for folder in (self.own, self.tmp):
+            (folder / "etl/locks").mkdir(parents=True)
+        team = Mock()
+        team.around.view.walls.replacing = [(str(self.own), str(self.tmp))]
+        team.around.view.on_disk = lambda path: path if path.endswith("/shared") else None
+        self.areas = area.Areas(lambda _: team, lambda: "mounts", Mock(), top)
 
-    async def run():
-        ended, running = (StagedAttempt(n, None, f"r/t.{n}", True) for n in (1, 2))
-        for staged in (ended, running):
-            areas.add(staged, "etl_*")
-        areas.remove(ended)
-        await asyncio.sleep(0.01)
-        assert not running.team_warnings
-        with (machine / name).open() as file:
+    @contextmanager
+    def attempt(self, n=1):
+        staged = StagedAttempt(n, None, f"r/t.{n}", True)
+        self.areas.add(staged, "etl_*")
+        yield staged.team_warnings
+        self.areas.remove(staged)
+
+    def write_both(self, name, text="", deletes=False):
+        for folder in (self.own, self.tmp):
+            (folder / name).write_text(text)
+            if deletes:
+                (folder / name).unlink()
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    monkeypatch.setattr(outside_locks, "_TEMPORARY", (str(tmp_path / "tmp"),))
+    monkeypatch.setattr(outside_locks, "LOCK_INTERVAL_S", 0.001)
+    return Machine(tmp_path)
+
+
+@pytest.mark.parametrize("name", ["load.lock", "etl/locks/load"])
+def test_a_lock_that_is_only_held_in_the_middle_of_the_attempt(machine, name):
+    async def run(file):
+        with machine.attempt(1) as running:
+            with machine.attempt(2) as ended:
+                pass
+            await asyncio.sleep(0.01)
+            assert not running
             fcntl.flock(file, fcntl.LOCK_EX)
-            await until(lambda: running.team_warnings)
-        assert f"lock on {machine / name}." in running.team_warnings.pop()
-        assert not ended.team_warnings
+            await until(lambda: running)
+        assert f"has used {machine.tmp / name}." in running.pop()
+        assert not ended
+
+    machine.write_both(name)
+    with (machine.tmp / name).open() as file:
+        asyncio.run(run(file))
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "deletes", "warns"),
+    [
+        ("load.lock", "", False, True),
+        ("load.lock", "", True, True),
+        ("etl/locks/load", "4711\n", False, True),
+        ("rows.csv", "id,name\n1,apple\n2,pear\n", False, False),
+        ("shared", "", False, False),
+        (outside_locks.CLAIM_FILE, "", False, False),
+    ],
+)
+def test_a_lock_that_comes_and_goes_between_two_looks(machine, name, text, deletes, warns):
+    async def run():
+        with machine.attempt(1) as during:
+            (machine.tmp / "theirs.lock").touch()
+            (machine.own / "ours.lock").touch()
+            machine.write_both(name, text, deletes)
+            with machine.attempt(2) as afterwards:
+                pass
+        assert ([name in text for text in during], afterwards) == ([True] * warns, set())
 
     asyncio.run(run())
 
 
-def test_all_names_within_the_limit_count_except_those_that_are_shared(tmp_path, monkeypatch):
-    own, machine = tmp_path / "own", tmp_path / "tmp"
-    for top in (own, machine):
-        (top / "etl").mkdir(parents=True)
-        for name in ("etl/load", "shared", outside_locks.CLAIM_FILE):
-            (top / name).touch()
-    monkeypatch.setattr(outside_locks, "_TEMPORARY", (str(machine),))
-    monkeypatch.setattr(outside_locks, "_MAX_NAMES", 4)
-    view = Mock(on_disk=lambda path: path if path.endswith("/shared") else None)
-    view.walls.replacing = [(str(own), str(machine))]
-    assert set(outside_locks._find_namesakes(view)) == {f"{machine}/etl", f"{machine}/etl/load"}
+@pytest.mark.parametrize(("limit", "warns"), [(2, False), (3, True)])
+def test_all_names_within_the_limit_count(machine, monkeypatch, limit, warns):
+    async def run():
+        with machine.attempt() as warnings:
+            assert bool(warnings) == warns
+
+    monkeypatch.setattr(outside_locks, "_MAX_NAMES", limit)
+    machine.write_both("etl/locks/load")
+    with (machine.tmp / "etl/locks/load").open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        asyncio.run(run())

@@ -229,7 +229,7 @@ class Workspace:
             shared.set_waiting,
             datasets,
             calls.handle_inputs,
-            view,
+            around,
         )
         return Area(team, around, preparation, output, shared, datasets, homes, contact, copies)
 

@@ -9,10 +9,12 @@ import json
 import os
 import sys
 from contextlib import suppress
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any
 
-from grampus.tasks.run_warnings import warn
+from grampus.domain.tracking.metric_lines import STARTED_PROGRAM
+from grampus.tasks.batch_files import PROGRAM_EVENTS
+from grampus.tasks.run_warnings import append_warning, warn
 
 
 @cache  # Python can't remove a hook.
@@ -21,6 +23,8 @@ def watch_listings(listed: str) -> None:
     folders = set(json.loads(listed))
 
     def on_event(event: str, arguments: tuple[Any, ...]) -> None:
+        if event in PROGRAM_EVENTS:
+            _note_program(os.environ.get("GRAMPUS_METRICS", os.devnull))
         if event not in ("os.scandir", "os.listdir"):
             return
         with suppress(OSError, TypeError, ValueError):  # Such as for a file descriptor.
@@ -32,3 +36,9 @@ def watch_listings(listed: str) -> None:
                 )
 
     sys.addaudithook(on_event)
+
+
+@lru_cache(maxsize=1)  # Once for each attempt.
+def _note_program(stream: str) -> None:
+    with suppress(OSError):
+        append_warning(stream, STARTED_PROGRAM)

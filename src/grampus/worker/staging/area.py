@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import cached_property
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
@@ -28,10 +28,12 @@ from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.teams.folders import TeamFolders
-from grampus.worker.teams.outside_locks import LOCK_INTERVAL_S, describe_outside_locks
 from grampus.worker.teams.paths import NodePaths
 from grampus.worker.teams.surroundings import Surroundings
 from grampus.worker.teams.trusted_work import TrustedWork
+
+if TYPE_CHECKING:
+    from grampus.worker.teams.outside_locks import OutsideLocks
 
 
 class Area(NamedTuple):
@@ -83,9 +85,6 @@ class Areas:
         self._areas: dict[str, Area] = {}
         #: The folders of the staged attempts that have a team, by stem.
         self.teams: dict[str, TeamFolders] = {}
-        #: Those that learn of outside locks, by stem.
-        self._watched: dict[str, StagedAttempt] = {}
-        self._is_check_due = False
         #: The servers, while the worker has a leader.
         self._urls: Sequence[str] | None = None
 
@@ -115,34 +114,27 @@ class Areas:
                 area.team.repair_if_changed()
                 if area.around.misses_mounts():
                     area.around.refresh(self.paths)
-                staged.team_warnings.update(describe_outside_locks(area.around.view))
                 staged.team_warnings.update(area.around.describe_unlistable(staged.invocation))
             if area.around.view.has_mounts:
-                self._watch_locks(staged)
+                self._locks.add(area.around.view, staged.stem, staged.team_warnings)
+                if staged.invocation is not None and staged.invocation.endpoint is not None:
+                    self._locks.remove(area.around.view, staged.stem)
             staged.team, staged.walls = team, area.around.view.walls
             self.teams[staged.stem] = area.team
         elif self._trusted_work and (given := staged.invocation) and given.hide_data is not None:
             self.hidden = self._trusted_work.hidden_paths(given.hide_data, given.bucket)
 
-    def _watch_locks(self, staged: StagedAttempt) -> None:
-        if staged.invocation is None or staged.invocation.endpoint is None:
-            self._watched[staged.stem] = staged
-            self._check_locks_later()
+    @cached_property
+    def _locks(self) -> OutsideLocks:
+        from grampus.worker.teams.outside_locks import OutsideLocks
 
-    def _check_locks_later(self) -> None:
-        if self._watched and not self._is_check_due:
-            self._is_check_due = True
-            asyncio.get_running_loop().call_later(LOCK_INTERVAL_S, self._check_locks)
+        return OutsideLocks()
 
-    def _check_locks(self) -> None:
-        self._is_check_due = False
-        self._check_locks_later()
-        for team, area in self._areas.items():
-            attempts = [staged for staged in self._watched.values() if staged.team == team]
-            if attempts and area.around is not None:
-                warnings = describe_outside_locks(area.around.view)
-                for staged in attempts:
-                    staged.team_warnings.update(warnings)
+    def stop_watching_locks(self, staged: StagedAttempt) -> None:
+        """Completes the attempt's `team_warnings`."""
+        around = self._areas[staged.team].around if staged.stem in self.teams else None
+        if around is not None and around.view.has_mounts:
+            self._locks.remove(around.view, staged.stem)
 
     def close_bucket(self, folder: str) -> None:
         """Raises OSError."""
@@ -161,8 +153,8 @@ class Areas:
                         area.around.refresh(paths)
 
     def remove(self, staged: StagedAttempt) -> None:
+        self.stop_watching_locks(staged)
         self.teams.pop(staged.stem, None)
-        self._watched.pop(staged.stem, None)
 
     def scratch_folder(self, stem: str) -> str:
         team = self.teams.get(stem)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.cluster.copying import StillCopying
-from grampus.domain.tracking.metric_lines import StreamReader
+from grampus.domain.tracking.metric_lines import STARTED_PROGRAM, StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError, NoQuorum, ServerUnreachable
@@ -30,9 +30,8 @@ from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays, tra
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
 from grampus.worker.staging.staged_attempt import StagedAttempt
-from grampus.worker.teams.outside_locks import describe_outside_locks
 from grampus.worker.teams.refusals import with_fix
-from grampus.worker.teams.view import TeamView
+from grampus.worker.teams.surroundings import Surroundings
 
 log = logging.getLogger("grampus.worker")
 
@@ -54,14 +53,14 @@ class OutputReader:
         set_waiting: Callable[[int, str], None] = lambda n, what: None,
         datasets: DatasetLending | None = None,
         on_upload_failed: Callable[[UploadFailed], None] = lambda failure: None,
-        view: TeamView | None = None,
+        around: Surroundings | None = None,
     ) -> None:
         """`set_waiting` gets the number of an attempt and what its report waits for, or ""."""
         self._set_waiting = set_waiting
         self._on_upload_failed = on_upload_failed
         #: By attempt and blob: since when an upload has failed, and its last error.
         self._stuck: dict[tuple[int, str], tuple[float, str]] = {}
-        self._tracking, self._view = tracking, view
+        self._tracking, self._around = tracking, around
         self._datasets = datasets
         self._results = results
         self._masked = masked
@@ -77,10 +76,6 @@ class OutputReader:
         has the stems of all attempts that are not over."""
         self._tracking.release_unknown(known)
         self._masked.remove_unknown()
-
-    def check_locks(self, staged: StagedAttempt) -> None:
-        if self._view is not None and not staged.port:
-            staged.team_warnings.update(describe_outside_locks(self._view))
 
     def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
         """Returns True if an ended attempt may have metrics, files or warnings to report."""
@@ -105,7 +100,7 @@ class OutputReader:
 
     def explain(self, error: str) -> str:
         """Adds the fix to a failure that isolation may have caused."""
-        return with_fix(error, self._view) if self._view else error
+        return with_fix(error, self._around.view) if self._around else error
 
     def _read(self, staged: StagedAttempt, ended: Ended, *, may_repeat: bool) -> ResultRead:
         stem, shell = staged.stem, staged.shell
@@ -177,6 +172,9 @@ class OutputReader:
         if staged.metrics:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
             warnings += [*find_omissions(stream, summary), *stream.warnings]
+            if STARTED_PROGRAM in warnings and self._around and staged.invocation:
+                warnings.remove(STARTED_PROGRAM)
+                warnings += self._around.describe_unlistable(staged.invocation, ran_program=True)
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]

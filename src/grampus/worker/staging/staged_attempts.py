@@ -364,7 +364,7 @@ class StagedAttempts:
         `collect_metrics`."""
         area = self._area(staged)
         area.preparation.on_ended(staged, ended)
-        area.output.check_locks(staged)
+        self._areas.stop_watching_locks(staged)
         return area.preparation.has_more(staged) or area.output.has_left_more(staged, ended)
 
     async def sync_checkpoints(self) -> None:

@@ -130,13 +130,14 @@ class Surroundings:
             self._link_into(folders.home, walls, programs)
             self._link_into(folders.build, building, programs)
 
-    def describe_unlistable(self, invocation: Invocation) -> list[str]:
-        """Returns the warning for the first shell task of each version of a workflow. Nobody can
-        see whether its programs try to list such a folder, and many hide the error."""
+    def describe_unlistable(self, invocation: Invocation, ran_program: bool = False) -> list[str]:
+        """Returns the warning for the first task of a workflow's version that runs programs. Nobody
+        can see whether they try to list such a folder, and many hide the error."""
         if not self._misleading or self._warned.get(invocation.workflow) == invocation.version:
             return []
         try:
-            if invocation.endpoint or not isinstance(plan(invocation.spec).task.action, Shell):
+            is_shell = isinstance(plan(invocation.spec).task.action, Shell)
+            if invocation.endpoint or not (is_shell or ran_program):
                 return []
         except TaskFailure:
             return []  # The attempt will fail with this error.
