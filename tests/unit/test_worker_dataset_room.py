@@ -9,7 +9,7 @@ import pytest
 from grampus.storage.blob_store import DiskFull
 from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.datasets import lending, room
-from tests.unit.test_worker_datasets import BIG, Machine, in_loop
+from tests.unit.test_worker_datasets import BIG, Machine, data, in_loop
 from tests.waiting import PATIENCE
 from tests.waiting_async import until
 
@@ -115,3 +115,26 @@ async def test_a_reader_with_its_copy_starts_while_another_one_fills_the_disk(tm
     async with machine.lending._room.booking(lambda: room.Need([], len(BIG)), print):
         (machine.folder / "big").touch()
         await asyncio.wait_for(machine.start(content, "reads"), PATIENCE)
+
+
+@pytest.mark.parametrize("first_try", [None, OSError("no room")])
+@in_loop
+async def test_later_packs_travel_while_the_first_is_awaited(tmp_path, monkeypatch, first_try):
+    monkeypatch.setattr("grampus.datasets.commit.pack_bytes", lambda size: len(BIG))
+    files = {f"part{number}": os.urandom(len(BIG)) for number in range(6)}
+    machine, asked = Machine(tmp_path / "reader", {}), []
+    content = (await Machine(tmp_path / "writer", machine.transfer.stored).write(**files)).content
+    fetch = machine.transfer.fetch
+
+    async def fetch_first_last(hash, since=None):
+        if hash != content.hash:
+            asked.append(hash)
+            if hash == asked[0]:
+                await until(lambda: len(set(asked)) == len(files))
+            elif first_try and asked.count(hash) == 1:
+                raise first_try
+        await fetch(hash, since)
+
+    machine.transfer.fetch = fetch_first_last
+    folder = data(await machine.start(content, "reads"))
+    assert {file.name: file.read_bytes() for file in folder.iterdir()} == files

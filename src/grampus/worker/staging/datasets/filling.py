@@ -31,7 +31,7 @@ from grampus.datasets.restore import restore
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import GivenDataset, version_name
-from grampus.errors import NotFound, Refused, UsageError
+from grampus.errors import InvalidInput, NotFound, Refused, UsageError
 from grampus.storage.damage_notes import record_damage
 from grampus.tasks.failure import TaskFailure
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
@@ -52,6 +52,8 @@ from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 FetchBlob = Callable[[NeededBlob], Awaitable[None]]
+#: Packs that start together also arrive together. The next ones travel while those are unpacked.
+_PACKS_AHEAD = 2 * MAX_TRANSFERS
 
 
 @dataclass
@@ -271,11 +273,15 @@ class CopyFiller:
             neighbor = self._copies.find_largest(given.dataset)
         open_blob = partial(self.open_blob, staged, given, thread, part.fetch)
 
-        coming = deque[Pack]()
+        coming, asked = deque[Pack](), set[str]()
 
         def open_pack(hash: str) -> AbstractContextManager[IO[bytes]]:
-            if len(coming) > 1 and coming[0].hash == hash and not self._transfer.has(hash):
-                thread.call(self._fetch_ahead(part, list(islice(coming, MAX_TRANSFERS))))
+            window = list(islice(coming, _PACKS_AHEAD))
+            if len(window) > 1 and self._has_room_ahead(part, window):
+                for pack in window:
+                    if pack.hash not in asked and not self._transfer.has(pack.hash):
+                        asked.add(pack.hash)
+                        thread.start(_fetch_ahead(part, pack.hash))
             coming.popleft()
             return open_blob(hash)
 
@@ -319,10 +325,9 @@ class CopyFiller:
             selectors=given.selectors,
         )
 
-    async def _fetch_ahead(self, part: Part, packs: list[Pack]) -> None:
-        """Fetches the next packs together, unless the copy may need their room."""
-        if part.size + sum(pack.size for pack in packs) <= self._transfer.blobs.spare_bytes():
-            await _fetch_together(part, [pack.hash for pack in packs])
+    def _has_room_ahead(self, part: Part, packs: list[Pack]) -> bool:
+        """Returns False if the copy may need the room of these packs."""
+        return part.size + sum(pack.size for pack in packs) <= self._transfer.blobs.spare_bytes()
 
     @contextmanager
     def open_blob(
@@ -383,6 +388,11 @@ async def _fetch_together(part: Part, hashes: list[str]) -> None:
     what = f"dataset {version_name(part.given.dataset, part.given.version)}"
     with suppress(NotFound):  # `open_blob` says what that means.
         await transfer_each(part.fetch, [NeededBlob(hash, what, "") for hash in hashes])
+
+
+async def _fetch_ahead(part: Part, hash: str) -> None:
+    with suppress(InvalidInput, OSError):  # `open_blob` tries again when the pack is needed.
+        await _fetch_together(part, [hash])
 
 
 def _describe_wait(part: Part) -> str:
