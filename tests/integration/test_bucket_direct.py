@@ -7,7 +7,9 @@ import random
 import threading
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
+from unittest.mock import AsyncMock
 
+import certifi
 import msgspec
 import pytest
 from msgspec.structs import replace
@@ -602,3 +604,19 @@ def test_the_address_of_a_store(tmp_path, lines, endpoint, advice):
     options = read_options("s3://team/a", file)
     assert options.endpoint == f"https://{endpoint}"
     assert endpoint_advice("s3://team/a", options).partition(": ")[2] == advice
+
+
+@looped
+async def test_a_worker_gets_the_authorities_once_and_uses_them_for_every_link(tmp_path, s3):
+    (tmp_path / "ca.pem").write_bytes(ca := certifi.contents().encode())
+    async with cluster_on(tmp_path, f'{s3.credentials}\nca = "{tmp_path}/ca.pem"') as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        worker, answers = cluster.worker("reader"), []
+        cluster.on_response = lambda answer: answers.append(answer) or answer
+        send = worker.direct._http.send = AsyncMock(wraps=worker.direct._http.send)
+        await worker.fetch(HASH)
+        await worker.upload(other := worker.blobs.put(FORGED))
+        worker.blobs.path(other).unlink()
+        await worker.fetch(other)
+        assert sum(len(each.link.ca) for each in answers if each.link) == len(ca)
+        assert [call.kwargs["ca"] == ca for call in send.call_args_list] == [True] * 9

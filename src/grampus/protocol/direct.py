@@ -35,6 +35,8 @@ class Direct(Struct, frozen=True, array_like=True):
     md5: bytes = b""
     etags: tuple[str, ...] | None = None
     tail: Tail | None = None
+    #: The SHA-256 of the last `BucketLink.ca` that the worker got. A company's has about 200 KB.
+    ca_hash: bytes = b""
 
 
 class BucketLink(Struct, frozen=True, array_like=True):
@@ -47,6 +49,8 @@ class BucketLink(Struct, frozen=True, array_like=True):
     #: Additional certificate authorities, as PEM.
     ca: bytes = b""
     upload: Upload | None = None
+    #: True if `ca` is left out, because it has the request's `ca_hash`.
+    has_same_ca: bool = False
 
     def __repr__(self) -> str:
         return "BucketLink(...)"

@@ -6,8 +6,10 @@ A response without a link makes the worker use the servers.
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import re
 from contextlib import suppress
+from functools import lru_cache
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -139,7 +141,8 @@ class DirectBlobHandler(BlobHandler):
         if not (access := await self._access(worker, asked)):
             return await super().answer(message, worker, now)
         if isinstance(message, GetBlob):
-            return await self._link(access, hash) or await super().answer(message, worker, now)
+            link = await self._link(access, hash, asked)
+            return link or await super().answer(message, worker, now)
         if not access.abilities.writes or not 0 < asked.size <= BLOB_LIMIT:
             return await super().answer(message, worker, now)
         try:
@@ -166,11 +169,11 @@ class DirectBlobHandler(BlobHandler):
                 await self._direct.report(worker, asked.problem)
         return None if asked.is_paused or not access.abilities.reads else access
 
-    async def _link(self, access: Access, hash: str) -> BlobPiece | None:
+    async def _link(self, access: Access, hash: str, asked: Direct) -> BlobPiece | None:
         if stored := await self._transfers.find(hash):
             with suppress(BucketUnavailable):  # This server may have a copy.
                 url = await access.bucket.link(stored.name)
-                return BlobPiece(stored.size, link=BucketLink(url, ca=access.bucket.options.ca))
+                return BlobPiece(stored.size, link=_with_ca(BucketLink(url), access, asked))
         return None
 
     async def _begin(self, access: Access, hash: str) -> BucketLink | None:
@@ -204,7 +207,7 @@ class DirectBlobHandler(BlobHandler):
         url, headers = await multipart.sign_part(
             upload.name, upload.id, asked.part, size, asked.md5
         )
-        return BlobPiece(-1, link=BucketLink(url, headers, access.bucket.options.ca))
+        return BlobPiece(-1, link=_with_ca(BucketLink(url, headers), access, asked))
 
     async def _finish(self, access: Access, hash: str, asked: Direct, upload: Upload) -> bool:
         """Completes an upload and records it. It can be repeated, also by another leader."""
@@ -232,6 +235,16 @@ class DirectBlobHandler(BlobHandler):
         return await transfers.try_commit(
             RecordUpload(now, generation, hash, upload.name, asked.size, tail.size, tail.hash)
         )
+
+
+def _with_ca(link: BucketLink, access: Access, asked: Direct) -> BucketLink:
+    ca = access.bucket.options.ca
+    return replace(link, has_same_ca=True) if asked.ca_hash == _hash(ca) else replace(link, ca=ca)
+
+
+@lru_cache(maxsize=1)
+def _hash(ca: bytes) -> bytes:
+    return hashlib.sha256(ca).digest()
 
 
 async def _discard(multipart: Multipart | None, upload: Upload) -> None:

@@ -76,10 +76,12 @@ class DirectTransfer:
         self._sent_parts = asyncio.Semaphore(MAX_SENT_PARTS)
         self._problem, self._has_worked = "", False
         self._pause_s, self._paused_until = 0.0, 0.0
+        self._ca = self._ca_hash = b""
 
     def request(self) -> Direct:
         """Returns what the first request for a blob should carry."""
-        return Direct(self._problem, asyncio.get_running_loop().time() < self._paused_until)
+        is_paused = asyncio.get_running_loop().time() < self._paused_until
+        return Direct(self._problem, is_paused, ca_hash=self._ca_hash)
 
     def refusal(self) -> Direct:
         """Returns what a request should carry after a transfer has failed."""
@@ -266,7 +268,7 @@ class DirectTransfer:
 
         async def renew() -> BucketLink:
             asked = Direct(self._problem, False, progress.size, progress.upload, number, md5)
-            return await self._link(HasBlob(hash, direct=asked))
+            return await self._link(HasBlob(hash, direct=replace(asked, ca_hash=self._ca_hash)))
 
         async with self._sent_parts:
             md5 = await on_blob_thread(checksum)
@@ -289,13 +291,18 @@ class DirectTransfer:
         delays, throttled = iter(RETRY_DELAYS_S), iter(THROTTLED_DELAYS_S)
         while True:
             try:
-                return await request(link)
+                return await request(self._with_ca(link))
             except RequestFailed as error:
                 delay = next(throttled if error.is_throttled else delays, None)
                 if delay is None or (error.has_no_route and not self._has_worked):
                     raise
             await asyncio.sleep(delay)
             link = await renew()
+
+    def _with_ca(self, link: BucketLink) -> BucketLink:
+        if not link.has_same_ca and link.ca != self._ca:
+            self._ca, self._ca_hash = link.ca, hashlib.sha256(link.ca).digest()
+        return replace(link, ca=self._ca)
 
     def _on_success(self) -> None:
         self._problem, self._has_worked, self._pause_s = "", True, 0.0
