@@ -97,6 +97,8 @@ def at_the_limit() -> None:
         site.take_back(1, "day=*")
     with site.longest("drop all"):
         site.drop("day=*")
+    with site.longest("add all without a date"):
+        site.play("load", site.now, {f"n={n}": str(n) for n in range(MAX_PARTITIONS)})
     site.go_back(2, "sales")
     with site.longest("expire"):
         site.expire_all("sales")

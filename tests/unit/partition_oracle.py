@@ -5,6 +5,7 @@ A text is `ROWS~TIME`, so that a writer can leave the same rows with a new time.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from fnmatch import fnmatch
 
@@ -21,6 +22,15 @@ def only(table, selectors):
     return {part: text for part, text in table.items() if text and is_named(part, selectors)}
 
 
+def comes_before(part, other):
+    """True if the first folders that differ only do so in their numbers, and `other` is higher."""
+    for pair in zip(part.split("/"), other.split("/"), strict=True):
+        if pair[0] != pair[1]:
+            own, theirs = ([int(x) for x in re.findall(r"\d+", each)] for each in pair)
+            return len({re.sub(r"\d+", "0", each) for each in pair}) == 1 and own < theirs
+    return False
+
+
 @dataclass
 class Commit:
     number: int
@@ -32,6 +42,8 @@ class Commit:
     run: str = ""
     #: The partitions whose readers it concerns.
     corrected: set = field(default_factory=set)
+    #: The ones with which a run without a date has only extended the table.
+    appended: set = field(default_factory=set)
 
 
 @dataclass
@@ -65,6 +77,17 @@ class Table:
                     commit.corrected.add(part)
             self.commits.append(commit)
             self.versions.append(only(before | changes, ()))
+
+    def add_without_date(self, texts, run):
+        """A new partition fills a gap if a later one is there, or if it has been there itself."""
+        appended = {
+            part
+            for part in texts
+            if not any(part in version for version in self.versions)
+            and not any(comes_before(part, other) for other in self.latest)
+        }
+        self.commit(texts, "arrival", 0, run)
+        self.commits[-1].appended = appended
 
     def go_back(self, version, selectors=(), always=False):
         wanted = only(self.versions[version], selectors)
@@ -127,4 +150,5 @@ class Table:
             for each in (*self.overwrites(read), *self.commits[read.latest :])
             if each.date <= read.date and each.run not in own_runs
             for part in each.corrected
+            if read.selectors or part not in each.appended
         )

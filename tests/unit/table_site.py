@@ -85,7 +85,8 @@ class TableSite(Site):
         self.attempts.pop(key, None)
         if texts is not None:
             self.stage(attempt_stage(*key), texts)
-            self.propose(OfferPartitions(self.now, *key, "sales", len(texts), 1, 0))
+            depth = next(iter(texts), "").count("/") + 1
+            self.propose(OfferPartitions(self.now, *key, "sales", len(texts), depth, 0))
         answer = self.report_on(key)
         self.lead()
         return answer

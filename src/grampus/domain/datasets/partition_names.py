@@ -15,6 +15,9 @@ MAX_PARTITIONS, MAX_DEPTH, MAX_NAME_BYTES = 10_000, 8, 500
 #: The name and path of the files that lie outside all partitions, such as `_SUCCESS`.
 LOOSE = ""
 _NEEDS_ESCAPE = re.compile("[%/*\\\\\x00-\x1f\x7f\udc80-\udcff]")
+_NUMBER = re.compile("[0-9]+")
+#: In a position, this stands between a level's text and its numbers. Names have it escaped.
+NUMBERS_MARK = "\x01"
 
 
 def escape(value: str) -> str:
@@ -32,6 +35,16 @@ def normal_selector(selector: str) -> str:
 
 def depth_of(name: str) -> int:
     return name.count("/") + 1
+
+
+def position_of(name: str) -> str:
+    """Returns a key that sorts each level by its text, and then by the values of its numbers."""
+    levels = []
+    for level in name.split("/"):
+        numbers = [digits.lstrip("0") for digits in _NUMBER.findall(level)]
+        values = "".join(f"{len(number):03}{number}" for number in numbers)
+        levels.append(f"{_NUMBER.sub('0', level)}{NUMBERS_MARK}{values}/")
+    return "".join(levels)
 
 
 def is_pattern(selector: str) -> bool:

@@ -25,7 +25,7 @@ class PartitionState(NamedTuple):
     workflow: str
     top: str
     #: The writer's date, or 0 for a put. A run without one takes it from the state before, and has
-    #: None if the partition is new, or 0 if it fills a gap by hand.
+    #: None if the partition is new, or 0 if it fills a gap.
     date: int | None
     is_dated: bool
     #: False if it has the same data as the state before, or drops the partition.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.domain.datasets.partition_names import select
+from grampus.domain.datasets.partition_names import position_of, select
 from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.ledger.apply_versions import PARTITION_VERSION
@@ -79,9 +79,10 @@ def stage_partitions(tx: RunTransaction, command: StagePartitions) -> Refusal | 
     for change in command.changes:
         content = ABSENT
         if (new := change.partition) is not None:
+            position = position_of(change.name)
             content = db.value(
-                "INSERT INTO partition_content VALUES (NULL, ?, ?, ?, ?, ?, ?) RETURNING id",
-                (name, new.path, new.hash, new.size, new.files, new.fingerprint),
+                "INSERT INTO partition_content VALUES (NULL, ?, ?, ?, ?, ?, ?, ?) RETURNING id",
+                (name, new.path, new.hash, new.size, new.files, new.fingerprint, position),
             )
             db.execute(
                 "INSERT OR IGNORE INTO partition_blob SELECT ?, value FROM json_each(?)",

@@ -110,7 +110,7 @@ def _shorten_history(db: Database, name: str, line: str, part: str) -> list[_Wri
         else:
             earliest[workflow] = date
     sql = f"DELETE FROM dataset_partition {_OF_PARTITION} AND first = ?"
-    gone = [db.query(f"{sql} RETURNING first, date, top, outdates", key)[0] for key in needless]
+    gone = [db.query(f"{sql} RETURNING first, concerns, top, outdates", key)[0] for key in needless]
     return [(first, date, top) for first, date, top, outdates in gone if outdates and not line]
 
 

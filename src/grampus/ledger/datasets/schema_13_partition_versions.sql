@@ -18,12 +18,13 @@ CREATE TABLE partition_layer (
 CREATE INDEX partition_layer_by_base ON partition_layer (name, base_line, base);
 
 -- The state of a partition in the versions from `first` to `last`, which is NULL for the latest.
--- The other columns are those of `PartitionState`.
+-- concerns: what `date` would be if the runs of events had none. It counts for the readers that
+-- don't follow those runs. The other columns are the fields of `PartitionState`.
 CREATE TABLE dataset_partition (
     name TEXT NOT NULL, line TEXT NOT NULL, part TEXT NOT NULL, first INTEGER NOT NULL, last INTEGER,
     content INTEGER NOT NULL, at INTEGER NOT NULL, workflow TEXT NOT NULL, top TEXT NOT NULL,
     date INTEGER, is_dated INTEGER NOT NULL, outdates INTEGER NOT NULL, origin INTEGER NOT NULL,
-    PRIMARY KEY (name, line, part, first)
+    concerns INTEGER, PRIMARY KEY (name, line, part, first)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_partition_by_first ON dataset_partition (name, first) WHERE line = '';
 CREATE INDEX dataset_partition_by_last ON dataset_partition (name, line, last)
@@ -31,10 +32,12 @@ CREATE INDEX dataset_partition_by_last ON dataset_partition (name, line, last)
 CREATE INDEX dataset_partition_by_content ON dataset_partition (content) WHERE content > 0;
 
 -- A `Partition` and its blobs. Publishing and going back only copy its ID.
+-- position: see `position_of`.
 CREATE TABLE partition_content (
     id INTEGER PRIMARY KEY, name TEXT NOT NULL, path TEXT NOT NULL, hash TEXT NOT NULL,
-    size INTEGER NOT NULL, files INTEGER NOT NULL, fingerprint BLOB NOT NULL
+    size INTEGER NOT NULL, files INTEGER NOT NULL, fingerprint BLOB NOT NULL, position TEXT NOT NULL
 ) STRICT;
+CREATE INDEX partition_content_by_position ON partition_content (name, position);
 CREATE TABLE partition_blob (
     content INTEGER NOT NULL, hash TEXT NOT NULL, PRIMARY KEY (content, hash)
 ) STRICT, WITHOUT ROWID;

@@ -14,7 +14,9 @@ from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth
 from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
+from grampus.ledger.runs.apply.datasets.partition_gaps import find_gaps
 from grampus.ledger.runs.apply.datasets.partition_links import (
+    Writer,
     outdate_all_readers,
     outdate_readers,
     update_undone_partitions,
@@ -50,7 +52,9 @@ from grampus.storage.sqlite import Database
 Changes = Mapping[str, int]
 
 _BEFORE = f"""
-SELECT json_group_object(p.part, json_array(p.content, coalesce(p.date, 0)))
+SELECT json_group_object(
+    p.part, json_array(p.content, coalesce(p.date, 0), coalesce(p.concerns, 0))
+)
 FROM json_each(?4) j CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1
 ON p.name = ?1 AND p.line = ?2 AND p.part = j.value WHERE {IN_VERSION}
 """
@@ -64,9 +68,8 @@ WHERE name = ?1 AND line = ?2 AND part IN (SELECT value FROM json_each(?4)) AND 
 """
 _INSERT = """
 INSERT INTO dataset_partition
-SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10, ?3 FROM json_each(?4)
+SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10, ?3, ?11 FROM json_each(?4)
 """
-_LAST_NAME = "SELECT max(part) FROM dataset_partition WHERE name = ? AND line = ''"
 _INHERIT_ORIGINS = """
 UPDATE dataset_partition AS n INDEXED BY dataset_partition_by_first SET origin = (
     SELECT min(origin) FROM dataset_partition INDEXED BY dataset_partition_by_content
@@ -87,8 +90,9 @@ class _Difference(msgspec.Struct, gc=False):
     content: int
     old: _Files
     new: _Files
-    #: The date of the state that it replaces, or None if the partition is new.
+    #: `date` and `concerns` of the state that it replaces, or None if the partition is new.
     old_date: int | None
+    concerned: int | None
 
 
 class Commit(NamedTuple):
@@ -134,7 +138,7 @@ def describe_unpartitioned(name: str) -> str:
 
 
 def _read_before(db: Database, base: VersionKey, changes: Changes) -> dict[str, list[int]]:
-    """Returns the content and the date of those partitions that exist."""
+    """Returns `content`, `date` and `concerns` of the partitions that exist."""
     found, names = {}, as_json(list(changes))
     for layer in read_layers(db, base):
         found.update(msgspec.json.decode(db.value(_BEFORE, (*layer, names))))
@@ -146,14 +150,14 @@ def _count_added(before: Mapping[str, object], changes: Changes) -> int:
 
 
 def _compare(db: Database, before: Mapping[str, list[int]], changes: Changes) -> list[_Difference]:
-    ids = as_json([*changes.values(), *(id for id, _ in before.values())])
+    ids = as_json([*changes.values(), *(id for id, _, _ in before.values())])
     contents = msgspec.json.decode(db.value(_CONTENTS, (ids,)), type=dict[int, _Files])
     contents[ABSENT] = _Files()
     differences = []
     for part, id in changes.items():
-        old, date = before.get(part) or (ABSENT, None)
+        old, date, concerned = before.get(part) or (ABSENT, None, None)
         if contents[old].identity != contents[id].identity:
-            differences.append(_Difference(part, id, contents[old], contents[id], date))
+            differences.append(_Difference(part, id, contents[old], contents[id], date, concerned))
     return differences
 
 
@@ -205,20 +209,25 @@ def _add_states(
     db, sql = tx.db, "SELECT workflow, top, tick FROM dataset_write WHERE name = ? AND version = ?"
     workflow, top, tick = ("", "", 0) if key.trial else db.one(sql, (key.name, key.version))
     is_dated = has_date(db, top)
-    is_by_hand = top and not is_dated and how_started(db, top) == "by hand"
-    last_name = (db.value(_LAST_NAME, (key.name,)) or "") if is_by_hand else ""
-    groups: dict[tuple[int | None, bool], dict[str, int]] = {}
+    # An event's run has a date if it has followers, but that only says when the event came.
+    start = how_started(db, top) if top else None
+    is_planned = not top or (is_dated and start != "by an event")
+    new = {x.part: x.content for x in differences if x.old_date is None and x.part != LOOSE}
+    gaps = set() if is_planned else find_gaps(db, key.name, new, is_by_hand=start == "by hand")
+    groups: dict[tuple[int | None, int | None, bool], dict[str, int]] = {}
     for each in differences:
-        date = tick if is_dated or not top else each.old_date
-        if date is None and each.part < last_name:
-            date = 0  # It fills a gap, so it counts like a put.
+        date = concerns = tick
+        if not is_planned:  # Filling a gap counts like a put.
+            inherited, concerns = (0, 0) if each.part in gaps else (each.old_date, each.concerned)
+            date = tick if is_dated else inherited
         outdates = _outdates(commit, each, tick if is_dated else None)
-        groups.setdefault((date, outdates), {})[each.part] = each.content
+        groups.setdefault((date, concerns, outdates), {})[each.part] = each.content
     db.execute(_CLOSE, (*key, as_json([each.part for each in differences])))
-    for (date, outdates), ids in groups.items():
-        db.execute(_INSERT, (*key, as_json(ids), at, workflow, top, date, is_dated, outdates))
+    for (date, concerns, outdates), ids in groups.items():
+        state = at, workflow, top, date, is_dated, outdates, concerns
+        db.execute(_INSERT, (*key, as_json(ids), *state))
         if outdates and not key.trial:
-            outdate_readers(tx, key.name, ids, date, (workflow, tick))
+            outdate_readers(tx, key.name, ids, concerns, Writer(workflow, tick, date or 0))
 
 
 def _outdates(commit: Commit, change: _Difference, date: int | None) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
 
 from grampus.domain.datasets.partition_names import is_pattern, matches, takes_all, with_parents
 from grampus.domain.schedules.outdated import PARTITIONS, UNDONE
@@ -23,11 +24,15 @@ _PATTERNS = f"""
 SELECT DISTINCT used FROM {{0}} INDEXED BY {{0}}_of_pattern
 WHERE used GLOB '#*[*]*' AND first >= ?2 AND {_OF_DATASET} ORDER BY used
 """
+#: SQL condition: a workflow has run for this date.
+_HAS_RUN = """(EXISTS (SELECT 1 FROM run_tick t WHERE t.workflow = {workflow} AND t.tick = {date})
+    OR EXISTS (SELECT 1 FROM data d WHERE d.name = {workflow} AND d.tick = {date}))"""
 #: A task's success is recorded before the later writers of its own run.
-_MARK = """
-UPDATE tick_link INDEXED BY tick_link_of_tick SET stale = ?
-WHERE used IN (SELECT value FROM json_each(?)) AND last = first AND first >= ?
-AND NOT (instr(name, ? || '/') = 1 AND tick = ?)
+_MARK = f"""
+UPDATE tick_link INDEXED BY tick_link_of_tick SET stale = ?1
+WHERE used IN (SELECT value FROM json_each(?2)) AND last = first AND first >= ?3
+AND NOT (instr(name, ?4 || '/') = 1 AND tick = ?5)
+AND (first >= ?6 OR NOT {_HAS_RUN.format(workflow="?4", date="tick_link.first")})
 """
 #: The versions after ?3 that a run, or one that it repeats, has added.
 _OWN_VERSIONS = f"""
@@ -74,6 +79,13 @@ IS_STILL_UNDONE = f"""l.used GLOB '{UNDONE}*/*' AND EXISTS (
     AND NOT EXISTS (SELECT 1 FROM dataset_partition WHERE (name, line, part) = (p.name, '', p.part)
         AND first > p.first AND workflow = l.name AND date = l.tick)
 )"""
+
+
+class Writer(NamedTuple):
+    workflow: str
+    tick: int
+    #: The first of its workflow's own dates that its change concerns.
+    date: int
 
 
 def link_reader(
@@ -125,9 +137,9 @@ def find_links(
 
 
 def outdate_readers(
-    tx: RunTransaction, name: str, parts: Collection[str], date: int | None, writer: tuple[str, int]
+    tx: RunTransaction, name: str, parts: Collection[str], date: int | None, writer: Writer
 ) -> None:
-    """`date` is that of `PartitionState`. `writer` is a workflow and its tick."""
+    """`date` is the first one that the change concerns, or None if it only extends the table."""
     sql = f"SELECT 1 FROM tick_link WHERE {_OF_DATASET} AND last = first LIMIT 1"
     if tx.db.one(sql, (PARTITIONS + name,)):
         links = find_links(tx.db, name, parts, date)
@@ -177,8 +189,10 @@ def _changed_meanwhile(
         return set()
     # `_matching` compares the rest of each pattern, within its limit.
     selectors = ["".join(each.partition("/")[2].partition("*")[:2]) for each in links]
-    condition = f"p.first > ?3 AND p.outdates AND coalesce(p.date, 0) <= {date}"
-    if not (changes := query_states(db, "p.first, p.date", condition, seen, selectors)):
+    follows = _HAS_RUN.format(workflow="p.workflow", date=date)
+    since = f"iif(p.date IS NOT p.concerns AND {follows}, p.date, p.concerns)"
+    condition = f"p.first > ?3 AND p.outdates AND coalesce({since}, 0) <= {date}"
+    if not (changes := query_states(db, f"p.first, {since}", condition, seen, selectors)):
         return set()
     own = {version for (version,) in db.query(_OWN_VERSIONS, (run, seen.name, seen.version))}
     dates = [(part, date) for part, version, date in changes if version not in own]
