@@ -111,6 +111,7 @@ def test_kept_events_of_any_size_reach_their_tasks_and_followers(ground):
     with ground.client() as client:
         client.apply(ground.write("orders.py", ORDERS))
         client.pause_schedule("ship")
+        client.pause_schedule("mail")
         events = [
             client.send_event("orders", {"customer": 7, "lines": "x" * size, "note": note}).event
             for size, note in [[1, "unwanted"], *sent]
@@ -121,6 +122,9 @@ def test_kept_events_of_any_size_reach_their_tasks_and_followers(ground):
         assert client.schedule("ship").kept == 2
         ground.cli("schedule", "replay", "ship")
         assert client.schedule("ship").kept == 0
+        until(lambda: client.schedule("mail").kept == 2)
+        client.resume_schedule("mail")
+        assert client.replay_events("mail").count == 2
         until(lambda: len([tick for tick in client.ticks("mail") if tick.run]) == 2)
         runs = [tick.run for tick in client.ticks("ship") if tick.run][::-1]
         for task in ("measure", "look", "pack"):

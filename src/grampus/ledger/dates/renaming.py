@@ -136,6 +136,8 @@ def _take_unprocessed(tx: RunTransaction, former: str, schedule: str) -> None:
     )
     if tx.version >= KEPT_EVENT_VERSION:
         db.execute("UPDATE event_group_run SET schedule = ? WHERE schedule = ?", (schedule, former))
+        sql = "UPDATE OR IGNORE kept_tick SET schedule = ? WHERE schedule = ?"
+        db.execute(sql, (schedule, former))
         recount(tx, former)
         recount(tx, schedule)
 

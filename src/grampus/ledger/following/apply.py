@@ -10,10 +10,11 @@ from typing import Any
 
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
 from grampus.domain.workflow import Wait, Workflow
-from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
+from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, LINK_VERSION, RERUN_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.following.commands import FireFollower
+from grampus.ledger.following.kept_ticks import note_outcome
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
 from grampus.ledger.runs.apply.workflows.schedules import Outcome, record_tick
@@ -60,6 +61,8 @@ def fire_follower(tx: RunTransaction, command: FireFollower) -> str | Refusal:
         )
         if isinstance(outcome, Refusal):
             return outcome
+        if tx.version >= KEPT_EVENT_VERSION:
+            note_outcome(tx, command.at, schedule, command.tick, outcome)
         answer = outcome.kind
     db.execute("UPDATE follower SET seen = ? WHERE schedule = ?", (command.revision, schedule))
     return answer

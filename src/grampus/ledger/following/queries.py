@@ -10,7 +10,7 @@ from grampus.domain.schedules.following import Period, period_of, planned_in
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.window import Window, followed_window, tick_sources, window_at
 from grampus.domain.workflow import Schedule
-from grampus.ledger.apply_versions import FOLLOWING_VERSION, WINDOW_VERSION
+from grampus.ledger.apply_versions import FOLLOWING_VERSION, KEPT_EVENT_VERSION, WINDOW_VERSION
 from grampus.ledger.following.apply import UNSEEN
 from grampus.ledger.following.views import Plan, Progress, Step
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -18,16 +18,18 @@ from grampus.ledger.runs.queries.windows import find_window, newest_version
 from grampus.ledger.runs.views import ScheduleView
 from grampus.ledger.tick_windows.queries import read_tick_window
 
+_REPLAYED = "SELECT tick, run FROM kept_tick WHERE schedule = {} AND is_due = 1"
+
 
 def waiting_followers(queries: RunQueries) -> list[str]:
     """Returns the schedules that have not processed all successes of the workflows that they
     follow."""
     if not queries.has_version(FOLLOWING_VERSION):
         return []
-    found = queries.database.query(
-        "SELECT schedule FROM follower g WHERE EXISTS (SELECT 1"
-        f" {UNSEEN.replace('f.schedule = ?', 'f.schedule = g.schedule')}) ORDER BY schedule"
-    )
+    waits = f"EXISTS (SELECT 1 {UNSEEN.replace('f.schedule = ?', 'f.schedule = g.schedule')})"
+    if queries.has_version(KEPT_EVENT_VERSION):
+        waits += f" OR EXISTS ({_REPLAYED.format('g.schedule')})"
+    found = queries.database.query(f"SELECT schedule FROM follower g WHERE {waits} ORDER BY 1")
     return [schedule for (schedule,) in found]
 
 
@@ -40,6 +42,9 @@ def plan_follower(queries: RunQueries, schedule: str, limit: int) -> Plan | None
         seen = db.value("SELECT seen FROM follower WHERE schedule = ?", (schedule,))
         if view is None or seen is None:
             return None
+        if queries.has_version(KEPT_EVENT_VERSION):
+            if replayed := db.one(f"{_REPLAYED.format('?')} ORDER BY event LIMIT 1", (schedule,)):
+                return Plan(view, seen, (Step(seen, *replayed),))
         rows = db.query(
             f"SELECT d.revision, d.tick, d.run {UNSEEN} ORDER BY d.revision LIMIT ?",
             (schedule, limit),

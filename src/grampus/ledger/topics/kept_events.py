@@ -4,6 +4,7 @@ Needs apply version 13."""
 from __future__ import annotations
 
 from grampus.ledger.commands import Refusal
+from grampus.ledger.following import kept_ticks
 from grampus.ledger.runs.apply.rows.event_rows import (
     Stage,
     advance_group,
@@ -18,7 +19,7 @@ from grampus.ledger.topics.commands import MAX_SETTLED, SettleEvents
 from grampus.ledger.topics.events import TopicEventTaken
 from grampus.ledger.topics.publishing import EVENT_OVERHEAD, release_event
 
-#: The size of a schedule's kept events, and that of its held ones. Beyond it, the oldest kept ones
+#: The limit for a schedule's kept events, and for its held ones. Beyond it, the oldest kept ones
 #: are dropped, while held ones go on counting towards the limit that refuses senders.
 MAX_BACKLOG_BYTES = 32 * 1024 * 1024
 _SIZE = f"length(data) + length(request) + {EVENT_OVERHEAD}"
@@ -66,20 +67,30 @@ def _make_room(tx: RunTransaction, at: int, schedule: str) -> None:
 
 def settle_events(tx: RunTransaction, command: SettleEvents) -> list[int] | Refusal:
     db, at, schedule = tx.db, command.at, command.name
+    wanted = schedule, command.first, command.last, MAX_SETTLED
+    events = [event for (event,) in db.query(_KEPT, wanted)]
+    ticks = [] if events else kept_ticks.read_kept(db, *wanted)
     if not command.discards:
-        if not db.one("SELECT 1 FROM topic_schedule WHERE schedule = ?", (schedule,)):
+        if ticks and not db.one("SELECT 1 FROM follower WHERE schedule = ?", (schedule,)):
+            return Refusal("conflict", f"{schedule} follows no workflow: give it an `after` first")
+        if events and not db.one("SELECT 1 FROM topic_schedule WHERE schedule = ?", (schedule,)):
             return Refusal("conflict", f"{schedule} follows no topic: give it an `event` first")
         if db.value("SELECT paused FROM schedule WHERE workflow = ?", (schedule,)):
             text = f"{schedule} is paused. Resume it first: grampus schedule resume {schedule}"
             return Refusal("conflict", text)
-    events = [x for (x,) in db.query(_KEPT, (schedule, command.first, command.last, MAX_SETTLED))]
+    discarded = Outcome("skipped", f"discarded by {command.by}")
+    for _, tick in ticks:
+        if command.discards:
+            kept_ticks.drop_tick(tx, at, schedule, tick, discarded)
+        else:
+            kept_ticks.replay_tick(tx, at, schedule, tick)
     for event in events:
         if command.discards:
-            _drop(tx, at, schedule, event, Outcome("skipped", f"discarded by {command.by}"))
+            _drop(tx, at, schedule, event, discarded)
         else:
             _set_outcome(tx, at, schedule, event, Outcome("waiting"))
     tx.emit(EventsReady, at=at, keep=False, schedule=schedule)
-    return events
+    return events or [event for event, _ in ticks]
 
 
 def expire_events(tx: RunTransaction, at: int, before: int) -> None:
@@ -94,6 +105,7 @@ def expire_events(tx: RunTransaction, at: int, before: int) -> None:
         _drop(tx, at, schedule, event, Outcome("failed", why))
     for schedule, newest in dict(expired).items():
         _alert(tx, at, schedule, newest)
+    kept_ticks.expire_ticks(tx, at, before, why, MAX_SETTLED)
 
 
 def keep_waiting(tx: RunTransaction, at: int, schedule: str, reason: str) -> None:

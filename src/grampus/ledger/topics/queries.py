@@ -16,6 +16,7 @@ from grampus.ledger.apply_versions import (
     LOG_VERSION,
     TOPIC_VERSION,
 )
+from grampus.ledger.following.kept_ticks import find_event
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -141,13 +142,30 @@ def read_kept_range(queries: RunQueries, schedule: str, event: int | None) -> Ke
         (schedule, event),
     )
     if first is None:
-        return None
+        return _read_range_of_follower(queries, schedule, event)
     later, key = (
         "FROM event_start WHERE schedule = ? AND event > ? AND run != ''",
         (schedule, first),
     )
     newer = db.query(f"SELECT event, run {later} ORDER BY event LIMIT 10", key)
     return KeptRange(first, last, list(newer), db.value(f"SELECT count(*) {later}", key))
+
+
+def _read_range_of_follower(
+    queries: RunQueries, schedule: str, event: int | None
+) -> KeptRange | None:
+    db = queries.database
+    first, last, oldest = db.one(
+        "SELECT min(event), max(event), min(tick) FROM kept_tick"
+        " WHERE schedule = ? AND is_due = 0 AND event = coalesce(?, event)",
+        (schedule, event),
+    )
+    if first is None:
+        return None
+    later, key = "FROM tick WHERE workflow = ? AND tick > ? AND run != ''", (schedule, oldest)
+    rows = db.query(f"SELECT tick, run {later} ORDER BY tick LIMIT 10", key)
+    newer = [(number, run) for tick, run in rows if (number := find_event(db, schedule, tick))]
+    return KeptRange(first, last, newer, db.value(f"SELECT count(*) {later}", key))
 
 
 class KeptEvent(Struct, frozen=True):

@@ -33,3 +33,12 @@ CREATE TABLE large_param (
     PRIMARY KEY (run, name)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX large_param_by_hash ON large_param (hash, workflow);
+
+-- The ticks of followers that come from an event, and that a pause or an error has stopped.
+-- run: the one that it follows. is_due: it has been replayed, and waits for the leader.
+CREATE TABLE kept_tick (
+    schedule TEXT NOT NULL, tick INTEGER NOT NULL, event INTEGER NOT NULL, run TEXT NOT NULL,
+    is_due INTEGER NOT NULL, at INTEGER NOT NULL, PRIMARY KEY (schedule, tick)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX kept_tick_by_event ON kept_tick (schedule, is_due, event);
+CREATE INDEX kept_tick_by_time ON kept_tick (at);

@@ -22,6 +22,7 @@ from grampus.ledger.following.queries import (
     waiting_followers,
 )
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.events import EventsReady
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.succeeded_ticks.events import DataWritten
@@ -52,7 +53,7 @@ class FollowerDriver:
         self._wake = WakeSignal()
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        if any(isinstance(event, DataWritten) and event.follows for event in events):
+        if any(map(_may_start_follower, events)):
             self._wake.set()
 
     def stop(self) -> None:
@@ -78,6 +79,10 @@ class FollowerDriver:
         if not commands or self._wake.stopped:
             return False
         return not await propose_as_leader(self._proposer, commands, RETRY_S)
+
+
+def _may_start_follower(event: object) -> bool:
+    return isinstance(event, EventsReady) or (isinstance(event, DataWritten) and event.follows)
 
 
 def next_commands(

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.schedule_names import find_schedule, name_range, workflow_of
+from grampus.domain.workflow import Schedule
 from grampus.ledger.apply_versions import KEPT_EVENT_VERSION
 from grampus.ledger.runs.dag_rows import count_room, read_last_run
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -80,9 +81,14 @@ def _has_stages(db: Database) -> bool:
     return version >= KEPT_EVENT_VERSION
 
 
-def _count_kept(db: Database, schedule: str) -> int:
-    sql = "SELECT count FROM event_backlog WHERE schedule = ? AND stage = 'kept'"
-    return (db.value(sql, (schedule,)) or 0) if _has_stages(db) else 0
+def _count_kept(db: Database, name: str, schedule: Schedule) -> int:
+    if schedule.event is not None:
+        sql = "SELECT count FROM event_backlog WHERE schedule = ? AND stage = 'kept'"
+    elif schedule.after:
+        sql = "SELECT count(*) FROM kept_tick WHERE schedule = ? AND is_due = 0"
+    else:
+        return 0
+    return (db.value(sql, (name,)) or 0) if _has_stages(db) else 0
 
 
 def has_event_starts_before(db: Database, before: int) -> bool:
@@ -115,7 +121,7 @@ def _view(db: Database, graphs: GraphCache, row: tuple[Any, ...]) -> ScheduleVie
         params=graph.workflow.params, paused=bool(paused), paused_by=paused_by,
         workflow_paused=bool(workflow_paused), next_tick=next_tick, since=since,
         last=newest[0] if newest else None, deadline=graph.workflow.deadline, revision=revision,
-        dag=dag, kept=0 if schedule.event is None else _count_kept(db, name),
+        dag=dag, kept=_count_kept(db, name, schedule),
     )  # fmt: skip
 
 
