@@ -45,7 +45,7 @@ CREATES = {
     "muteAlerts", "publishEvent", "followTopic", "putSecret", "deleteSecret", "putConnection",
     "deleteConnection", "deploy", "planDeployment", "getVariable", "putVariable", "deleteVariable",
     "listListeners", "addDatasetVersion", "stageDatasetPartitions", "putDatasetPartitions",
-    "putDatasetPart", "findMissingDatasetParts",
+    "putDatasetPart", "putDatasetParts", "findMissingDatasetParts",
 }  # fmt: skip
 
 

@@ -4,6 +4,7 @@ import json
 import random
 import shutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from cli_node import caller, found
@@ -178,3 +179,21 @@ def test_the_console_sees_files_and_earlier_clients_ask_for_an_upgrade(datasets,
         get("files")
     with pytest.raises(Outdated, match="Upgrade"):
         read_index(datasets._api.get("/datasets/sales/versions/2", registry._Stored).content, None)
+
+
+@pytest.mark.parametrize(("count", "size"), [(120, 10), (12, 60_000)])
+def test_small_partitions_share_their_requests(datasets, monkeypatch, count, size):
+    write("days", **{f"d={n}/rows": random.Random(n).randbytes(size) for n in range(count)})
+    request = Mock(wraps=datasets._transport.request)
+    monkeypatch.setattr(datasets._transport, "request", request)
+    assert datasets.put("days/*", "days").partitions.added == count
+    assert request.call_count < 12
+    assert stored(datasets, "days/d=11") == {"d=11/rows": read("days")["d=11/rows"]}
+
+
+def test_a_marker_does_not_replace_the_files_outside_the_partitions(dataset, datasets):
+    write("data", README=b"keep me")
+    assert "left out" not in dataset("put", "sales/*", "data")
+    write("more", **(more := {"y=3/d=1/a.csv": b"new", "_SUCCESS": b""}))
+    assert "the dataset's README" in dataset("put", "sales/*", "more")
+    assert stored(datasets) == read("data") | more

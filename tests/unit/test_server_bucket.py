@@ -13,6 +13,7 @@ from grampus.clock import SystemClock
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum, NotFound, Refused, ServerUnreachable, UsageError
+from grampus.ids import content_hash
 from grampus.ledger.bucket.commands import RecordObject, SetBucket, UnsetBucket
 from grampus.ledger.bucket.queries import read_setting, reported_problem
 from grampus.ledger.outputs.commands import KeepListed
@@ -495,3 +496,12 @@ def test_the_options_may_have_a_byte_order_mark(tmp_path, encoding):
     file.write_text('shared_folder = "/é"', "latin-1")
     with pytest.raises(Refused, match="save the file as UTF-8"):
         read_options("file:///é/a", file)
+
+
+@pytest.mark.parametrize("for_bucket", [True, False])
+@looped
+async def test_small_blobs_go_to_the_bucket_only_on_request(tmp_path, for_bucket):
+    async with serving(tmp_path) as server:
+        contents = {content_hash(bytes(size)): bytes(size) for size in range(1, 11)}
+        await server.blobs.put_many(contents, for_bucket=for_bucket)
+        assert len(server.objects()) == (10 if for_bucket else 0)

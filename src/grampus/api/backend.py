@@ -129,7 +129,7 @@ class BlobStore(Protocol):
         """Stores a blob like `put`, and returns its hash and its size."""
         ...
 
-    async def put_many(self, contents: Mapping[str, bytes]) -> None:
+    async def put_many(self, contents: Mapping[str, bytes], *, for_bucket: bool = False) -> None:
         """Stores small blobs durably, much faster than one by one. `contents` is by hash."""
         ...
 

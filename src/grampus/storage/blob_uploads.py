@@ -32,7 +32,7 @@ class BlobFiles:
     async def sizes(self, hashes: Sequence[str]) -> dict[str, int]:
         return await on_blob_thread(lambda: {hash: self._blobs.renew(hash) for hash in hashes})
 
-    async def put_many(self, contents: Mapping[str, bytes]) -> None:
+    async def put_many(self, contents: Mapping[str, bytes], *, for_bucket: bool = False) -> None:
         await on_blob_thread(self._blobs.put_many, contents.values())
 
     async def least_spare_bytes(self) -> tuple[str, int]:

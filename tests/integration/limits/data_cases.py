@@ -12,7 +12,12 @@ from grampus.datasets.entries import Entry
 from grampus.datasets.index import write_index
 from grampus.domain.datasets.formats import Extension
 from grampus.domain.datasets.partition_names import MAX_PARTITIONS
-from grampus.domain.datasets.partitions import Partition, PartitionChange
+from grampus.domain.datasets.partitions import (
+    MAX_SMALL_BYTES,
+    MAX_SMALL_PARTS,
+    Partition,
+    PartitionChange,
+)
 from grampus.domain.run import AttemptState
 from grampus.domain.workbench import WorkerKernel, WorkerKernels, kernels_key
 from grampus.ids import content_hash
@@ -150,6 +155,8 @@ async def partitions(api):
         await api.backend.propose(StagePartitions(api.backend.clock.now(), "p", "put k", piece))
     stored = [{"path": row.path, "hash": row.hash, "size": 0, "files": 1} for row in rows[:100]]
     upload, first = {"name": "p", "request_key": "k"}, {"name": "p", "version": 1}
+    small = [n.to_bytes(MAX_SMALL_BYTES // MAX_SMALL_PARTS) for n in range(MAX_SMALL_PARTS)]
+    await api.call("putDatasetParts", msgspec.msgpack.encode(small), name="p")
     await api.call("stageDatasetPartitions", {"stored": stored}, **upload)
     await api.call("putDatasetPartitions", {"count": MAX_PARTITIONS, "depth": 1}, **upload)
     await api.check("listDatasetPartitions", **first)

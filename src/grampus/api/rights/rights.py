@@ -35,6 +35,7 @@ _WITHOUT_CONTENT = ("getDataset", "listDatasetFiles", "listDatasetWorkflows")
 _CREATE_DATASETS = (
     "addDatasetVersion",
     "putDatasetPart",
+    "putDatasetParts",
     "findMissingDatasetParts",
     "stageDatasetPartitions",
     "putDatasetPartitions",

@@ -140,6 +140,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.DATASET, "stageDatasetPartitions", "putDatasetPartitions", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "dropDatasetPartitions", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "addDatasetVersion", "restoreDatasetVersion", tasks=OPERATOR),
+    **_rows(AUTHOR, On.DATASET, "putDatasetParts", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "putDatasetPart", "findMissingDatasetParts", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "deleteDataset"),
     **_rows(AUTHOR, On.RUN, "undoWrites"),

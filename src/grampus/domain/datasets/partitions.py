@@ -17,6 +17,8 @@ from grampus.ids import content_hash
 MAX_CHANGED_BLOBS = 60_000
 #: How many partitions a client can stage with one request.
 MAX_STAGED_AT_ONCE = 100
+#: How many small parts it can send with one, and their bytes together.
+MAX_SMALL_PARTS, MAX_SMALL_BYTES = 100, 512 * 1024
 
 
 class Partition(Struct, frozen=True, array_like=True):

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import io
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from typing import IO
 
 from grampus.datasets import compression
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.index import Pack, read_index
 from grampus.datasets.partitioned import OpenPartition
-from grampus.domain.datasets.partitions import Partition
+from grampus.domain.datasets.partitions import MAX_SMALL_BYTES, MAX_SMALL_PARTS, Partition
 from grampus.domain.datasets.versions import MAX_RANGE_BYTES
 from grampus.sdk.datasets.parts import Parts
 
@@ -28,12 +29,16 @@ class Lanes:
         self._uploads: deque[Future[None]] = deque()
         self._downloads: deque[Future[IO[bytes]]] = deque()
         self._announced: deque[Pack] = deque()
+        #: The small parts that wait for more, by whether they are for the bucket.
+        self._gathered: dict[bool, list[bytes]] = {}
 
     def __enter__(self) -> Lanes:
         return self
 
     def __exit__(self, error: object, *_: object) -> None:
         try:
+            while error is None and self._gathered:
+                self._send_gathered(next(iter(self._gathered)))
             while error is None and self._uploads:
                 self._uploads.popleft().result()
         finally:
@@ -55,10 +60,26 @@ class Lanes:
         return {x.partition.name: x for x in self._threads.map(open_one, partitions) if x}
 
     def store(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
+        upload = self._parts.send if len(data) < _SMALL_BYTES else self._parts.store
+        self._start(partial(upload, hash, data, for_bucket))
+
+    def gather(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
+        """Like `store`, but small parts share their requests."""
+        if len(data) >= _SMALL_BYTES:
+            self.store(hash, data, for_bucket)
+            return
+        waiting = self._gathered.get(for_bucket, [])
+        if len(waiting) == MAX_SMALL_PARTS or sum(map(len, waiting)) + len(data) > MAX_SMALL_BYTES:
+            self._send_gathered(for_bucket)
+        self._gathered.setdefault(for_bucket, []).append(data)
+
+    def _send_gathered(self, for_bucket: bool) -> None:
+        self._start(partial(self._parts.send_many, self._gathered.pop(for_bucket), for_bucket))
+
+    def _start(self, upload: Callable[[], None]) -> None:
         if len(self._uploads) >= self._parts.lanes:
             self._uploads.popleft().result()
-        upload = self._parts.send if len(data) < _SMALL_BYTES else self._parts.store
-        self._uploads.append(self._threads.submit(upload, hash, data, for_bucket))
+        self._uploads.append(self._threads.submit(upload))
 
     def announce(self, packs: list[Pack]) -> None:
         self._announced.extend(packs)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,11 +12,13 @@ from typing import Any
 
 from msgspec import Struct
 
+from grampus.datasets.blobs import Damaged
+from grampus.datasets.index import read_index
 from grampus.datasets.named_folders import all_at, name_some
 from grampus.datasets.partition_layout import Layout
 from grampus.datasets.partitioned import commit_partitions
 from grampus.datasets.progress import Progress
-from grampus.domain.datasets.partition_names import takes_all
+from grampus.domain.datasets.partition_names import LOOSE, takes_all
 from grampus.domain.datasets.partitions import MAX_STAGED_AT_ONCE, Partition, PartitionChange
 from grampus.domain.datasets.versions import MAX_BLOBS, unpack_hashes
 from grampus.errors import NotFound, Refused, UsageError
@@ -90,9 +93,26 @@ class PartitionUpload:
                 f" grampus dataset put '{address.name}/*' {shlex.quote(str(root))}. To delete them,"
                 " pass --replace (in Python, replace=True)"
             )
+        if not is_mirror and LOOSE in layout.paths and LOOSE in existing:
+            self._protect_loose_files(root, layout, existing[LOOSE])
         is_whole = takes_all(address.selectors)
         self.folders = [root] if is_whole else [root / path for path in layout.paths.values()]
         return self._upload(root, layout, existing) | {"base": base if is_mirror else 0}
+
+    def _protect_loose_files(self, root: Path, layout: Layout, stored: Partition) -> None:
+        """They are replaced together, so a marker such as `_SUCCESS` would delete all others."""
+        try:
+            entries = read_index(stored.content, self.parts.fetch).entries.values()
+        except Damaged:  # The upload repairs that.
+            return
+        files = [os.fsdecode(each.path) for each in entries if each.size or each.target]
+        if lacking := [file for file in files if not os.path.lexists(root / file)]:
+            del layout.paths[LOOSE]
+            warn(
+                f"left out the files that lie outside the partitions in {root}, because they would"
+                f" replace the dataset's {name_some(lacking)}. To change those, get and put all of"
+                f" {self._address.name}"
+            )
 
     def stage_conversion(self, copy: Path, base: int) -> dict[str, Any]:
         """`copy` has the files of the version `base`."""
@@ -118,8 +138,8 @@ class PartitionUpload:
             for at in range(0, len(blobs), MAX_BLOBS):
                 lost.update(self.parts.missing(blobs[at : at + MAX_BLOBS]))
             changes, added, _ = commit_partitions(
-                root, layout, bases, lanes.store, lost=lost, on_skipped=warn_of_skipped,
-                store_pack=partial(lanes.store, for_bucket=True), progress=self._progress,
+                root, layout, bases, lanes.gather, lost=lost, on_skipped=warn_of_skipped,
+                store_pack=partial(lanes.gather, for_bucket=True), progress=self._progress,
             )  # fmt: skip
         for piece in _in_pieces(changes):
             self._send(piece)

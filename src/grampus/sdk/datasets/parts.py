@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import IO, Any, TypeVar, cast
 
+import msgspec
 from msgspec import Struct
 
 from grampus.clock import SystemClock
@@ -85,6 +86,14 @@ class Parts:
         path = f"{API}{self._path}/parts/{hash}"
         query = {"for_bucket": "true"} if for_bucket else None
         self.patiently(lambda: upload(self._transport, path, data, query=query, work=WORK_S))
+
+    def send_many(self, contents: list[bytes], for_bucket: bool) -> None:
+        """Only servers that know partitions take this."""
+        path, body = f"{API}{self._path}/parts", msgspec.msgpack.encode(contents)
+        query = {"for_bucket": "true"} if for_bucket else None
+        self.patiently(
+            lambda: self._transport.request("POST", path, query=query, content=body, work=WORK_S)
+        )
 
     def missing(self, hashes: Iterable[str]) -> list[str]:
         api, path = Documents(self._transport), f"{self._path}/missing-parts"

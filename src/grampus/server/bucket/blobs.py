@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import BinaryIO, Protocol, TypeVar
 
@@ -23,6 +24,8 @@ T = TypeVar("T")
 #: Blobs up to this size are checked before each download. For larger ones, a client might not wait
 #: that long, so they are checked on the way.
 RECHECK_BYTES = PART_BYTES
+#: How many small blobs of one request go to the bucket at once.
+PARALLEL_UPLOADS = 8
 
 
 class ServerDisks(BlobPeers, Protocol):
@@ -132,8 +135,16 @@ class TieredBlobs:
         await self.replicate(hash)
         return hash, size
 
-    async def put_many(self, contents: Mapping[str, bytes]) -> None:
-        await self._disks.put_many(contents)
+    async def put_many(self, contents: Mapping[str, bytes], *, for_bucket: bool = False) -> None:
+        setting = await self._transfers.setting() if for_bucket else None
+        if setting is None or not setting.active:
+            await self._disks.put_many(contents)
+            return
+        await self._files.put_many(contents)
+        hashes = list(contents)
+        for at in range(0, len(hashes), PARALLEL_UPLOADS):
+            some = hashes[at : at + PARALLEL_UPLOADS]
+            await asyncio.gather(*(self.replicate(hash, for_bucket=True) for hash in some))
 
     async def least_spare_bytes(self) -> tuple[str, int]:
         return await self._disks.least_spare_bytes()

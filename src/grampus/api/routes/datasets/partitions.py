@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from fastapi import Header
+import msgspec
+from fastapi import Header, Query, Request
 
+from grampus.api.datasets.room import require_dataset_room
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import responses
+from grampus.api.notes.note_room import full_disk_refused
+from grampus.api.problems import HttpProblem, responses
 from grampus.api.requests.author import TheAuthor
-from grampus.api.requests.bodies import json_body
+from grampus.api.requests.bodies import json_body, read_body
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.datasets.datasets import (
+    BYTES,
     CHANGES,
     Name,
     RequestKey,
@@ -34,7 +38,9 @@ from grampus.api.schemas.datasets import (
     StagePartitionsRequest,
 )
 from grampus.domain.datasets.expiry import describe_early_expiry
+from grampus.domain.datasets.partitions import MAX_SMALL_BYTES, MAX_SMALL_PARTS
 from grampus.errors import Refused
+from grampus.ids import content_hash
 from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.datasets.commands import (
     DeletePartitions,
@@ -54,6 +60,9 @@ UploadKey = Annotated[
         description="The same random text in all requests of one upload. You can repeat each.",
     ),
 ]
+_SMALL_PARTS = msgspec.msgpack.Decoder(
+    Annotated[list[bytes], msgspec.Meta(max_length=MAX_SMALL_PARTS)]
+)
 
 
 def _stage_of(key: str) -> str:
@@ -90,6 +99,34 @@ async def get_partitions(
         DatasetPartition.of(x.partition, name=x.name, version=x.version, at=x.at) for x in rows
     ]
     return DatasetPartitionList(items=items)
+
+
+@router.post(
+    "/{name}/parts",
+    operation_id="putDatasetParts",
+    summary="Store several small parts of a version",
+    description=f"The body is a MessagePack array with the bytes of at most {MAX_SMALL_PARTS}"
+    f" parts, which have at most {MAX_SMALL_BYTES} bytes together.",
+    responses=responses("malformed", "request-timeout", "too-large", "conflict"),
+    openapi_extra={"requestBody": {"required": True, "content": BYTES}},
+)
+async def put_parts(
+    uploads: TheUploads,
+    name: Name,
+    request: Request,
+    for_bucket: Annotated[bool, Query(description="If there is a bucket, use it.")] = False,
+) -> None:
+    # MessagePack adds up to five bytes to the array and to each part.
+    limit = MAX_SMALL_BYTES + 5 * (MAX_SMALL_PARTS + 1)
+    body = b"".join([piece async for piece in read_body(request, limit)])
+    try:
+        parts = {content_hash(data): data for data in _SMALL_PARTS.decode(body)}
+    except msgspec.DecodeError as error:
+        raise HttpProblem("malformed", f"the body is not a list of parts: {error}") from None
+    await require_dataset_room(uploads.backend, len(body))
+    with full_disk_refused():
+        await uploads.backend.blobs.put_many(parts, for_bucket=for_bucket)
+        await uploads.record(*parts)
 
 
 @router.post(
