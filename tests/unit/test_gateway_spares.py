@@ -9,6 +9,7 @@ from grampus.gateway.connections import spares
 from grampus.gateway.connections.spares import MAX_ORDERED, SPARES, Spares
 from tests.integration.gateway_ground import until
 from tests.looped import looped
+from tests.waiting import PATIENCE
 
 
 class Wire:
@@ -54,7 +55,7 @@ async def filled():
 async def test_spares_and_knocks_need_no_callback():
     async with filled() as (pool, caller):
         caller.answers.clear()
-        taken = {await pool.take() for _ in range(SPARES)}
+        taken = {await pool.take(PATIENCE) for _ in range(SPARES)}
         await pool.knock()
     assert len(taken) == SPARES
     assert {each for each in caller.wires if not each.is_closed} == taken
@@ -65,7 +66,7 @@ async def test_a_burst_is_served_in_order_with_few_callbacks_at_a_time():
     async with filled() as (pool, caller):
         caller.answers.clear()
         caller.orders = 0
-        burst = asyncio.gather(*(pool.take() for _ in range(50)))
+        burst = asyncio.gather(*(pool.take(PATIENCE) for _ in range(50)))
         await until(lambda: caller.orders)
         assert caller.orders == MAX_ORDERED
         caller.answers.set()
@@ -77,7 +78,7 @@ async def test_closed_connections_are_not_handed_out():
     async with filled() as (pool, caller):
         for wire in caller.wires:
             wire.abort()
-        assert not (await pool.take()).is_closed
+        assert not (await pool.take(PATIENCE)).is_closed
 
 
 @looped
@@ -87,14 +88,57 @@ async def test_silent_connections_are_replaced(monkeypatch):
         for wire in (old := list(caller.wires)):
             wire.is_silent = True
         await until(lambda: all(each.is_closed for each in old))
-        assert await pool.take() not in old
+        assert await pool.take(PATIENCE) not in old
 
 
 @looped
 async def test_nobody_keeps_waiting_when_the_direct_way_returns():
     async with filled() as (pool, caller):
         caller.answers.clear()
-        burst = asyncio.gather(*(pool.take() for _ in range(SPARES + 1)))
+        burst = asyncio.gather(*(pool.take(PATIENCE) for _ in range(SPARES + 1)))
         await until(lambda: caller.orders > SPARES + 1)
-    with pytest.raises(ConnectionError):
+    assert (await burst)[-1] is None
+
+
+@looped
+async def test_an_urgent_request_passes_a_burst():
+    async with filled() as (pool, caller):
+        caller.answers.clear()
+        burst = asyncio.gather(*(pool.take(PATIENCE) for _ in range(50)))
+        await until(lambda: caller.orders > SPARES + 1)
+        caller.answers.set()
+        assert await pool.take(PATIENCE, is_urgent=True) is caller.wires[SPARES + 1]
         await burst
+
+
+class HastyLoop(asyncio.SelectorEventLoop):
+    """Its time passes with its turns, and it never sleeps."""
+
+    now = 0.0
+
+    def time(self):
+        return self.now
+
+    def tick(self):
+        self.now += 0.01
+        self.call_soon(self.tick)
+
+
+def test_a_burst_waits_for_as_long_as_callbacks_keep_coming():
+    async def order(protocol):
+        await asyncio.sleep(delays.pop() if delays else 1_000)
+        Wire(protocol)
+
+    async def play():
+        pool = Spares(order)
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(pool.run())
+            assert len(set(await asyncio.gather(*(pool.take(3) for _ in range(200))))) == 200
+            with pytest.raises(TimeoutError):
+                await pool.take(3)
+            pool.close()
+
+    delays = [0.5] * 201
+    with asyncio.Runner(loop_factory=HastyLoop) as runner:
+        runner.get_loop().tick()
+        runner.run(play())

@@ -124,7 +124,9 @@ class Proxy:
         #: Numbers of connections: all so far, and those that had closed at the last collection.
         self._opened = self._collected = 0
         self.plan = router.plan
-        self._watch = ReplicaWatch(self._open, self.start, time.monotonic, self._connections)
+        # Behind a burst, a liveness request would time out, and its replica would seem silent.
+        open_first = partial(self._open, is_urgent=True)
+        self._watch = ReplicaWatch(open_first, self.start, time.monotonic, self._connections)
         self.watch, self.check = self._watch.add, self._watch.check
         self._routes = RouteWatch(self._knock, self.start, self._connections)
         self.probe = self._routes.probe
@@ -289,16 +291,21 @@ class Proxy:
         transport.close()
 
     async def _open(
-        self, replica: Replica[EndpointConnection], make: Callable[[], AnyProtocol]
+        self,
+        replica: Replica[EndpointConnection],
+        make: Callable[[], AnyProtocol],
+        *,
+        is_urgent: bool = False,
     ) -> AnyProtocol:
         view, tls = replica.view, self._relay_tls if replica.view.relay else None
         host, port = _split(view.relay) if view.relay else (LOOPBACK, view.port)
+        spares = self._spares.get(view.worker)
+        if spares and (spare := await spares.take(CONNECT_TIMEOUT_S, is_urgent=is_urgent)):
+            connection = make()
+            spare.set_protocol(connection)
+            connection.connection_made(spare)
+            return connection
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            if (spares := self._spares.get(view.worker)) is not None:
-                transport, connection = await spares.take(), make()
-                transport.set_protocol(connection)
-                connection.connection_made(transport)
-                return connection
             transport, connection = await self._loop.create_connection(
                 make, host, port, ssl=None if tls is None else tls.context
             )

@@ -19,6 +19,8 @@ SPARES, MAX_ORDERED = 4, 12
 RENEW_S = 45.0
 #: Seconds for a callback, and the pause after one has failed.
 ORDER_S, RETRY_S = 8.0, 0.5
+#: The most seconds that a request waits in a burst, while the ones before it get their callbacks.
+MAX_WAIT_S = 60.0
 #: The sentinel is asked this often, and has this long to answer, in seconds.
 ASK_S = 5.0
 #: A relay answers a request without a secret itself.
@@ -59,27 +61,39 @@ class Spares:
         self._order = order
         self._ready: deque[Spare] = deque()
         self._sentinel: Spare | None = None
-        self._ordered = self._takers = 0
-        self._turn = asyncio.Lock()
-        self._has_changed, self._has_arrived = asyncio.Event(), asyncio.Event()
+        self._ordered, self._arrived_at = 0, 0.0
+        self._takers: deque[asyncio.Event] = deque()
+        self._has_changed = asyncio.Event()
         self._has_answered = asyncio.Event()
         self._is_closed = False
 
-    async def take(self) -> asyncio.Transport:
-        """Waits for a connection, in order of arrival. Raises OSError after `close`."""
-        self._takers += 1
+    async def take(self, patience_s: float, *, is_urgent: bool = False) -> asyncio.Transport | None:
+        """Waits for a connection, in order of arrival unless it is urgent. Returns None after
+        `close`. Raises TimeoutError once no callback has come for `patience_s`."""
+        turn, loop = asyncio.Event(), asyncio.get_running_loop()
+        self._takers.insert(0 if is_urgent else len(self._takers), turn)
         self._has_changed.set()
+        began = loop.time()
         try:
-            async with self._turn:
-                while not self._is_closed:
-                    if not self._ready:
-                        self._has_arrived.clear()
-                        await self._has_arrived.wait()
-                    elif (spare := self._ready.popleft()).is_open:
+            while not self._is_closed:
+                while self._ready and self._takers[0] is turn:
+                    if (spare := self._ready.popleft()).is_open:
                         return spare.transport
-                raise ConnectionError("the worker doesn't call back any more")
+                deadline = min(max(began, self._arrived_at) + patience_s, began + MAX_WAIT_S)
+                if loop.time() >= deadline:
+                    raise TimeoutError("the worker doesn't call back")
+                turn.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout_at(deadline):
+                        await turn.wait()
+            return None
         finally:
-            self._takers -= 1
+            self._takers.remove(turn)
+            self._wake_next()
+
+    def _wake_next(self) -> None:
+        if self._takers:
+            self._takers[0].set()
 
     async def knock(self) -> None:
         """Waits for a sign of life from the relay."""
@@ -91,7 +105,7 @@ class Spares:
     def close(self) -> None:
         self._is_closed = True
         self._has_changed.set()
-        self._has_arrived.set()
+        self._wake_next()
 
     async def run(self) -> None:
         """Runs until `close`."""
@@ -114,7 +128,7 @@ class Spares:
     def _count_missing(self) -> int:
         renewed = asyncio.get_running_loop().time() - RENEW_S
         fresh = sum(each.since > renewed for each in self._ready)
-        return SPARES + self._takers + (self._sentinel is None) - fresh
+        return SPARES + len(self._takers) + (self._sentinel is None) - fresh
 
     def _drop_stale(self) -> None:
         """An old spare stays until its successor has had time to arrive."""
@@ -139,7 +153,8 @@ class Spares:
                 self._sentinel = spare
             else:
                 self._ready.append(spare)
-                self._has_arrived.set()
+                self._arrived_at = asyncio.get_running_loop().time()
+                self._wake_next()
         finally:
             self._ordered -= 1
             self._has_changed.set()
