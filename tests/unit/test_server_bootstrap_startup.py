@@ -13,10 +13,13 @@ from grampus.consensus.initial_members import write_initial_members
 from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.errors import FolderCopied, FolderError
-from grampus.server.bootstrap.founding import found_cluster, raft_id
+from grampus.ledger.ledger import Ledger
+from grampus.ledger.runs.commands import OpenWorkerSession, encode_command
+from grampus.server.bootstrap.founding import LEDGER_FILE, found_cluster, raft_id
 from grampus.server.bootstrap.last_options import remember_options
 from grampus.server.bootstrap.startup import open_folder, with_known_address
 from grampus.storage.data_folder import ENTROPY, DataFolder
+from grampus.storage.generation import Generation
 from grampus.storage.wal.disk import Disk
 
 
@@ -107,3 +110,14 @@ def test_a_restart_listens_where_the_last_start_did(tmp_path: Path) -> None:
             assert first == start() == start() == (f"{host}:8480", "office", ("other",))
         assert start(listen="10.0.0.1:9000")[:2] == ("10.0.0.1:9000", "office")
         assert start(listen="10.0.0.2:8480")[:2] == start()[:2] == ("10.0.0.2:8480", None)
+
+
+def test_the_folder_of_a_single_node_keeps_its_name_as_a_server(tmp_path: Path) -> None:
+    with take(tmp_path / "up") as folder:
+        ledger = Ledger(Generation.current(folder.path).ledger / LEDGER_FILE)
+        for index, (name, node) in enumerate([("lab", folder.identity.node), ("w", "other")], 1):
+            session = OpenWorkerSession(1, name, name, "m1", "boot", True, "default", 1, node)
+            ledger.apply(index, 1, [encode_command(session)])
+        ledger.close()
+        assert with_known_address(settings(folder), folder).name == "lab"
+        assert with_known_address(settings(folder, name="s1"), folder).name == "s1"

@@ -26,6 +26,7 @@ from grampus.ledger import versions
 from grampus.ledger.apply_versions import CHECKSUM_VERSION
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.runs.queries.workers.worker_sessions import newest_worker_name
 from grampus.server.repair.files import FACTS_FILE, SPARE_FILE
 from grampus.server.repair.ledger_care import ledger_file, read_facts
 from grampus.storage.generation import Generation
@@ -78,6 +79,17 @@ def read_folder_state(folder: Path) -> FolderState | None:
     try:
         members = Members.decode(ledger.members)
         return FolderState(generation, members, ledger.history) if members.servers else None
+    finally:
+        ledger.close()
+
+
+def read_node_name(folder: Path, node: str) -> str:
+    """Returns the name under which `grampus up` last ran in a folder, or ""."""
+    if not (path := Generation.current(folder).ledger / LEDGER_FILE).exists():
+        return ""
+    ledger = Ledger(path)
+    try:
+        return newest_worker_name(ledger.database, node)
     finally:
         ledger.close()
 

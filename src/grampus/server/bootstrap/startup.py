@@ -34,7 +34,12 @@ from grampus.rpc.address import is_everywhere, names_of
 from grampus.rpc.server import check_port_is_free
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.bootstrap.assembly import PeerOptions
-from grampus.server.bootstrap.founding import found_cluster, raft_id, read_member_state
+from grampus.server.bootstrap.founding import (
+    found_cluster,
+    raft_id,
+    read_member_state,
+    read_node_name,
+)
 from grampus.server.bootstrap.identity import ServerIdentity, read_identity, with_public_key
 from grampus.server.bootstrap.joining import join_cluster
 from grampus.server.bootstrap.last_options import with_last_options
@@ -92,7 +97,10 @@ def with_known_address(config: Config, folder: DataFolder) -> Config:
     config = with_last_options(config)
     known = _known_member(folder.path, folder.identity.node) or read_founder(folder.path)
     if known is None:
-        return config
+        if config.sources["name"] != "default" or _members_in(folder.path).servers:
+            return config
+        name = read_node_name(folder.path, folder.identity.node)
+        return replace(config, name=name or config.name)
     known_values = {"name": known.name, "listen": Listen(known.host, known.port)}
     if is_everywhere(config.listen.host):
         known_values["advertise"] = known.host
