@@ -101,7 +101,7 @@ async def run_worker(
         routes = api_port = None
         if access.tls is not None:  # Without it, all nodes are on one machine.
             hello = Hello(PROTOCOL_VERSION, "", WORKER, config.name, access.cluster, "")
-            routes = Routes(servers, hello, access.tls, os.environ)
+            routes = Routes(servers, hello, access.tls, os.environ, folder.worker / "routes.json")
             api_port = ApiPort(routes, folder.worker / "api-port")
         worker = Worker(
             folder.worker, name=config.name, slots=config.slots, addresses=servers,

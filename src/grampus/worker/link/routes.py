@@ -12,11 +12,13 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+import msgspec
 from msgspec.structs import replace
 
-from grampus.errors import GrampusError, ProtocolError, Refused, ServerUnreachable
+from grampus.errors import FolderError, GrampusError, ProtocolError, Refused, ServerUnreachable
 from grampus.protocol import HELLO_FRAME, Hello, Message, OpenPassage, PassageGrant, accept_welcome
 from grampus.protocol.session import OWN_API, PASSAGES
 from grampus.rpc.address import address
@@ -26,6 +28,7 @@ from grampus.rpc.dialer import Call, Dialer
 from grampus.rpc.wire.calls import RequestTimedOut
 from grampus.rpc.wire.codec import Codec
 from grampus.rpc.wire.tickets import TICKET_MARK
+from grampus.storage import secret_file
 from grampus.worker.server_selection import Address
 
 if TYPE_CHECKING:
@@ -54,20 +57,23 @@ class Routes(Dialer):
         hello: Hello,
         tls: Tls | None,
         environ: Mapping[str, str] | None = None,
+        file: Path | None = None,
     ) -> None:
-        """`given` are the addresses of `--join`. `hello` is that of any lane."""
+        """`given` are the addresses of `--join`. `hello` can name any lane. `file` keeps the routes
+        for the next start, because the leases of running attempts may not outlast a search."""
         super().__init__()
         self._direct = Dialer(environ)
         self._given, self._hello, self._tls = list(given), hello, tls
         self._codec: Codec[Message] = Codec(Message)
         #: Returns further seconds before a search, so that a large cluster spares its servers.
         self.draw_delay: Callable[[], float] = float
-        #: As of the last registration: the advertised addresses, and that of the leader.
+        #: As of the last registration: the advertised addresses, and the leader's.
         self._servers: list[Address] = []
         self._leader: Address | None = None
         self._uses_proxy = False
         #: The entry of each server that isn't reached directly.
-        self._entries: dict[Address, Address] = {}
+        self._entries = _load_entries(file) if file else {}
+        self._file = file
         self._changed: set[Address] = set()
         #: By entry: the connection for tickets, and until when it isn't asked.
         self._lanes: dict[Address, Peer] = {}
@@ -105,7 +111,7 @@ class Routes(Dialer):
         return self._servers
 
     async def prepare_through(self, entry: Address, target: str, is_callback: bool = False) -> Call:
-        """`target` is that of `OpenPassage`. Raises ServerUnreachable."""
+        """`target` is as in `OpenPassage`. Raises ServerUnreachable."""
         try:
             lane = await self._lane(entry)
             try:
@@ -204,7 +210,13 @@ class Routes(Dialer):
         if self._entries.get(server) != entry:
             self._changed.add(server)
             log.info("%s is reached through %s", address(*server), address(*entry))
-        self._entries[server] = entry
+            self._entries[server] = entry
+            self._save_entries()
+
+    def _save_entries(self) -> None:
+        if self._file is not None:
+            with suppress(FolderError):  # Then the next start searches.
+                secret_file.write(self._file, msgspec.json.encode(list(self._entries.items())))
 
     async def _try_direct(self, server: Address) -> bool:
         if not await self._answers(server, self._direct, QUICK_S):
@@ -212,6 +224,7 @@ class Routes(Dialer):
         if self._entries.pop(server, None):
             self._changed.add(server)
             log.info("%s is reached directly again", address(*server))
+            self._save_entries()
         return True
 
     async def _find_entry(self, server: Address) -> Address | None:
@@ -269,6 +282,13 @@ class Routes(Dialer):
             tasks=self._tasks, tls=self._tls, patient=True, dialer=dialer,
         )  # fmt: skip
         return connection
+
+
+def _load_entries(file: Path) -> dict[Address, Address]:
+    try:
+        return dict(msgspec.json.decode(file.read_bytes(), type=list[tuple[Address, Address]]))
+    except (OSError, ValueError, msgspec.MsgspecError):
+        return {}
 
 
 class _Through(Dialer):
