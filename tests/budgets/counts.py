@@ -36,7 +36,7 @@ def add_column(before):
 """
 
 
-#: These run once in the life of a data folder, so no workflow pays for them.
+#: These run once in the life of a data folder, so they have a budget of their own.
 SCHEMA_CHANGE = re.compile(r"^\s*(CREATE|ALTER|DROP) ", re.MULTILINE)
 
 
@@ -97,6 +97,7 @@ class CountedNode:
         yield "node_modules", len(report["modules"])
         once = {text for text in statements if SCHEMA_CHANGE.search(text)}
         yield "node_different_statements", len(statements - once)
+        yield "node_schema_statements", len(once)
         if sys.version_info[:2] == (3, 11):  # Other versions have other objects.
             yield "node_memory_blocks", report["blocks"]
 
