@@ -4,7 +4,7 @@ An admitted worker asks for a *passage*, and gets a ticket for one connection. T
 copies bytes. TLS runs between the worker and the target, so the target checks the worker's own
 certificate, and only the leader confirms leases.
 
-A passage leads to the node port of a member, which trusts no address. The API does trust those of
+A passage leads to the node port of a member, which trusts no address. The API does trust
 its proxies, so nothing is copied to it: it takes over the socket, and sees the worker's address.
 
 Raft shares the event loop, the network and the target's handshakes with passages, hence the limits.
@@ -152,7 +152,7 @@ class Passages:
         return passage
 
     def accept(self, ticket: bytes, sock: socket.socket) -> bool:
-        """Takes over a connection, or returns False if the ticket isn't that of a passage."""
+        """Takes over a connection, or returns False if the ticket belongs to no passage."""
         if (passage := self.claim(ticket)) is None:
             return False
         work = self._attach(passage, sock)

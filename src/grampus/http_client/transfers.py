@@ -59,7 +59,7 @@ def upload(
     query: Mapping[str, Any] | None = None,
     work: int = 0,
 ) -> None:
-    """`on_sent` is told how far a large upload is. Raises GrampusError."""
+    """`on_sent` receives the progress of a large upload. Raises GrampusError."""
     put = partial(transport.request, "PUT", path, query=query)
     if len(data) <= LARGE_UPLOAD_BYTES or isinstance(transport, AttemptClient):
         put(content=data, headers=_BINARY, work=work)

@@ -24,7 +24,7 @@ MAX_NAMES, MAX_TROUBLE = 256, 300
 
 
 class _Name:
-    """Times are those of `time.monotonic`."""
+    """Times come from `time.monotonic`."""
 
     def __init__(self, host: str) -> None:
         self.host = host

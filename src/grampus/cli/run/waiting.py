@@ -1,7 +1,7 @@
 """Asks why the tasks of a run do not start or end, while nothing else happens in it.
 
 Rule: a request is sent only after `INTERVAL_S` without an event. While a task runs, only uploads
-are told. Without a result, the next requests follow later and later.
+are shown. Without a result, the next requests follow later and later.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ def depends_on_item(use: DatasetUse) -> bool:
 
 
 def render_selectors(task: Task, scope: Mapping[str, Any]) -> Selectors:
-    """`scope` is that of templates, with `item` for an element. Raises SelectorError."""
+    """`scope` has what templates see, with `item` for an element. Raises SelectorError."""
     selectors = render_uses(uses_of(task), scope)
     _check_size(selectors)
     return selectors

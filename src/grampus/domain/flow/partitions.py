@@ -28,7 +28,7 @@ MAX_MAP_BYTES = 8 * 1024**2
 
 
 class NamedPartitions(Struct, frozen=True):
-    #: `Selectors` as JSON: first those of the task, then those of each element, if they differ.
+    #: `Selectors` as JSON: first the task's, then each element's, if they differ.
     rows: list[msgspec.Raw] = []
     #: Why the task fails.
     error: str = ""

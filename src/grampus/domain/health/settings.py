@@ -1,4 +1,4 @@
-"""The conditions of a node whose own settings, or those of its machine, don't work."""
+"""The conditions of a node whose own settings, or its machine's, don't work."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def judge_settings(node: str, misplaced: Sequence[str]) -> Iterator[Condition]:
 
 
 def judge_look_ups(node: str, trouble: str) -> Iterator[Condition]:
-    """`trouble` is that of `rpc.names`."""
+    """`trouble` comes from `rpc.names`."""
     if trouble:
         yield Condition(
             "name_lookups",

@@ -155,7 +155,7 @@ class StagePartitions(
 
     at: int
     name: str
-    #: Tells this commit from others. Only those of attempts may begin with "attempt".
+    #: Tells this commit from others. Only an attempt's may begin with "attempt".
     stage: str
     changes: tuple[PartitionChange, ...]
 

@@ -162,7 +162,7 @@ class AddSelectors(
     run: str
     index: int
     opened: int
-    #: Rows of `task_selectors`, each with its own index or that of one of its elements.
+    #: Rows of `task_selectors`, each with the task's index or an element's.
     rows: tuple[tuple[int, bytes], ...]
 
 

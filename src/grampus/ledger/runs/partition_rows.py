@@ -208,7 +208,7 @@ def changed_since(
     db: Database, key: VersionKey, selectors: Sequence[str], line: str | None = None
 ) -> bool:
     """Returns True if these partitions differ between `key` and the latest version of a line,
-    which is that of `key` by default."""
+    by default the one that `key` is in."""
     latest = latest_key(db, key.name, key.trial if line is None else line)
     if latest == key:
         return False
@@ -218,7 +218,7 @@ def changed_since(
 
 
 def find_partition_blobs(db: Database, key: VersionKey, hashes: Iterable[str]) -> set[str]:
-    """Returns those of the blobs that a partitioned version needs."""
+    """Returns which of these blobs a partitioned version needs."""
     sql = (
         "SELECT p.part, p.content FROM partition_blob b CROSS JOIN dataset_partition p"
         " INDEXED BY dataset_partition_by_content ON p.content = b.content AND p.content > 0"

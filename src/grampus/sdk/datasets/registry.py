@@ -73,7 +73,7 @@ class Datasets:
     methods see what its run sees.
 
     To work on some partitions, add their name or a pattern: "sales/day=2027-01-*". A `folder` is
-    always that of the whole dataset, and the partitions lie inside it.
+    always the whole dataset's, and the partitions lie inside it.
     """
 
     def __init__(self, transport: Transport) -> None:

@@ -15,7 +15,7 @@ from grampus.sdk.tracing.resource_fields import dataset_reads, dataset_writes
 
 
 def needs_item(options: Mapping[str, Any]) -> bool:
-    """`options` are those of a task, as its author wrote them."""
+    """Takes a task's options as its author wrote them."""
     reads, writes = options.get("reads") or {}, options.get("writes") or {}
     task = Task("", Shell(""), reads=dataset_reads(reads), writes=dataset_writes(writes))
     return any(map(depends_on_item, uses_of(with_normal_folders(task))))

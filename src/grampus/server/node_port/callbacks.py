@@ -134,7 +134,7 @@ class Callbacks:
             self._orders.pop(ticket, None)
 
     def accept(self, ticket: bytes, sock: socket.socket) -> bool:
-        """Takes over a connection, or returns False if the ticket isn't that of a callback."""
+        """Takes over a connection, or returns False if the ticket belongs to no callback."""
         if (channel := self._orders.pop(ticket, None)) is None:
             return False
         with sock, suppress(OSError):

@@ -51,7 +51,7 @@ def open_version(
     replaces: bool = False,
     announce: Callable[[list[str]], object] = len,
 ) -> Opened:
-    """`deployed` is the dataset's folder in the bundle, or "". `announce` is told about blobs that
+    """`deployed` is the dataset's folder in the bundle, or "". `announce` receives the blobs that
     are about to be fetched. Raises Damaged, UsageError and OSError."""
     if is_records(given.dataset):
         return Opened(None, DeployedFiles("", None, b""), {RECORDS_FILE})

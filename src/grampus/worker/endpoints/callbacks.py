@@ -133,7 +133,7 @@ class Callbacks:
     def __init__(
         self, routes: Routes, address: str, adopt: Callable[[socket.socket], None]
     ) -> None:
-        """`address` is that of the relay. `adopt` gives it a socket, or raises OSError."""
+        """The relay listens at `address`. `adopt` gives it a socket, or raises OSError."""
         self.routes, self.address, self.adopt = routes, address, adopt
         self.has_news = asyncio.Event()
         self._lines: dict[Address, Line] = {}

@@ -208,7 +208,7 @@ class ModelFolders:
         self._checked[hash] = ModelFolder(folder, manifest, claim, seal, time.monotonic())
 
     async def _take_writer(self, hash: str) -> _Writer:
-        """Returns that of an interrupted download if its files are intact, or else a new one."""
+        """Returns an interrupted download's writer if its files are intact, or else a new one."""
         writer = self._interrupted.get(hash)
         is_intact = writer is not None and await asyncio.to_thread(writer.is_intact)
         if is_intact and hash in self._interrupted:

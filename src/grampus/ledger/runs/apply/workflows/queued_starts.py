@@ -31,7 +31,7 @@ def start_or_queue(
     group: str = "",
 ) -> Outcome | Refusal:
     """Creates the run of a schedule, and queues it if its `overlap` requires that. `planned` and
-    `event` are those of `create_run`. For an event with a `group`, the caller applies `overlap`.
+    `event` go to `create_run`. For an event with a `group`, the caller applies `overlap`.
 
     Returns a Refusal while too many runs are queued. Then the event or success has to wait, too."""
     workflow = submit.workflow
