@@ -11,13 +11,16 @@ from tests.acceptance.node import Ground
 from tests.differential import shared_grampus
 from tests.differential.combinations import generated_combination, module_source
 from tests.differential.running import imported, write
+from tests.examples import fresh_seeds
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore::UserWarning"),
     pytest.mark.usefixtures("eager_forks"),
 ]
 
-PROGRAMS = [generated_combination(seed) for seed in range(210 if "SOAK" in os.environ else 35)]
+PROGRAMS = [
+    generated_combination(seed) for seed in (*range(10), *(fresh_seeds(43) or range(10, 35)))
+]
 
 
 def cases(in_ci):

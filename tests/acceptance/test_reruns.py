@@ -1,7 +1,6 @@
 """Fix the code and continue, on a real node. The tests follow the advice that errors give."""
 
 import json
-import os
 import re
 import shlex
 from collections import Counter
@@ -13,6 +12,7 @@ from tests.acceptance.node import Ground
 from tests.differential import plain_grampus
 from tests.differential.edits import EDITS, generated_edit
 from tests.differential.running import imported
+from tests.examples import fresh_seeds
 from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("eager_forks")
@@ -131,7 +131,7 @@ def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, seed, dynamic):
 
 @pytest.mark.more_seeds
 @both_kinds
-@pytest.mark.parametrize("seed", range(10, 200 if "SOAK" in os.environ else 11))
+@pytest.mark.parametrize("seed", [10, *fresh_seeds(47)])
 def test_more_generated_reruns(project, seed, dynamic):
     compare_with_fresh_run(project, seed, dynamic)
 

@@ -1,9 +1,11 @@
 """Everything that has to pass before a release, as jobs: a test file of a suite, or a command."""
 
 import os
+import subprocess
 import sys
 from typing import NamedTuple
 
+from tests.promises.releases import NEWEST
 from tests.tiers import manifest, selection
 
 MAKE = ("make", "--no-print-directory", "--silent")
@@ -80,12 +82,20 @@ def _airflow(variable, version, subjects, *options):
     )
 
 
-def _older_airflows():
-    """CI has only the newest Airflow 3, and one version of Airflow 2."""
-    for version in ("3.1.8", "3.2.2"):
+def _has_airflow_changed(root):
+    """Returns True also if git can't tell, as in a shallow clone."""
+    command = ["git", "diff", "--quiet", NEWEST, "--", "src/grampus/tasks/airflow"]
+    return subprocess.run(command, cwd=root, capture_output=True, timeout=60).returncode != 0
+
+
+def _older_airflows(root):
+    """CI has only the newest Airflow 3, and one version of Airflow 2. The oldest of each is enough
+    if their code is the same as in the last release."""
+    count = 2 if _has_airflow_changed(root) else 1
+    for version in ("3.1.8", "3.2.2")[:count]:
         subjects = "asset_runs groups_and_rest peer project providers waiting"
         yield _airflow("AIRFLOW", version, subjects)
-    for version in ("2.9.3", "2.11.2"):
+    for version in ("2.9.3", "2.11.2")[:count]:
         # Airflow 2.9 ignores branches in mapped groups, so those aren't compared.
         yield _airflow("AIRFLOW_2", version, "2 waiting", "-k", "not mapped_groups")
 
@@ -108,9 +118,8 @@ def _targets():
         yield Suite(f"make-{target}", (*MAKE, target), minutes=3)
     yield Suite("make-fuzz", (*MAKE, "fuzz", "MINUTES=1"), minutes=9)
     yield Suite("make-soak-node", (*MAKE, "soak-node"), minutes=12)
-    for target in ("soak-cluster", "soak-illnesses", "soak-healthy"):
+    for target in ("soak-cluster", "soak-illnesses", "soak-healthy", "soak-heavy"):
         yield Suite(f"make-{target}", (*MAKE, target), requires=(*MAKE, "is-root"), minutes=15)
-    yield Suite("make-soak-heavy", (*MAKE, "soak-heavy"), requires=(*MAKE, "is-root"), minutes=35)
     lifetime = (*MAKE, "soak-lifetime", "MINUTES=15")
     yield Suite("make-soak-lifetime", lifetime, requires=(*MAKE, "is-root"), minutes=18)
 
@@ -127,7 +136,7 @@ def all_suites(root):
         ci,
         peers._replace(variables=programs, install=(*MAKE, "needs-peer-programs")),
         soak._replace(arguments=(*soak.arguments, "--hypothesis-profile=soak", "--timeout=0")),
-        *_older_airflows(),
+        *_older_airflows(root),
         _platforms(root),
         *_targets(),
     ]
