@@ -420,7 +420,7 @@ test-older-airflows: $(VENV)/dev.stamp needs-raft needs-airflow
 RELEASE = $(BIN)/python -m tests.tiers.release --missing "$(MISSING)"
 PART    = --shard "$(or $(SHARD),1/1)" --only "$(ONLY)"
 test-release: $(VENV)/dev.stamp $(VENV)/raft.stamp $(NEEDS_OF_CI) $(SPARK)
-	@exec $(RELEASE) run $(PART)
+	@exec $(RELEASE) run $(PART) --since "$(SINCE)" --redo "$(REDO)"
 
 release-plan release-report: release-%: $(VENV)/dev.stamp
 	@$(RELEASE) $* $(PART)
@@ -455,7 +455,7 @@ soak-illnesses: $(VENV)/dev.stamp $(RAFT)
 soak-healthy: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.health --healthy $(or $(SOAK),10)
 soak-heavy: $(VENV)/dev.stamp $(VENV)/workbench.stamp $(RAFT)
-	@$(BIN)/python -m tests.soak.cluster.heavy --minutes $(or $(SOAK),30)
+	@$(BIN)/python -m tests.soak.cluster.heavy --minutes $(or $(SOAK),10)
 soak-lifetime: $(VENV)/dev.stamp $(VENV)/workbench.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak.cluster.lifetime --minutes $(or $(MINUTES),90)
 

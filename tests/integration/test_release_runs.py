@@ -13,6 +13,7 @@ from tests.tiers import manifest
 from tests.tiers.release import runner
 from tests.tiers.release.__main__ import main
 from tests.tiers.release.costs import DURATIONS, Costs
+from tests.tiers.release.earlier import current_commit
 from tests.tiers.release.suites import MAKE, Suite, all_suites, jobs_of, tiers
 
 
@@ -23,9 +24,13 @@ class Candidate(Checkout):
         (root / DURATIONS).touch()
         # Otherwise pytest would scan its own modules for garbage several times at its end.
         (root / "conftest.py").write_text("import gc; gc.freeze()")
+        self.commit()
+
+    def commit(self):
         git = ["git", "-c", "user.name=test", "-c", "user.email=test@localhost"]
         for words in (["add", "."], ["commit", "-q", "--no-gpg-sign", "-m", "all"]):
-            subprocess.run([*git, *words], cwd=root, check=True)
+            subprocess.run([*git, *words], cwd=self.root, check=True)
+        return current_commit(self.root)
 
     def release(self, arguments, exit_code=0, suites=None):
         """Returns the names of the tests that ran, and keeps the report."""
@@ -161,6 +166,38 @@ def test_a_soak_that_root_cannot_start_does_not_pass(name, tmp_path, monkeypatch
     monkeypatch.setattr("os.geteuid", lambda: 0)
     with pytest.raises(SystemExit, match="FAILED"):
         soak.main()
+
+
+def test_after_a_fix_only_some_jobs_run_again(checkout, no_collection):
+    def commit(text):
+        (checkout.root / "broken").write_text(text)
+        return checkout.commit()
+
+    def run(options, exit_code):
+        return checkout.release(f"run --only make {options}", exit_code, suites)
+
+    suites = [
+        Suite(f"make-{name}", ("sh", "-c", f"echo {name} >> build/ran; ! grep -q {name} broken"))
+        for name in ("lint", "fuzz", "soak", "guests")
+    ]
+    first = commit("fuzz")
+    assert run("", 1) == ["lint", "fuzz", "soak", "guests"]
+    second = commit("soak")
+    assert run(f"--since {first}", 0) == ["lint", "fuzz"]
+    assert run(f"--since {first} --redo soak", 1) == ["soak"]
+    commit("")
+    assert run(f"--since {first}", 0) == ["lint", "soak"]
+    assert f"ran on {first} (1)\n  make-guests\n" in checkout.report
+    assert f"ran on {second} (1)\n  make-fuzz\n" in checkout.report
+    commit("nothing")
+    assert run(f"--since {second}", 0) == ["lint", "guests"]
+
+
+def test_other_versions_than_the_pinned_ones_are_refused(checkout):
+    pins = f"pytest=={pytest.__version__}\nabsent==1\nmsgspec==0.1\npluggy==0; os_name == 'x'"
+    (checkout.root / "constraints.txt").write_text(pins)
+    with pytest.raises(SystemExit, match=r"has msgspec \S+ instead of ==0.1. Delete"):
+        checkout.release("run")
 
 
 def test_a_job_that_hangs_fails(checkout, no_collection, monkeypatch):

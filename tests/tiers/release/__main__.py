@@ -3,11 +3,12 @@
 import argparse
 import re
 import signal
-import subprocess
 import sys
 
 from tests.tiers.manifest import ROOT
 from tests.tiers.release.costs import DURATIONS, MANIFEST, Costs, refresh
+from tests.tiers.release.earlier import current_commit, take_over
+from tests.tiers.release.pins import find_unpinned
 from tests.tiers.release.records import Records
 from tests.tiers.release.report import Report
 from tests.tiers.release.runner import Runner
@@ -28,7 +29,13 @@ def _parse(arguments):
     parser.add_argument("--shard", type=_shard, default=(1, 1), metavar="k/N")
     parser.add_argument("--only", default="", help="only the jobs with this word in their name")
     parser.add_argument("--missing", default="", help="excuse skips with these words: podman,Wine")
+    parser.add_argument("--since", default="", help="keep the results from this commit on")
+    parser.add_argument("--redo", default="", help="but repeat the jobs with these words: a,b")
     return parser.parse_args(arguments)
+
+
+def _words(text):
+    return tuple(filter(None, map(str.strip, text.split(","))))
 
 
 def _tree_of(root):
@@ -40,8 +47,12 @@ class Release:
         if not (tree := _tree_of(root)):
             sys.exit("The release tests need a git checkout")
         self._root, self._suites = root, suites
-        self._costs, self._records = Costs(root), Records(root, tree)
-        self._excuses = (*INAPPLICABLE, *filter(None, map(str.strip, options.missing.split(","))))
+        self._costs, self._records = Costs(root), Records(root, tree, current_commit(root))
+        self._excuses = (*INAPPLICABLE, *_words(options.missing))
+        self._since, self._redo = options.since, _words(options.redo)
+        for word in self._redo:
+            if not any(word in job.name for job in jobs_of(suites)):
+                sys.exit(f"No job has {word!r} in its name")
         number, count = options.shard
         shard = self._costs.split(jobs_of(suites), count)[number - 1]
         self._jobs = [job for job in shard if options.only in job.name]
@@ -73,10 +84,17 @@ class Release:
         record = self._records.get(job.name)
         return record is not None and record.has_passed(self._excuses)
 
+    def _require_pins(self):
+        if unpinned := find_unpinned(self._root / "constraints.txt"):
+            sys.exit(f"{sys.prefix} has {', '.join(unpinned)}. Delete it, and run this again")
+
     def run(self):
+        self._require_pins()
         runner = Runner(self._root, self._records)
         runner.collect()
         jobs = self._applicable()
+        if self._since:
+            take_over(self._root, self._records, jobs, self._since, self._redo)
         left = [job for job in jobs if not self._has_passed(job)]
         if len(left) < len(jobs):
             print(f"Resuming with {len(left):,} jobs. To start over, delete {self._records.folder}")
@@ -92,13 +110,11 @@ class Release:
         """Returns whether everything has passed."""
         jobs, records = self._applicable(), self._records
         report = Report(jobs, records, self._excuses, is_complete=self._is_complete)
-        describe = ["git", "describe", "--always", "--dirty"]
-        commit = subprocess.check_output(describe, cwd=self._root, text=True, timeout=60).strip()
         path = records.folder / self._report_name
-        path.write_text(f"Commit {commit}, fingerprint {records.tree}\n{report.render()}")
+        path.write_text(f"Commit {records.commit}, fingerprint {records.tree}\n{report.render()}")
         print(report.render(("failed", "not run", "skipped"), limit=20))
         if others := sorted({each.name for each in path.parents[1].iterdir()} - {records.tree}):
-            print(f"These results are for other code, and don't count: {', '.join(others)}")
+            print(f"These results are for other code, and need SINCE: {', '.join(others)}")
         print(f"The whole report is in {path}")
         if self._is_complete:
             refresh(self._root, jobs, records)

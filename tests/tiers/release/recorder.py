@@ -14,6 +14,7 @@ from tests.tiers.release.suites import job_name
 
 class Order(msgspec.Struct):
     tree: str
+    commit: str
     suite: str
     #: In the order in which they run.
     files: list[str]
@@ -40,7 +41,7 @@ def _reason(report):
 
 class CollectionRecorder:
     def __init__(self, config, order):
-        self._records = Records(config.rootpath, order.tree)
+        self._records = Records(config.rootpath, order.tree, order.commit)
         self._record = Record(order.suite, order.tree)
 
     def pytest_itemcollected(self, item):
@@ -55,7 +56,10 @@ class FileRecorder:
     """With xdist, one process runs a whole file, and writes its record."""
 
     def __init__(self, config, order):
-        self._root, self._records = config.rootpath, Records(config.rootpath, order.tree)
+        self._root, self._records = (
+            config.rootpath,
+            Records(config.rootpath, order.tree, order.commit),
+        )
         self._files = {
             file: Record(job_name(order.suite, file), order.tree) for file in order.files
         }

@@ -33,6 +33,9 @@ class Record(msgspec.Struct):
     whole: Case | None = None
     #: How long its process took, if it had one of its own.
     seconds: float = 0
+    #: The commit on which it ran, and whether that had other files than `tree`.
+    commit: str = ""
+    is_taken_over: bool = False
 
     def outcomes(self):
         return self.cases | ({self.job: self.whole} if self.whole else {})
@@ -55,7 +58,9 @@ def file_of(test):
 
 
 class Records:
-    def __init__(self, root, tree):
+    def __init__(self, root, tree, commit=""):
+        """`commit` is for the new records."""
+        self.commit = commit
         self.folder, self.tree = root / "build/release" / tree, tree
         self.folder.mkdir(parents=True, exist_ok=True)
 
@@ -74,6 +79,7 @@ class Records:
         return self._read(self._path(job))
 
     def put(self, record):
+        record.commit = record.commit or self.commit
         temporary = self.folder / f"{os.getpid()}.tmp"
         temporary.write_bytes(msgspec.json.encode(record))
         temporary.replace(self._path(record.job))

@@ -22,6 +22,7 @@ class Report:
         self._lines = {outcome: [] for outcome in OUTCOMES}
         #: By the ID of a case, or by a file that has ended as a whole: its outcomes.
         self._seen = defaultdict(list)
+        self._jobs_by_commit = defaultdict(list)
         for collection in records.collections():
             if collection.whole:
                 self._add(collection.job, collection.whole)
@@ -41,6 +42,8 @@ class Report:
         return outcome
 
     def _add_job(self, job, record):
+        if record:
+            self._jobs_by_commit[record.commit].append(job.name)
         whole, cases = (record.whole, record.cases) if record else (Case("not run"), {})
         outcomes = {job.file: self._add(job.name, whole)} if whole else {}
         for test, case in cases.items():
@@ -68,6 +71,9 @@ class Report:
             if listed := sorted(self._lines[outcome]):
                 lines += ["", f"{outcome.capitalize()} ({len(listed):,}):"]
                 lines += [f"  {line}" for line in listed[:limit]]
+        for commit, names in self._jobs_by_commit.items():
+            lines += ["", f"Jobs that ran on {commit} ({len(names):,})"]
+            lines += [f"  {name}" for name in sorted(names) if limit is None]
         return "\n".join(lines) + "\n"
 
 

@@ -98,7 +98,8 @@ class Runner:
 
     def _pytest(self, suite, files, output=None):
         with tempfile.NamedTemporaryFile(buffering=0) as order:
-            order.write(msgspec.json.encode(Order(self._records.tree, suite.name, files)))
+            tree, commit = self._records.tree, self._records.commit
+            order.write(msgspec.json.encode(Order(tree, commit, suite.name, files)))
             command = [sys.executable, "-m", "pytest", "-p", "tests.tiers.release.recorder"]
             command += [f"--release-order={order.name}", "--continue-on-collection-errors"]
             return self._call([*command, *suite.arguments], suite.variables, output)
