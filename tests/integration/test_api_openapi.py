@@ -156,7 +156,7 @@ EXPECTED = {
     "POST /api/v1/datasets/{name}/versions/{version}/restore", "POST /api/v1/runs/{id}/undo-writes",
     "POST /api/v1/datasets/{name}/missing-parts",
     "GET /api/v1/datasets/{name}/versions/{version}/partitions",
-    "POST /api/v1/datasets/{name}/parts",
+    "POST /api/v1/datasets/{name}/parts", "GET /api/v1/datasets/{name}/parts",
     "POST /api/v1/datasets/{name}/staged-partitions", "POST /api/v1/datasets/{name}/partitions",
     "POST /api/v1/datasets/{name}/drop-partitions",
     "GET /api/v1/datasets/{name}/parts/{hash}", "PUT /api/v1/datasets/{name}/parts/{hash}",

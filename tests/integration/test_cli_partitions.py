@@ -10,10 +10,12 @@ import pytest
 from cli_node import caller, found
 
 from grampus.api.datasets import partitions as reading
+from grampus.datasets.blobs import Damaged
 from grampus.datasets.index import read_index
 from grampus.errors import InvalidInput, NotFound, Outdated, Refused, UsageError
 from grampus.sdk.client import Client
 from grampus.sdk.datasets import partition_upload, registry
+from grampus.sdk.datasets.addresses import Address
 from grampus.sdk.datasets.parts import Parts
 from tests.integration.test_cli_datasets import read, write
 
@@ -188,7 +190,12 @@ def test_small_partitions_share_their_requests(datasets, monkeypatch, count, siz
     monkeypatch.setattr(datasets._transport, "request", request)
     assert datasets.put("days/*", "days").partitions.added == count
     assert request.call_count < 12
-    assert stored(datasets, "days/d=11") == {"d=11/rows": read("days")["d=11/rows"]}
+    assert not datasets.put("days/*", "days").created
+    assert stored(datasets, "days") == read("days")
+    assert request.call_count < 30
+    roots = [x.hash for x in partition_upload.list_stored(datasets._api, Address("days"))[:2]]
+    with pytest.raises(Damaged):  # Another dataset's parts stay hidden.
+        Parts(datasets._transport, "sales").prefetch(roots)(roots[0]).read(1)
 
 
 def test_a_marker_does_not_replace_the_files_outside_the_partitions(dataset, datasets):

@@ -159,6 +159,7 @@ async def partitions(api):
     await api.call("putDatasetParts", msgspec.msgpack.encode(small), name="p")
     await api.call("stageDatasetPartitions", {"stored": stored}, **upload)
     await api.call("putDatasetPartitions", {"count": MAX_PARTITIONS, "depth": 1}, **upload)
+    await api.check("getDatasetParts", name="p", hashes=",".join(row.hash for row in rows[:50]))
     await api.check("listDatasetPartitions", **first)
     await api.check("listDatasetFiles", **first, limit=100_000, partitions="*")
     await api.check("getDatasetFile", **first, path="day=09999/f")

@@ -134,7 +134,7 @@ RULES: dict[str, Rule] = {
     # Datasets
     **_rows(VIEWER, On.LIST, "listDatasets"),
     **_rows(VIEWER, On.DATASET, "getDataset", "getDatasetVersion", "listDatasetFiles"),
-    **_rows(VIEWER, On.DATASET, "getDatasetPart", "recordDatasetRead"),
+    **_rows(VIEWER, On.DATASET, "getDatasetPart", "getDatasetParts", "recordDatasetRead"),
     **_rows(VIEWER, On.DATASET, "listDatasetWorkflows", "listDatasetChanges"),
     **_rows(VIEWER, On.DATASET, "previewDatasetFile", "getDatasetFile", "listDatasetPartitions"),
     **_rows(AUTHOR, On.DATASET, "stageDatasetPartitions", "putDatasetPartitions", tasks=OPERATOR),

@@ -19,6 +19,8 @@ MAX_CHANGED_BLOBS = 60_000
 MAX_STAGED_AT_ONCE = 100
 #: How many small parts it can send with one, and their bytes together.
 MAX_SMALL_PARTS, MAX_SMALL_BYTES = 100, 512 * 1024
+#: How many parts it can read with one, and the most bytes of each.
+MAX_READ_AT_ONCE, SMALL_PART_BYTES = 50, 64 * 1024
 
 
 class Partition(Struct, frozen=True, array_like=True):

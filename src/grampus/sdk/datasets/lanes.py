@@ -7,13 +7,20 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
+from itertools import islice, takewhile
 from typing import IO
 
 from grampus.datasets import compression
-from grampus.datasets.blobs import Damaged
+from grampus.datasets.blobs import Damaged, Fetch
 from grampus.datasets.index import Pack, read_index
 from grampus.datasets.partitioned import OpenPartition
-from grampus.domain.datasets.partitions import MAX_SMALL_BYTES, MAX_SMALL_PARTS, Partition
+from grampus.domain.datasets.partitions import (
+    MAX_READ_AT_ONCE,
+    MAX_SMALL_BYTES,
+    MAX_SMALL_PARTS,
+    SMALL_PART_BYTES,
+    Partition,
+)
 from grampus.domain.datasets.versions import MAX_RANGE_BYTES
 from grampus.sdk.datasets.parts import Parts
 
@@ -27,7 +34,8 @@ class Lanes:
     def __init__(self, parts: Parts) -> None:
         self._parts, self._threads = parts, ThreadPoolExecutor(parts.lanes)
         self._uploads: deque[Future[None]] = deque()
-        self._downloads: deque[Future[IO[bytes]]] = deque()
+        self._downloads: deque[Future[list[IO[bytes]]]] = deque()
+        self._arrived: deque[IO[bytes]] = deque()
         self._announced: deque[Pack] = deque()
         #: The small parts that wait for more, by whether they are for the bucket.
         self._gathered: dict[bool, list[bytes]] = {}
@@ -49,15 +57,19 @@ class Lanes:
     ) -> dict[str, OpenPartition]:
         """Fetches their indexes, and returns them by name."""
 
-        def open_one(partition: Partition) -> OpenPartition | None:
-            try:
-                return OpenPartition(partition, read_index(partition.content, self._parts.fetch))
-            except Damaged:
-                if skips_damaged:
-                    return None
-                raise
+        def open_some(first: int) -> list[OpenPartition]:
+            some, opened = partitions[first : first + MAX_READ_AT_ONCE], []
+            fetch = self._parts.prefetch([each.hash for each in some])
+            for each in some:
+                try:
+                    opened.append(OpenPartition(each, read_index(each.content, fetch)))
+                except Damaged:
+                    if not skips_damaged:
+                        raise
+            return opened
 
-        return {x.partition.name: x for x in self._threads.map(open_one, partitions) if x}
+        groups = self._threads.map(open_some, range(0, len(partitions), MAX_READ_AT_ONCE))
+        return {each.partition.name: each for group in groups for each in group}
 
     def store(self, hash: str, data: bytes, for_bucket: bool = False) -> None:
         upload = self._parts.send if len(data) < _SMALL_BYTES else self._parts.store
@@ -87,14 +99,26 @@ class Lanes:
     def fetch(self, hash: str) -> IO[bytes]:
         """Opens the next of the announced packs, as `restore` does."""
         while self._announced and len(self._downloads) < self._parts.lanes:
-            self._downloads.append(self._threads.submit(self._download, self._announced.popleft()))
-        return self._downloads.popleft().result()
+            self._downloads.append(self._threads.submit(self._download_all, self._next_packs()))
+        if not self._arrived:
+            self._arrived.extend(self._downloads.popleft().result())
+        return self._arrived.popleft()
 
-    def _download(self, pack: Pack) -> IO[bytes]:
+    def _next_packs(self) -> list[Pack]:
+        """Returns one large pack, or several small ones."""
+        upcoming = islice(self._announced, MAX_READ_AT_ONCE)
+        small = list(takewhile(lambda pack: pack.size <= SMALL_PART_BYTES, upcoming))
+        return [self._announced.popleft() for _ in range(len(small) or 1)]
+
+    def _download_all(self, packs: list[Pack]) -> list[IO[bytes]]:
+        fetch = self._parts.prefetch([pack.hash for pack in packs])
+        return [self._download(pack, fetch) for pack in packs]
+
+    def _download(self, pack: Pack, fetch: Fetch) -> IO[bytes]:
         if pack.compressed and not compression.HAS_CODEC:
             pack = Pack(compression.alias_of(pack.hash), pack.size)
         copy = io.BytesIO()
-        with self._parts.fetch(pack.hash) as part:
+        with fetch(pack.hash) as part:
             for _ in range(0, pack.compressed or pack.size, MAX_RANGE_BYTES):
                 copy.write(part.read(MAX_RANGE_BYTES))
         copy.seek(0)

@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.clock import SystemClock
-from grampus.datasets.blobs import DAMAGED, MISSING, Damaged
+from grampus.datasets.blobs import DAMAGED, MISSING, Damaged, Fetch
 from grampus.domain.datasets.formats import FIRST_FORMAT, NEWEST_FORMAT
 from grampus.domain.datasets.versions import MAX_RANGE_BYTES
 from grampus.errors import GrampusError, NotFound
@@ -61,6 +61,17 @@ class Parts:
                 raise Damaged(hash, MISSING) from None
 
         return cast("IO[bytes]", _RemoteFile(read))
+
+    def prefetch(self, hashes: list[str]) -> Fetch:
+        """Returns a `fetch` that has got these small parts with one request, where possible."""
+        if len(hashes) < 2:
+            return self.fetch
+        path, query = f"{API}{self._path}/parts", {"hashes": ",".join(hashes), "run": self._run}
+        response = self.patiently(
+            lambda: self._transport.request("GET", path, query=query, work=WORK_S)
+        )
+        found = msgspec.msgpack.decode(response.content, type=dict[str, bytes])
+        return lambda hash: io.BytesIO(found[hash]) if hash in found else self.fetch(hash)
 
     def with_repairs(self, read: Callable[[], T]) -> T:
         """Repeats `read` once for each part that it finds damaged. In between, the server checks

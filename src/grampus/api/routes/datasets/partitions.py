@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated
 
 import msgspec
-from fastapi import Header, Query, Request
+from fastapi import Header, Query, Request, Response
 
 from grampus.api.datasets.room import require_dataset_room
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
@@ -30,6 +30,7 @@ from grampus.api.routes.datasets.datasets import (
     require_writable,
 )
 from grampus.api.routes.datasets.senders import TheSender, TheViewpoint
+from grampus.api.routes.runs.runs import RAW
 from grampus.api.schemas.datasets import (
     AddedDatasetVersion,
     DatasetPartition,
@@ -38,7 +39,12 @@ from grampus.api.schemas.datasets import (
     StagePartitionsRequest,
 )
 from grampus.domain.datasets.expiry import describe_early_expiry
-from grampus.domain.datasets.partitions import MAX_SMALL_BYTES, MAX_SMALL_PARTS
+from grampus.domain.datasets.partitions import (
+    MAX_READ_AT_ONCE,
+    MAX_SMALL_BYTES,
+    MAX_SMALL_PARTS,
+    SMALL_PART_BYTES,
+)
 from grampus.errors import Refused
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import PARTITION_VERSION
@@ -49,6 +55,7 @@ from grampus.ledger.datasets.commands import (
     in_pieces,
 )
 from grampus.ledger.datasets.early_expiry import has_expired_early
+from grampus.ledger.datasets.queries import find_own_blobs
 
 router = new_router("/api/v1/datasets", wait_until_current, tags=["datasets"])
 
@@ -99,6 +106,31 @@ async def get_partitions(
         DatasetPartition.of(x.partition, name=x.name, version=x.version, at=x.at) for x in rows
     ]
     return DatasetPartitionList(items=items)
+
+
+@router.get(
+    "/{name}/parts",
+    operation_id="getDatasetParts",
+    summary="Read several small parts that some version of the dataset needs",
+    description="Returns a MessagePack map from hashes to bytes. It leaves out parts over"
+    f" {SMALL_PART_BYTES} bytes, and any that this server lacks. Read those one by one.",
+    response_class=Response,
+    responses={200: {"content": BYTES}, **responses("not-found")},
+)
+async def get_parts(
+    backend: TheBackend,
+    name: Name,
+    run: TheViewpoint,
+    hashes: Annotated[
+        str,
+        Query(
+            max_length=65 * MAX_READ_AT_ONCE, description=f"Up to {MAX_READ_AT_ONCE}, with commas."
+        ),
+    ] = "",
+) -> Response:
+    own = await backend.reads.query(find_own_blobs, name, hashes.split(",")[:MAX_READ_AT_ONCE], run)
+    found = await backend.blobs.read_local(dict.fromkeys(own, SMALL_PART_BYTES))
+    return Response(msgspec.msgpack.encode(found), media_type=RAW)
 
 
 @router.post(
