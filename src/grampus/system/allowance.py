@@ -62,6 +62,13 @@ def spend(cost: float) -> None:
         allowance.spend(cost)
 
 
+def extend_allowance(cost: float) -> None:
+    """For a page that shouldn't wait for a work process to start. Its work has to be in queries,
+    which don't run on the loop."""
+    if allowance := current_allowance():
+        allowance.left += cost
+
+
 def lift_allowance() -> None:
     """Call it before an effect, after which the work must not start again."""
     if allowance := _CURRENT.get():

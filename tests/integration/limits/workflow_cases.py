@@ -18,6 +18,7 @@ async def reading_workflows(api):
         await api.check("getWorkflow", name=name)
         await api.check("getGraph", name=name)
         await api.check("getGrid", name=name, runs=200)
+        await api.check("getGrid", name=name, runs=200, by="tick")
         await api.check("getPackages", name=name)
     for name in SIZES:
         await api.check("getDefinitionText", name=name)

@@ -4,9 +4,20 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from grampus.api.schemas.base import Answer
+from grampus.api.schemas.base import Answer, Time
 from grampus.api.schemas.overview import RunBrief
+from grampus.api.schemas.runs.runs import RunAnswer
 from grampus.domain.run import TaskState
+
+
+class SkippedColumn(Answer):
+    """A tick that has no run, or several in a row."""
+
+    schedule: str
+    tick: Time = Field(description="The first of them.")
+    local: str = Field(description="`tick` in the schedule's time zone.")
+    ticks: int
+    reason: str
 
 
 class GridAnswer(Answer):
@@ -25,4 +36,11 @@ class GridAnswer(Answer):
     )
     outdated: dict[str, str] = Field(
         default={}, description="The runs whose date is outdated, by ID, each with the cause."
+    )
+    details: list[RunAnswer] = Field(default=[], description="With `by=tick`: `runs` in full.")
+    earlier: dict[str, list[RunBrief]] = Field(
+        default={}, description="With `by=tick`: up to 20 other runs for the tick of each run."
+    )
+    skipped: list[SkippedColumn] = Field(
+        default=[], description="With `by=tick`: the ticks without a run."
     )

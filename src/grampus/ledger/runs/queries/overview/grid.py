@@ -38,23 +38,32 @@ def read_grid(
     """Returns at most `limit` runs, and fewer if they have many tasks. Returns None if the workflow
     is not published and has no runs. `only` is an SQL condition for the runs. Call it within one
     transaction."""
+    rows = db.query(
+        f"SELECT {brief_columns(has_trials)}, version FROM run"
+        f" WHERE workflow = ? AND {only} ORDER BY seq DESC LIMIT ?",
+        (workflow, limit),
+    )
+    wanted = [(RunBriefView(*brief), version) for *brief, version in rows]
+    return draw_grid(db, graphs, workflow, wanted)
+
+
+def draw_grid(
+    db: Database, graphs: GraphCache, workflow: str, wanted: list[tuple[RunBriefView, int]]
+) -> GridView | None:
+    """Does the same for given runs, each with its version of the workflow."""
     published = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
     newest = None if published is None else graphs.get(db, workflow, published)
     # A dict keeps the order of insertion, so the tasks of the newest version are first.
     names = dict.fromkeys(newest.index if newest else ())
     runs: list[tuple[RunBriefView, Graph]] = []
-    for *brief, version in db.query(
-        f"SELECT {brief_columns(has_trials)}, version FROM run"
-        f" WHERE workflow = ? AND {only} ORDER BY seq DESC LIMIT ?",
-        (workflow, limit),
-    ):
+    for run, version in wanted:
         graph = graphs.get(db, workflow, version)
         assert graph is not None
         more_names = names | dict.fromkeys(graph.index)
         if runs and len(more_names) * (len(runs) + 1) > MAX_CELLS:
             break
         names = more_names
-        runs.append((RunBriefView(*brief), graph))
+        runs.append((run, graph))
     if newest is None and not runs:
         return None
     return GridView(
