@@ -151,6 +151,7 @@ EXPECTED = {
     "GET /api/v1/datasets/{name}/versions/{version}/preview",
     "GET /api/v1/datasets/{name}/versions/{version}/content",
     "GET /api/v1/datasets/{name}/workflows",
+    "GET /api/v1/datasets:graph", "GET /api/v1/datasets/{name}/strip",
     "GET /api/v1/cluster/isolation", "PUT /api/v1/cluster/isolation",
     "POST /api/v1/datasets/{name}/versions/{version}/reads",
     "POST /api/v1/datasets/{name}/versions/{version}/restore", "POST /api/v1/runs/{id}/undo-writes",

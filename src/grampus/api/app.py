@@ -67,7 +67,7 @@ from grampus.api.routes import (
 from grampus.api.routes.access import audit, tokens, users
 from grampus.api.routes.airflow import assets, attempts, rest, variables
 from grampus.api.routes.console import add_console
-from grampus.api.routes.datasets import contents, datasets, partitions, undo
+from grampus.api.routes.datasets import at_a_glance, contents, datasets, partitions, undo
 from grampus.api.routes.keys import kv, kv_holders, kv_sessions, kv_txn
 from grampus.api.routes.keys.shortcut import KeyShortcut
 from grampus.api.routes.runs import (
@@ -186,7 +186,7 @@ MODULES = (
     secrets, passwords, variables, attempts, rest, assets,
     alerts,
     packages, pools, questions, quotas, reservations, storage, expiry, held, health,
-    upkeep, topics, diagnostics, datasets, contents, partitions, undo, isolation,
+    upkeep, topics, diagnostics, datasets, contents, partitions, undo, at_a_glance, isolation,
     users, tokens, audit,
 )  # fmt: skip
 #: Models to which the OpenAPI document refers by name, and which no signature declares.

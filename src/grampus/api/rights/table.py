@@ -132,10 +132,10 @@ RULES: dict[str, Rule] = {
     # Writing takes the role author on the experiment or model: see `experiments/access.py`.
     **_rows(VIEWER, On.ROUTE, "callMlflow"),
     # Datasets
-    **_rows(VIEWER, On.LIST, "listDatasets"),
+    **_rows(VIEWER, On.LIST, "listDatasets", "getDatasetGraph"),
     **_rows(VIEWER, On.DATASET, "getDataset", "getDatasetVersion", "listDatasetFiles"),
     **_rows(VIEWER, On.DATASET, "getDatasetPart", "getDatasetParts", "recordDatasetRead"),
-    **_rows(VIEWER, On.DATASET, "listDatasetWorkflows", "listDatasetChanges"),
+    **_rows(VIEWER, On.DATASET, "listDatasetWorkflows", "listDatasetChanges", "getPartitionStrip"),
     **_rows(VIEWER, On.DATASET, "previewDatasetFile", "getDatasetFile", "listDatasetPartitions"),
     **_rows(AUTHOR, On.DATASET, "stageDatasetPartitions", "putDatasetPartitions", tasks=OPERATOR),
     **_rows(AUTHOR, On.DATASET, "dropDatasetPartitions", tasks=OPERATOR),

@@ -1,0 +1,61 @@
+"""Bodies of the routes that show data at a glance."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field
+
+from grampus.api.schemas.base import Answer, Time
+
+
+class DatasetTrouble(Answer):
+    """If you may not see the writer, you only get the state."""
+
+    state: Literal["rejected", "failed", "late", "outdated"] = Field(
+        description="`rejected` means that the failed run is atomic, and has left a draft."
+    )
+    writer: str = Field(description="A workflow, or the schedule whose dates are outdated.")
+    run: str = Field(description="The run that has failed or is late, if there is one.")
+    reason: str = Field(description="Why it is late.")
+    dates: int = Field(description="How many dates are outdated.")
+
+
+class LatestDatasetVersion(Answer):
+    version: int
+    at: Time
+    size: int
+    files: int
+
+
+class DatasetGraphNode(Answer):
+    kind: Literal["dataset", "model", "service"]
+    name: str
+    sources: list[int] = Field(
+        description="The positions of up to 500 nodes that it is made from. They can form cycles."
+    )
+    state: Literal["rejected", "failed", "late", "outdated", "current", "empty"] | None = Field(
+        description="Only datasets have one. `empty` means that nothing has written it yet."
+    )
+    latest: LatestDatasetVersion | None
+    writers: list[str] = Field(description="The published workflows that write it.")
+    troubles: list[DatasetTrouble] = Field(description="The worst first.")
+
+
+class DatasetGraph(Answer):
+    nodes: list[DatasetGraphNode] = Field(description="The ones that you may see.")
+
+
+class PartitionLoader(Answer):
+    """The schedule that writes the partitions. Its ticks are in its own time zone."""
+
+    schedule: str
+    partition: str = Field(description="One that it has written, or empty.")
+    tick: str | None = Field(description="The tick that wrote that partition.")
+    last: str | None = Field(description="The newest tick whose run has ended.")
+
+
+class PartitionStrip(Answer):
+    sizes: dict[str, int] = Field(description="The bytes of each partition, by name.")
+    outdated: list[str] = Field(description="The partitions that an outdated date has written.")
+    loader: PartitionLoader | None = Field(description="Null if it is unclear, or hidden from you.")
