@@ -44,6 +44,7 @@ NAMES = (
     "period_waits",
     *("checksum", "commands", "console", "gateway", "serving", "burst", "pipeline", "workbench"),
     "workflow_page",
+    "dataset_pages",
     "visitors",
     "working_copy",
     "scoring",

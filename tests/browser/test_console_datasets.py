@@ -15,7 +15,7 @@ def test_versions_and_their_files(site, tabs, tmp_path):
             (tmp_path / name).write_text(name)
             client.datasets.put("shop", tmp_path)
         page.reload()
-        page.get_by_role("link", name="shop").click()
+        page.get_by_role("link", name="shop", exact=True).click()
         files = page.get_by_role("region", name="Files")
         expect(files).to_contain_text("second.csv")
         page.get_by_role("link", name="shop@1").click()

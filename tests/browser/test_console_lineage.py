@@ -37,7 +37,7 @@ def features():
     (latest,) = client.runs(workflow="prices")
     return client.result(latest.id, "extract")
 
-@task
+@task(reads={"people": "people"})
 def train(rows):
     file = Path("fitted.py")
     file.write_text(f"def predict(x):\\n    return x * {sum(rows)}\\n")
@@ -67,6 +67,7 @@ def site(ground):
     with ground.up() as node, ground.client(timeout=60) as client:
         with contextlib.chdir(project):
             assert ground.cli("deploy", timeout=120).returncode == 0
+        client.datasets.put("people", project / "workflows")
         ground.runs = {}
         for name, tick in dict(
             prices="2026-01-01", rates="2026-01-01", orders="2026-02-02"
@@ -88,6 +89,9 @@ def test_from_a_service_to_its_data_and_back(ground, tabs):
         expect(picture).to_contain_text(text)
     picture.get_by_role("link", name=f"prices {ground.runs['prices']}").click()
     expect(page.get_by_text("churn@1, served by api")).to_be_visible()
+    page.goto("/#/datasets?focus=service/api")
+    graph = page.get_by_role("group", name="Dataset graph")
+    expect(graph.get_by_role("button")).to_have_text(["people", "churnmodel", "apiservice"])
 
 
 JOB = """

@@ -700,6 +700,19 @@ export interface components {
             items: components["schemas"]["DatasetFile"][];
             next?: string | null;
         };
+        DatasetGraph: {
+            nodes: components["schemas"]["DatasetGraphNode"][];
+        };
+        DatasetGraphNode: {
+            /** @enum {string} */
+            kind: "dataset" | "model" | "service";
+            latest: components["schemas"]["LatestDatasetVersion"] | null;
+            name: string;
+            sources: number[];
+            state: ("rejected" | "failed" | "late" | "outdated" | "current" | "empty") | null;
+            troubles: components["schemas"]["DatasetTrouble"][];
+            writers: string[];
+        };
         DatasetList: {
             items: components["schemas"]["DatasetAnswer"][];
         };
@@ -739,6 +752,14 @@ export interface components {
             run: string;
             task: string;
             workflow: string;
+        };
+        DatasetTrouble: {
+            dates: number;
+            reason: string;
+            run: string;
+            /** @enum {string} */
+            state: "rejected" | "failed" | "late" | "outdated";
+            writer: string;
         };
         DatasetUndo: {
             datasets: components["schemas"]["DatasetReversal"][];
@@ -1201,6 +1222,12 @@ export interface components {
         };
         GridAnswer: {
             cells: string[];
+            /** @default [] */
+            details: components["schemas"]["RunAnswer"][];
+            /** @default {} */
+            earlier: {
+                [key: string]: components["schemas"]["RunBrief"][];
+            };
             legend: {
                 [key: string]: components["schemas"]["TaskState"];
             };
@@ -1209,6 +1236,8 @@ export interface components {
                 [key: string]: string;
             };
             runs: components["schemas"]["RunBrief"][];
+            /** @default [] */
+            skipped: components["schemas"]["SkippedColumn"][];
             tasks: string[];
         };
         GroupAnswer: {
@@ -1428,6 +1457,13 @@ export interface components {
         };
         KeyWritten: {
             revision: number;
+        };
+        LatestDatasetVersion: {
+            /** Format: date-time */
+            at: string;
+            files: number;
+            size: number;
+            version: number;
         };
         LedgerLine: {
             name: string;
@@ -2224,6 +2260,19 @@ export interface components {
              * @enum {unknown}
              */
             type: "bool" | "date" | "datetime" | "decimal" | "dict" | "duration" | "float" | "int" | "json" | "list" | "str";
+        };
+        PartitionLoader: {
+            last: string | null;
+            partition: string;
+            schedule: string;
+            tick: string | null;
+        };
+        PartitionStrip: {
+            loader: components["schemas"]["PartitionLoader"] | null;
+            outdated: string[];
+            sizes: {
+                [key: string]: number;
+            };
         };
         PasswordRequest: {
             old: string;
@@ -3199,6 +3248,14 @@ export interface components {
         };
         SingleSignOnRequest: {
             page: string;
+        };
+        SkippedColumn: {
+            local: string;
+            reason: string;
+            schedule: string;
+            /** Format: date-time */
+            tick: string;
+            ticks: number;
         };
         Sleep: {
             duration: number;

@@ -5,9 +5,14 @@ import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, number } from "../parts/text"
 import { datasetPath, href, runPath } from "../routes/hash"
+import { State } from "../states/mark"
 import { Changes } from "./changes"
 import { Files } from "./files"
+import { idOf, stateOf } from "./flow"
+import { focusPath } from "./node_panel"
 import { isRecords, Table, TaskLink, WrittenBy } from "./parts"
+import { Strip } from "./strip"
+import { Troubles, useDatasetGraph } from "./troubles"
 import { Workflows } from "./workflows"
 
 /** One dataset: its versions, and the files of the chosen one. `trial` shows a private copy. */
@@ -19,14 +24,21 @@ export function Versions(props: {
   const { name, trial } = props
   const { data, error } = useRead<DatasetDetails>(address(["datasets", name], { run: trial }))
   const dataset = error?.status === 404 ? undefined : data
+  const node = useDatasetGraph().data?.nodes.find((each) => idOf(each) === name)
+  const isUnwritten = !trial && error?.status === 404 && node?.latest === null
   const chosen = props.version ?? dataset?.latest.version
   const shown = dataset?.versions.find(({ version }) => version === chosen)
   const earlier = shown && dataset?.versions.find(({ version }) => version < shown.version)
   const since = earlier?.version ?? (shown?.is_draft ? shown.before : 0)
   return (
     <main className="page" aria-busy={!data && !error}>
-      <h1>{name}</h1>
-      <ProblemText error={error} />
+      <header className="dataset-head dataset-uses">
+        <h1>{name}</h1>
+        {node && !trial && node.troubles.length === 0 && <State state={stateOf(node)} />}
+        {node && <a href={href(focusPath(name))}>Lineage</a>}
+      </header>
+      <ProblemText error={isUnwritten ? null : error} />
+      {node && !trial && <Troubles node={node} />}
       <Workflows name={name} />
       {dataset?.latest.trial && (
         <p>
@@ -42,6 +54,7 @@ export function Versions(props: {
           <TaskLink {...dataset.writer} /> is writing the next version.
         </p>
       )}
+      {dataset && !trial && dataset.latest.partitions > 0 && <Strip latest={dataset.latest} />}
       {dataset && (
         <Table
           label="Versions"

@@ -175,7 +175,7 @@ export function WorkflowPage({ name }: { name: string }) {
           key={chosen}
           name={chosen}
           schedule={schedule.data}
-          runs={grid.data?.runs ?? []}
+          runs={grid.data ? [grid.data.runs, ...Object.values(grid.data.earlier)].flat() : []}
         />
       )}
     </main>
@@ -208,7 +208,7 @@ function Tabs({ name, chosen, hidden }: TabsProps) {
 /** Reads the grid: each second while a run has not ended. */
 function useGrid(name: string) {
   const [isLive, setLive] = useState(false)
-  const grid = useRead<Grid>(address(["workflows", name, "grid"], { runs: MAX_RUNS }), {
+  const grid = useRead<Grid>(address(["workflows", name, "grid"], { runs: MAX_RUNS, by: "tick" }), {
     every: isLive ? LIVE_MS : CALM_MS,
   })
   const hasOpen = grid.data?.runs.some(({ ended }) => !ended) ?? false

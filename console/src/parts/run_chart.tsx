@@ -6,8 +6,8 @@ import { ms, useNowWhile } from "./time"
 import "./run_chart.css"
 
 interface RunChartProps {
-  /** Newest first. They are drawn from the right. */
-  runs: RunBrief[]
+  /** Newest first. They are drawn from the right, and undefined leaves a gap. */
+  runs: (RunBrief | undefined)[]
   /** All in px. `pitch` is the distance between two runs. */
   width: number
   height: number
@@ -32,15 +32,15 @@ export const RunChart = memo(function RunChart(props: RunChartProps) {
   const { runs, width, height, pitch, label } = props
   const most = Math.max(0, Math.floor(width / pitch))
   const shown = useMemo(() => runs.slice(0, most), [runs, most])
-  const now = useNowWhile(shown.some((run) => !run.ended))
+  const now = useNowWhile(shown.some((run) => run && !run.ended))
   // Without runs that have not ended: one that takes hours must not lower the others each second.
   const longest = useMemo(
-    () => Math.max(SHORTEST_SCALE_MS, ...shown.map((run) => (run.ended ? lengthOf(run, now) : 0))),
+    () => Math.max(SHORTEST_SCALE_MS, ...shown.map((run) => (run?.ended ? lengthOf(run, now) : 0))),
     [shown, now],
   )
   const line = Math.round(height * 0.66)
   const bar = Math.max(2, pitch - Math.max(2, Math.floor(pitch / 8)))
-  const failed = shown.filter((run) => tone(run.state) === "bad").length
+  const failed = shown.filter((run) => run && tone(run.state) === "bad").length
 
   function boxOf(run: RunBrief, index: number): string {
     const x = width - (index + 1) * pitch
@@ -55,6 +55,7 @@ export const RunChart = memo(function RunChart(props: RunChartProps) {
   // One element for all runs of a colour: a page can have a hundred charts.
   const areas = new Map<Tone, string>()
   for (const [index, run] of shown.entries()) {
+    if (!run) continue
     const kind = tone(run.state)
     areas.set(kind, (areas.get(kind) ?? "") + boxOf(run, index))
   }
@@ -70,7 +71,7 @@ export const RunChart = memo(function RunChart(props: RunChartProps) {
       width={width}
       height={height}
       role="img"
-      aria-label={`${label}: ${shown.length} runs, ${failed} failed`}
+      aria-label={`${label}: ${shown.filter(Boolean).length} runs, ${failed} failed`}
       onMouseMove={(event) => setPointed(indexAt(event))}
       onMouseLeave={() => setPointed(-1)}
       onClick={(event) => {

@@ -1,6 +1,7 @@
 /** Shortens the names in a list so that you can still tell them apart. */
 
 import { cutMiddle } from "./text"
+import { textWidth } from "./text_width"
 
 /** Each word keeps the underscores after it. */
 const wordsOf = (name: string): string[] => name.match(/[^_]+_*|_+/g) ?? []
@@ -35,4 +36,15 @@ export function shortNames(names: string[], length: number): string[] {
     }
     return cutMiddle(label, length)
   })
+}
+
+const FONT_PX = 14
+
+/** Returns the labels for a column of names, and its width. It grows from `least` to `most` px. */
+export function fitNames(names: string[], least: number, most: number) {
+  const longest = names.toSorted((a, b) => b.length - a.length).slice(0, 50)
+  const needed = Math.max(least, ...longest.map((name) => textWidth(name, FONT_PX)))
+  const width = Math.min(needed, Math.max(least, Math.floor(most)))
+  const length = Math.floor(((longest[0]?.length ?? 0) * width) / needed)
+  return { width, labels: shortNames(names, length) }
 }

@@ -22,11 +22,13 @@ import { useRoom } from "./use_room"
 import "./graph.css"
 
 /** A wide graph is drawn smaller, but not so small that nobody can read it. */
-const MIN_SCALE = 0.6
+const MIN_SCALES = { task: 0.6, dataset: 0.85 }
 const MAX_SCALE = 2
 const ZOOM_STEP = 1.3
 /** A run's graph gives up its durations rather than shrink further. The timeline has them too. */
 const COMPACT_SCALE = 0.9
+/** Below this scale, it shortens long names. */
+const SHORT_SCALE = 0.75
 /** A wider graph gets more of a run's page, and one that is long and flat gets its whole width. */
 const WIDE_PX = 840
 const LONG_PX = 1_600
@@ -37,7 +39,9 @@ const CAPTION_PX = 6.2
 interface GraphProps {
   /** Without a run, the graph is that of a definition, and its tasks have no states. */
   run?: RunDetails
-  tasks: TaskRow[]
+  /** What the nodes are. */
+  of?: "task" | "dataset"
+  tasks: GraphRow[]
   /** It has the datasets. */
   graph: GraphData | undefined
   selected: string | undefined
@@ -46,7 +50,8 @@ interface GraphProps {
 }
 
 /** The tasks and what they wait for. A folded group, or many equal tasks, are one node. */
-export function Graph({ run, tasks: declared, graph, selected, onSelect, now = 0 }: GraphProps) {
+export function Graph(props: GraphProps) {
+  const { run, of = "task", tasks: declared, graph, selected, onSelect, now = 0 } = props
   const tasks = useMemo(() => withDatasets(declared, graph, run), [declared, graph, run])
   const [open, setOpen] = useState<ReadonlySet<string>>(new Set())
   // The states change, but the graph of a version does not.
@@ -57,28 +62,36 @@ export function Graph({ run, tasks: declared, graph, selected, onSelect, now = 0
   )
   const box = useRef<HTMLDivElement>(null)
   const room = useRoom(box, roomy)
-  const isCompact = Boolean(run && roomy && room.width < roomy.width * COMPACT_SCALE)
+  const isCompact = Boolean(roomy && room.width < roomy.width * COMPACT_SCALE)
   // biome-ignore lint/correctness/useExhaustiveDependencies: `roomy` stands for the tasks
-  const layout = useMemo(
-    () => (isCompact ? layoutGraph(tasks, open, true) : roomy),
+  const uncut = useMemo(
+    () => (isCompact ? layoutGraph(tasks, open, "compact") : roomy),
     [roomy, isCompact],
+  )
+  const isShort = of === "task" && Boolean(uncut && room.width < uncut.width * SHORT_SCALE)
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `uncut` stands for the tasks
+  const layout = useMemo(
+    () => (isShort ? layoutGraph(tasks, open, "short") : uncut),
+    [uncut, isShort],
   )
   const groups = useMemo(() => groupsOf(tasks), [tasks])
   const unfolded = groups.filter((group) => open.has(group))
   const [focused, setFocused] = useState<number | null>(null)
   const picked = layout?.nodes.findIndex((node) =>
-    node.tasks.some((index) => index < declared.length && tasks[index]?.name === selected),
+    node.tasks.some(
+      (index) => index < declared.length && (tasks[index]?.id ?? tasks[index]?.name) === selected,
+    ),
   )
   const [zoom, setZoom] = useState<number | null>(null)
   const byWidth = layout ? Math.min(1, room.width / layout.width) : 1
   const whole = layout ? Math.min(byWidth, room.height / layout.height) : 1
-  const scale = zoom ?? (whole >= MIN_SCALE ? whole : Math.max(MIN_SCALE, byWidth))
+  const scale = zoom ?? (whole >= MIN_SCALES[of] ? whole : Math.max(MIN_SCALES[of], byWidth))
   useEffect(() => {
     const node = picked === undefined ? undefined : layout?.nodes[picked]
     const element = box.current
     if (!node || !element || !layout) return
     element.scrollTo({
-      left: (node.x + layout.nodeWidth / 2) * scale - element.clientWidth / 2,
+      left: (node.x + node.width / 2) * scale - element.clientWidth / 2,
       top: (node.y + NODE_HEIGHT) * scale - element.clientHeight / 2,
     })
   }, [picked, layout, scale])
@@ -112,7 +125,9 @@ export function Graph({ run, tasks: declared, graph, selected, onSelect, now = 0
     return (
       <div className="graph">
         {foldButtons}
-        <p className="graph-none">This graph is too large to draw.</p>
+        <p className="graph-none">
+          This graph is too large to draw.{of === "dataset" && " Filter it to see a part."}
+        </p>
       </div>
     )
   }
@@ -157,7 +172,7 @@ export function Graph({ run, tasks: declared, graph, selected, onSelect, now = 0
           style={{ width: layout.width * scale, height: layout.height * scale }}
         >
           <fieldset
-            aria-label="Task graph"
+            aria-label={of === "task" ? "Task graph" : "Dataset graph"}
             className="graph-nodes"
             style={{ width: layout.width, height: layout.height, transform: `scale(${scale})` }}
           >
@@ -174,7 +189,7 @@ export function Graph({ run, tasks: declared, graph, selected, onSelect, now = 0
               <Node
                 key={node.tasks[0]}
                 node={node}
-                width={layout.nodeWidth}
+                of={of}
                 content={contents[index]}
                 isPicked={index === picked}
                 isStop={index === stop}
@@ -215,7 +230,7 @@ function contentOf(node: GraphNode, all: TaskRow[], failure: Run["failure"]): Co
 
 interface NodeProps {
   node: GraphNode
-  width: number
+  of: string
   content: Content | undefined
   isPicked: boolean
   /** True for the node that the Tab key reaches. */
@@ -234,9 +249,10 @@ function elementsText({ elements }: TaskRow): string {
 }
 
 function Node(props: NodeProps) {
-  const { node, width, content, isPicked, isStop, now, onSelect, onFocus, onKeyDown } = props
+  const { node, of, content, isPicked, isStop, now, onSelect, onFocus, onKeyDown } = props
   if (!content?.lead) return null
   const { tasks, lead: task } = content
+  const { width } = node
   const shared = {
     tabIndex: isStop ? 0 : -1,
     style: { left: node.x, top: node.y, width, height: NODE_HEIGHT },
@@ -263,14 +279,17 @@ function Node(props: NodeProps) {
     ? ""
     : [rulesText(task.rules), elementsText(task)].filter(Boolean).join(", ")
   const room = Math.max(8, Math.floor((width - 24) / CAPTION_PX) - rules.length)
-  const caption = [cutMiddle(node.within, room), rules].filter(Boolean).join(": ")
+  const caption = [cutMiddle((!node.folded && task.caption) || node.within, room), rules]
+    .filter(Boolean)
+    .join(": ")
   const isSeveral = tasks.length > 1 || node.folded !== ""
-  const what = node.folded ? `a group of ${count(tasks.length, "task")}` : task.operator
+  const what = node.folded ? `a group of ${count(tasks.length, of)}` : task.operator
   const about = [what, task.state ? word(task.state) : !what && task.kind].filter(Boolean)
   const looks = [
     "graph-node",
     task.state && `graph-is-${tone(task.state)}`,
     (isSeveral || task.elements || task.rules?.includes("map")) && "graph-many",
+    of === "dataset" && (task.state ? "graph-data" : "graph-end"),
     task.elements?.failed && "graph-has-failures",
   ].filter(Boolean)
   return (
@@ -280,7 +299,7 @@ function Node(props: NodeProps) {
       aria-pressed={isPicked}
       aria-expanded={node.folded ? false : undefined}
       title={`${isSeveral ? node.folded || node.name : task.name}: ${about.join(", ")}${rules && `; ${rules}`}`}
-      onClick={() => onSelect(task.name)}
+      onClick={() => onSelect(task.id ?? task.name)}
       {...shared}
     >
       {caption && <span className="graph-rules">{caption}</span>}
@@ -292,9 +311,12 @@ function Node(props: NodeProps) {
       <span className="number">
         {isSeveral
           ? several
-          : !task.state
-            ? kindText(task)
-            : task.started !== null && now !== null && duration((task.ended ?? now) - task.started)}
+          : (task.note ??
+            (!task.state
+              ? kindText(task)
+              : task.started !== null &&
+                now !== null &&
+                duration((task.ended ?? now) - task.started)))}
       </span>
       {tasks.length > 1 && task.state && <Shares tasks={tasks} />}
     </button>

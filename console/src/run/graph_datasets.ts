@@ -10,6 +10,12 @@ export const MAX_DATASETS = 60
 export interface GraphRow extends TaskRow {
   /** The page of a dataset. Tasks have none. */
   page?: string
+  /** What selects it, if its name isn't unique. */
+  id?: string
+  /** It stands beside the name, in place of a duration. */
+  note?: string
+  /** It stands on the upper edge of the node. */
+  caption?: string
 }
 
 type Uses = Pick<RunDetails, "id" | "datasets" | "private_datasets" | "has_drafts">

@@ -1,9 +1,9 @@
 /** Folds the tasks of a graph that play the same part in it, so that 2,000 tasks are a few nodes. */
 
-import type { TaskRow } from "./task_rows"
+import type { GraphRow } from "./graph_datasets"
 
-export type GraphTask = Pick<TaskRow, "name" | "index" | "kind" | "after" | "rules"> &
-  Partial<Pick<TaskRow, "task_group" | "operator" | "state">>
+export type GraphTask = Pick<GraphRow, "name" | "index" | "kind" | "after" | "rules"> &
+  Partial<Pick<GraphRow, "task_group" | "operator" | "state" | "note" | "caption">>
 
 /** So many equal siblings become one node. */
 const FOLD_FROM = 9

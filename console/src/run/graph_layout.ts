@@ -4,6 +4,8 @@
  */
 
 import { shortNames } from "../parts/short_names"
+import { number } from "../parts/text"
+import { textWidth } from "../parts/text_width"
 import { foldTasks, type GraphTask, nameOfGroup, ranksOf } from "./graph_folding"
 import { foldGroups } from "./graph_groups"
 
@@ -12,19 +14,19 @@ export const NODE_HEIGHT = 34
 const GAP_Y = 12
 /** Height of the place of a passing edge. */
 const PASSAGE_HEIGHT = 4
-const MAX_WIDTH = 250
-/** Width of one character of a node's name. */
-const CHARACTER = 7
-/**
- * `besideName` is the width of a node's mark and duration, as "2 m 41 s". Several tasks have a count
- * in place of a duration, as "6 of 1,999", which is `countLength` characters longer.
- */
-const ROOMY = { gap: 46, minWidth: 130, besideName: 114, countLength: 3 }
-/** The nodes of a compact graph have no duration. */
-const COMPACT = { gap: 30, minWidth: 110, besideName: 46, countLength: 11 }
-/** A node without a state has room for a kind of this length. */
-const KIND_LENGTH = 12
-/** So much of a name fits into the widest node. */
+/** Between parts of the graph that no edge connects. */
+const PART_GAP = 18
+const NAME_FONT = 13
+const CAPTION_FONT = 10.5
+/** A node's border and padding, with either its mark or its round ends. */
+const FRAME = 42
+/** The text beside a name has a gap before it, and both are this wide for each character. */
+const NOTE_CHARACTER = 7.4
+/** The length of a duration, as "2 m 41 s". */
+const DURATION_LENGTH = 9
+const ROOMY = { gap: 46, minWidth: 130 }
+const COMPACT = { gap: 30, minWidth: 110 }
+/** The length of a name in a graph that has no room for more. */
 const MAX_LABEL = 20
 /** More nodes are not drawn: nobody could read them. */
 const MAX_NODES = 800
@@ -54,6 +56,7 @@ export interface GraphNode {
   rank: number
   x: number
   y: number
+  width: number
 }
 
 /** Part of the edges that leave a node. */
@@ -66,7 +69,6 @@ export interface GraphEdge {
 export interface GraphLayout {
   nodes: GraphNode[]
   edges: GraphEdge[]
-  nodeWidth: number
   width: number
   height: number
 }
@@ -119,6 +121,28 @@ function arrange(layers: Place[][]): void {
   }
 }
 
+/** Arranges each connected part by itself, and puts them below each other. */
+function arrangeParts(places: Place[]): void {
+  const left = new Set(places)
+  let top = 0
+  for (const start of left) {
+    const part = new Set([start])
+    const layers: Place[][] = []
+    for (const place of part) for (const other of [...place.from, ...place.to]) part.add(other)
+    const members = [...part].sort((a, b) => a.order - b.order)
+    for (const place of members) {
+      left.delete(place)
+      while (layers.length <= place.rank) layers.push([])
+      layers[place.rank]?.push(place)
+    }
+    arrange(layers)
+    const shift = top - Math.min(...members.map(({ y, height }) => y - height / 2))
+    for (const place of members) place.y += shift
+    top = Math.max(...members.map(({ y, height }) => y + height / 2))
+    top += members.length > 1 ? PART_GAP : GAP_Y
+  }
+}
+
 function connect(from: Place, to: Place): void {
   from.to.push(to)
   to.from.push(from)
@@ -128,11 +152,14 @@ function connect(from: Place, to: Place): void {
 export const kindText = ({ kind, operator }: GraphTask): string =>
   operator ? operator.replace(/(?<=.)Operator$/, "") : kind
 
+/** To save room, a graph first gives up its durations, and then shortens its names. */
+export type Density = "roomy" | "compact" | "short"
+
 /** Returns the layout, or null if it is too large to be drawn. `open` has the unfolded groups. */
 export function layoutGraph(
   declared: GraphTask[],
   open: ReadonlySet<string> = new Set(),
-  isCompact = false,
+  density: Density = "roomy",
 ): GraphLayout | null {
   const tasks = foldGroups(declared, open)
   const groups = foldTasks(tasks)
@@ -186,25 +213,38 @@ export function layoutGraph(
     // It passes between the nodes that follow the same one.
     if (orders.length > 0) passage.order = orders.reduce((a, b) => a + b) / orders.length
   }
-  arrange(layers)
+  arrangeParts(places)
 
   const names = groups.map((group) => nameOfGroup(group.map((task) => tasks[task]?.name ?? "")))
   const members = groups.map((group) => group.flatMap((task) => tasks[task]?.members ?? []))
-  const { gap, minWidth, besideName, countLength } = isCompact ? COMPACT : ROOMY
+  const { gap, minWidth } = density === "roomy" ? ROOMY : COMPACT
   const isFolded = (node: number) => Boolean(tasks[groups[node]?.[0] ?? 0]?.folded)
-  // How many characters more than a duration each node has beside its name.
-  const extras = members.map(([first = 0, ...others], node) => {
+  const labels = density === "short" ? shortNames(names, MAX_LABEL) : names
+  function widthOf(node: number): number {
+    const [first = 0, ...others] = members[node] ?? []
     const task = declared[first]
-    if (others.length > 0 || isFolded(node)) return countLength
-    return task && !task.state ? Math.max(0, kindText(task).length - KIND_LENGTH) : 0
-  })
-  const longest = Math.max(...names.map((name, node) => name.length + (extras[node] ?? 0)))
-  const nodeWidth = Math.min(MAX_WIDTH, Math.max(minWidth, besideName + CHARACTER * longest))
-  const labels = shortNames(names, MAX_LABEL)
+    const name = FRAME + textWidth(labels[node] ?? "", NAME_FONT)
+    const beside = (length: number) => name + (length && Math.ceil((length + 1) * NOTE_CHARACTER))
+    // As "6 of 1,999", and a group also has an arrow.
+    const countLength = 2 * number(others.length + 1).length + 4
+    if (isFolded(node)) return beside(countLength + 2)
+    if (!task || others.length > 0) return beside(countLength)
+    const note = task.note ?? (task.state ? undefined : kindText(task))
+    const caption = FRAME + textWidth(task.caption?.slice(0, 2 * MAX_LABEL) ?? "", CAPTION_FONT)
+    return Math.max(caption, beside(note?.length ?? (density === "roomy" ? DURATION_LENGTH : 0)))
+  }
+  // Each layer is as wide as its widest node.
+  const widths = layers.map(() => minWidth)
+  for (const [node, { rank }] of places.entries()) {
+    widths[rank] = Math.max(widths[rank] ?? 0, widthOf(node))
+  }
+  const lefts = [0]
+  for (const width of widths) lefts.push((lefts.at(-1) ?? 0) + width + gap)
   const all = layers.flat()
   const top = Math.min(...all.map((place) => place.y - place.height / 2))
   const bottom = Math.max(...all.map((place) => place.y + place.height / 2))
-  const left = (place: Place) => place.rank * (nodeWidth + gap)
+  const left = (place: Place) => lefts[place.rank] ?? 0
+  const width = (place: Place) => widths[place.rank] ?? 0
   const middle = (place: Place) => Math.round(place.y - top)
   return {
     nodes: places.map((place, node) => ({
@@ -214,18 +254,18 @@ export function layoutGraph(
       within: tasks[groups[node]?.[0] ?? 0]?.task_group ?? "",
       tasks: members[node] ?? [],
       rank: place.rank,
+      width: width(place),
       x: left(place),
       y: middle(place) - NODE_HEIGHT / 2,
     })),
     edges: [...segments.values()].map(({ from, start, end }) => {
-      const [x1, y1, x2, y2] = [left(start) + nodeWidth, middle(start), left(end), middle(end)]
+      const [x1, y1, x2, y2] = [left(start) + width(start), middle(start), left(end), middle(end)]
       const bend = gap / 1.7
       // A passage is crossed in a straight line.
       const begin = start.height === NODE_HEIGHT ? `M${x1} ${y1}` : `M${left(start)} ${y1}H${x1}`
       return { from, path: `${begin}C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2} ${y2}` }
     }),
-    nodeWidth,
-    width: (layers.length - 1) * (nodeWidth + gap) + nodeWidth,
+    width: (lefts.at(-1) ?? 0) - gap,
     height: Math.round(bottom - top),
   }
 }

@@ -25,7 +25,7 @@ test("blocks of a note", () =>
       ].join("\n"),
     ),
   ).toEqual([
-    { kind: "heading", text: "Title" },
+    { kind: "heading", text: "Title", level: 1 },
     { kind: "paragraph", text: "First line\nsecond line" },
     { kind: "list", isOrdered: false, items: ["one goes on", "two"] },
     { kind: "list", isOrdered: true, items: ["first"] },

@@ -1,15 +1,18 @@
 import { useVirtualizer } from "@tanstack/react-virtual"
-import { useEffect, useMemo, useRef } from "react"
+import { type CSSProperties, useEffect, useMemo, useRef } from "react"
 import type { Run } from "../api/types"
-import { shortNames } from "../parts/short_names"
+import { fitNames } from "../parts/short_names"
 import { duration, ms } from "../parts/time"
+import { useWidth } from "../parts/width"
 import { Mark } from "../states/mark"
 import { tone, word } from "../states/states"
 import { barPlace, type TaskRow } from "./task_rows"
 import "./task_table.css"
 
 const ROW_PX = 28
-const NAME_LENGTH = 22
+const NAME_PX = 168
+/** Long names can take so much of the table. */
+const NAME_SHARE = 0.5
 
 interface TaskTableProps {
   run: Run
@@ -30,7 +33,11 @@ export function TaskTable({ run, tasks, selected, onSelect, now }: TaskTableProp
     overscan: 10,
   })
   const names = tasks.map((task) => task.name).join()
-  const labels = useMemo(() => shortNames(names.split(","), NAME_LENGTH), [names])
+  const [table, room] = useWidth()
+  const { labels, width } = useMemo(
+    () => fitNames(names.split(","), NAME_PX, room * NAME_SHARE),
+    [names, room],
+  )
   const place = tasks.findIndex((task) => task.name === selected)
   // Not while the states change: the person may have scrolled away.
   // biome-ignore lint/correctness/useExhaustiveDependencies: see above
@@ -40,7 +47,11 @@ export function TaskTable({ run, tasks, selected, onSelect, now }: TaskTableProp
   const from = ms(run.started ?? run.created)
   const to = Math.max(from + 1, run.ended ? ms(run.ended) : now)
   return (
-    <div className="task-table">
+    <div
+      className="task-table"
+      ref={table}
+      style={{ "--task-name": `${width}px` } as CSSProperties}
+    >
       <div className="task-row task-table-head" aria-hidden="true">
         <span>Task</span>
         <span className="right">Duration</span>

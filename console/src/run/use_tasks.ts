@@ -3,6 +3,7 @@ import { address, type Problem } from "../api/http"
 import { CALM_MS, LIVE_MS, useRead } from "../api/queries"
 import type { Graph, RunDetails, Task, TaskColumns, TaskList } from "../api/types"
 import { isFinal } from "../states/states"
+import { useReportTask } from "../tracking/report"
 import {
   chooseTask,
   MANY_TASKS,
@@ -47,13 +48,13 @@ export function useTasks(run: RunDetails | undefined, asked: string | undefined)
     return graph.data && columns.data ? rowsOfColumns(graph.data, columns.data) : null
   }, [list.data, graph.data, columns.data])
   const element = rows && asked ? taskOfElement(rows, asked) : undefined
-  const selected = useMemo(
-    () =>
-      element ??
-      asked ??
-      (rows ? chooseTask(rows, run?.failure ?? null)?.name : run?.failure?.task),
-    [element, asked, rows, run?.failure],
+  const mayHaveReport = run?.state === "SUCCEEDED" && !asked
+  const report = useReportTask(run?.id ?? "", (mayHaveReport && list.data?.items) || [])
+  const urgent = useMemo(
+    () => (rows ? chooseTask(rows, run?.failure ?? null)?.name : run?.failure?.task),
+    [rows, run?.failure],
   )
+  const selected = element ?? asked ?? (report.isPending ? undefined : (report.name ?? urgent))
   const one = useRead<Task>(
     isLarge && selected ? address(["runs", run.id, "tasks", selected]) : null,
     { every, keep: true },

@@ -1,4 +1,4 @@
-/** How each state of a run, task or attempt looks and what it is called. */
+/** How each state of a run, task, attempt or dataset looks and what it is called. */
 
 /** Group of states with the same colour and shape. */
 export type Tone = "ok" | "bad" | "run" | "warn" | "wait" | "cut" | "off"
@@ -27,6 +27,10 @@ const LOOKS: Record<string, Look> = {
   UPSTREAM_FAILED: { tone: "cut", word: "not reached" },
   SKIPPED: { tone: "cut", word: "skipped" },
   CANCELLED: { tone: "off", word: "cancelled" },
+  CURRENT: { tone: "ok", word: "current" },
+  REJECTED: { tone: "bad", word: "rejected" },
+  OUTDATED: { tone: "warn", word: "outdated" },
+  EMPTY: { tone: "wait", word: "not written yet" },
 }
 
 /** States that do not change any more, unless somebody runs the task again. */

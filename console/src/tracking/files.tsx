@@ -1,14 +1,16 @@
-import { useQuery } from "@tanstack/react-query"
-import { useMemo } from "react"
+import { skipToken, useQuery } from "@tanstack/react-query"
+import { useCallback, useMemo } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { TaskFile, TaskFiles } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { bytes } from "../parts/text"
+import { FilesBeside, MarkdownText } from "../run/markdown_text"
 import { TableView } from "../run/table_view"
 import { readFileTable } from "./file_table"
-import { captionOf, isThumbnail } from "./pictures"
+import { captionOf } from "./pictures"
 import { RegisterFiles } from "./register_files"
+import { findBeside, isMarkdown, isPicture, picturesOf, urlOf } from "./report_files"
 import { useSettings } from "./settings"
 import "./files.css"
 
@@ -17,9 +19,6 @@ export const RENEW_MS = 240_000
 /** Of a longer text only the beginning is shown. */
 const TEXT_BYTES = 256 * 1024
 
-/** Relative to the page, so that it also works behind a proxy with a prefix. */
-const urlOf = (file: TaskFile) => `.${file.url}`
-const isPicture = (file: TaskFile) => file.media_type.startsWith("image/")
 const isPage = (file: TaskFile) => file.media_type === "text/html"
 const isText = (file: TaskFile) => file.media_type === "text/plain"
 /** A shared link can open a file that is far down the page. */
@@ -62,16 +61,14 @@ export function FileList({ files, place }: { files: TaskFile[]; place: string })
   return (
     <>
       <div className="files-pictures">
-        {files
-          .filter((file) => isPicture(file) && !isThumbnail(file.name))
-          .map((file) => (
-            <a key={file.name} href={urlOf(file)} target="_blank" rel="noreferrer">
-              <img src={urlOf(file)} alt="" loading="lazy" />
-              <span className="quiet cut-text" title={file.name}>
-                {captionOf(file.name)}
-              </span>
-            </a>
-          ))}
+        {picturesOf(files).map((file) => (
+          <a key={file.name} href={urlOf(file)} target="_blank" rel="noreferrer">
+            <img src={urlOf(file)} alt="" loading="lazy" />
+            <span className="quiet cut-text" title={file.name}>
+              {captionOf(file.name)}
+            </span>
+          </a>
+        ))}
       </div>
       <ul className="files-list">
         {files.map((file) => (
@@ -104,7 +101,7 @@ export function FileList({ files, place }: { files: TaskFile[]; place: string })
               </a>
             </div>
             {file === open && isPicture(file) && <img src={urlOf(file)} alt={file.name} />}
-            {file === open && isText(file) && <Text file={file} place={place} />}
+            {file === open && isText(file) && <Text file={file} files={files} place={place} />}
           </li>
         ))}
       </ul>
@@ -128,12 +125,23 @@ async function readBeginning(url: string, signal: AbortSignal): Promise<string> 
   return text
 }
 
-function Text({ file, place }: { file: TaskFile; place: string }) {
-  const { data, error } = useQuery({
-    queryKey: ["file", place, file.name, file.size],
-    queryFn: ({ signal }) => readBeginning(urlOf(file), signal),
+export const useText = (file: TaskFile | undefined, place: string) =>
+  useQuery({
+    queryKey: ["file", place, file?.name, file?.size],
+    queryFn: file ? ({ signal }) => readBeginning(urlOf(file), signal) : skipToken,
     staleTime: Number.POSITIVE_INFINITY,
   })
+
+/** A text, a table or Markdown, whose pictures and links can name the other `files`. */
+export function Text({ file, files, place }: { file: TaskFile; files: TaskFile[]; place: string }) {
+  const { data, error } = useText(file, place)
+  const findFile = useCallback(
+    (path: string) => {
+      const found = findBeside(files, file.name, path)
+      return found && urlOf(found)
+    },
+    [files, file.name],
+  )
   const isWhole = file.size <= TEXT_BYTES
   const table = useMemo(
     () => readFileTable(file.name, data ?? "", isWhole),
@@ -142,7 +150,15 @@ function Text({ file, place }: { file: TaskFile; place: string }) {
   return (
     <>
       <ProblemText error={error} />
-      {table ? <TableView table={table} /> : data !== undefined && <pre>{data}</pre>}
+      {isMarkdown(file) ? (
+        <FilesBeside.Provider value={findFile}>
+          <MarkdownText source={data ?? ""} />
+        </FilesBeside.Provider>
+      ) : table ? (
+        <TableView table={table} />
+      ) : (
+        data !== undefined && <pre>{data}</pre>
+      )}
       {!isWhole && <p className="empty">These are the first {bytes(TEXT_BYTES)}.</p>}
     </>
   )

@@ -1,10 +1,13 @@
 import type { ReactNode } from "react"
-import type { Attempt, Task } from "../api/types"
+import { useRead } from "../api/queries"
+import type { Attempt, Task, TaskFiles } from "../api/types"
 import { ms } from "../parts/time"
 import { href } from "../routes/hash"
 import { Result } from "../run/result"
 import { Charts, Choice } from "./charts"
-import { Files } from "./files"
+import { Files, RENEW_MS } from "./files"
+import { filesPath, Report } from "./report"
+import { hasReport } from "./report_files"
 import { comparePath, useSettings } from "./settings"
 import { type TaskCurves, useCurves } from "./use_curves"
 
@@ -62,7 +65,7 @@ interface TabsProps {
   children: ReactNode
 }
 
-/** The log of an attempt, and tabs for the result, metrics and files if there are any. */
+/** The log of an attempt, and tabs for the report, result, metrics and files if there are any. */
 export function TaskTabs({ run, task, attempt, hasCurvesBeside, children }: TabsProps) {
   const [settings, change] = useSettings()
   const [read, hasMetrics] = useTaskCurves(run, task)
@@ -70,15 +73,22 @@ export function TaskTabs({ run, task, attempt, hasCurvesBeside, children }: Tabs
   const hasResult = task.output && (!isNotebook || task.state === "SUCCEEDED")
   const members = task.members.filter((one) => one.attempt === attempt.attempt)
   const hasFiles = [attempt, ...members].some((one) => one.files)
+  const place = filesPath(run, task.name, attempt.attempt)
+  // A notebook is its own report.
+  const mayHaveReport = hasFiles && attempt.state === "SUCCEEDED" && !isNotebook
+  const files =
+    useRead<TaskFiles>(mayHaveReport ? place : null, { every: RENEW_MS }).data?.items ?? []
   const tabs: Record<string, string> = {
+    ...(hasReport(files) && { report: "Report" }),
     log: isNotebook ? "Output" : "Log",
     ...(hasResult && { result: "Result" }),
     ...(hasMetrics && !hasCurvesBeside && { metrics: "Metrics" }),
     ...(hasFiles && { files: "Files" }),
   }
-  // A task that has printed nothing opens with its result.
+  // Without a report, a task that has printed nothing opens with its result.
   const isSilent = attempt.state === "SUCCEEDED" && attempt.stdout + attempt.stderr === 0
-  const first = hasResult && isSilent && !isNotebook ? "result" : "log"
+  const first =
+    "report" in tabs ? "report" : hasResult && isSilent && !isNotebook ? "result" : "log"
   const tab = Object.keys(tabs).find((name) => name === settings.get("tab")) ?? first
   return (
     <>
@@ -100,6 +110,7 @@ export function TaskTabs({ run, task, attempt, hasCurvesBeside, children }: Tabs
           )}
         </div>
       )}
+      {tab === "report" && <Report files={files} place={place} />}
       {tab === "log" && children}
       {tab === "result" && <Result run={run} task={task.name} isTab />}
       {tab === "metrics" && read && (

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest"
 import type { Grid } from "../api/types"
-import { byDate, move, readCell, toRows, withoutGoodTasks } from "./cells"
+import { move, readCell, toColumns, toRows, withoutGoodTasks } from "./cells"
 
 const grid: Grid = {
   tasks: ["extract", "check"],
@@ -8,11 +8,17 @@ const grid: Grid = {
   cells: ["SF", "s-", "SS"],
   legend: { S: "SUCCEEDED", F: "FAILED" },
   outdated: {},
+  details: [],
+  earlier: {},
+  skipped: [],
 }
+const rows = toRows(
+  grid.tasks,
+  grid.cells.toReversed().map((letters) => ({ letters })),
+)
 
 test("a row has the newest run last", () => {
-  expect(toRows(grid, 60)).toEqual(["SsS", "S-F"])
-  expect(toRows(grid, 2)).toEqual(["sS", "-F"])
+  expect(rows).toEqual(["SsS", "S-F"])
 })
 
 test("a small letter means more than one attempt, and unknown letters stay", () => {
@@ -31,19 +37,21 @@ test.each([
   ["PageDown", { row: 1, column: 1 }],
   ["a", null],
 ])("%s leads from the middle to %j", (key, place) => {
-  expect(move(toRows(grid, 60), { row: 0, column: 1 }, key)).toEqual(place)
+  expect(move(rows, { row: 0, column: 1 }, key)).toEqual(place)
 })
 
 test("tasks that have never failed can be left out", () => {
   expect(withoutGoodTasks(grid)).toMatchObject({ tasks: ["check"], cells: ["F", "-", "S"] })
 })
 
-test("a backfill's runs stand before a later date that started earlier", () => {
-  const details = [
-    { id: "backfill", tick: "2026-12-03T00:00:00.000Z" },
-    { id: "nightly", tick: "2026-12-27T00:00:00.000Z" },
-  ]
-  const sorted = byDate({ runs: details, cells: ["S", "F"] } as unknown as Grid, details)
-  expect(sorted.runs.map(({ id }) => id)).toEqual(["nightly", "backfill"])
-  expect(sorted.cells).toEqual(["F", "S"])
+test("runs and skipped ticks stand in the order of their dates", () => {
+  const at = (day: string) => `2026-12-${day}T00:00:00.000Z`
+  const runs = ["03", "27"].map((id) => ({ id, tick: at(id), tick_local: at(id) }))
+  const skipped = [{ schedule: "load", tick: at("10"), local: at("10") }]
+  const columns = toColumns({ ...grid, runs, details: runs, skipped } as unknown as Grid)
+  expect(columns.map(({ date, letters }) => [date.slice(8, 10), letters])).toEqual([
+    ["03", "SF"],
+    ["10", ""],
+    ["27", "s-"],
+  ])
 })

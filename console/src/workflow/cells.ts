@@ -1,7 +1,10 @@
 /** Rows of the grid, and the way from one of its cells to the next. */
 
-import type { Grid, Run } from "../api/types"
+import { own } from "../api/names"
+import type { Grid, Run, RunBrief } from "../api/types"
+import { runDate } from "../run/tick"
 import { tone } from "../states/states"
+import { localTime } from "./facts"
 
 export interface Cell {
   state: string
@@ -9,24 +12,43 @@ export interface Cell {
   isRepeated: boolean
 }
 
-/** The letters of each task in the `count` newest runs, newest last. */
-export function toRows({ tasks, cells }: Grid, count: number): string[] {
-  const columns = cells.slice(0, count).reverse()
-  return tasks.map((_, index) => columns.map((column) => column[index] ?? "-").join(""))
+/** A tick with its current run, or with the reason why it has none. */
+export interface Column {
+  key: string
+  tick: string
+  date: string
+  /** One for each task. */
+  letters: string
+  run?: RunBrief
+  details?: Run | undefined
+  earlier: RunBrief[]
+  skipped?: Grid["skipped"][number]
 }
 
-/** Sorts the runs by the date that they are for, latest first, as their labels say. */
-export function byDate(grid: Grid, details: Pick<Run, "id" | "tick">[]): Grid {
-  const ticks = new Map(details.map(({ id, tick }) => [id, tick]))
-  const columns = grid.runs
-    .map((run, index) => ({
+/** Returns the columns with the newest last. */
+export function toColumns(grid: Grid): Column[] {
+  const ran = grid.runs.map((run, index): Column => {
+    const details = grid.details.find(({ id }) => id === run.id)
+    return {
+      key: run.id,
+      tick: details?.tick ?? run.created,
+      date: details ? runDate(details) : "",
+      letters: grid.cells[index] ?? "",
       run,
-      cells: grid.cells[index] ?? "",
-      date: ticks.get(run.id) ?? run.created,
-    }))
-    .sort((first, second) => second.date.localeCompare(first.date))
-  return { ...grid, runs: columns.map(({ run }) => run), cells: columns.map(({ cells }) => cells) }
+      details,
+      earlier: own(grid.earlier, run.id) ?? [],
+    }
+  })
+  const others = grid.skipped.map((skipped): Column => {
+    const { schedule, tick, local } = skipped
+    return { key: schedule + tick, tick, date: localTime(local), letters: "", earlier: [], skipped }
+  })
+  return [...ran.reverse(), ...others].sort((a, b) => Date.parse(a.tick) - Date.parse(b.tick))
 }
+
+/** Returns the letters of each task. */
+export const toRows = (tasks: string[], columns: Pick<Column, "letters">[]): string[] =>
+  tasks.map((_, index) => columns.map(({ letters }) => letters[index] ?? "-").join(""))
 
 /** Leaves only the tasks that have failed in one of these runs. */
 export function withoutGoodTasks(grid: Grid): Grid {

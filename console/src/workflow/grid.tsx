@@ -10,14 +10,16 @@ import {
   useState,
 } from "react"
 import { own } from "../api/names"
-import type { Grid as GridData, Run, RunBrief } from "../api/types"
-import { Ago } from "../parts/live"
+import { workflowOf } from "../api/rights"
+import type { Grid as GridData, Run } from "../api/types"
 import { RunChart } from "../parts/run_chart"
-import { shortNames } from "../parts/short_names"
-import { href, runPath } from "../routes/hash"
-import { paramsText, runDate } from "../run/tick"
+import { fitNames } from "../parts/short_names"
+import { count } from "../parts/text"
+import { href, runPath, workflowPath } from "../routes/hash"
+import { paramsText } from "../run/tick"
 import { tone, word } from "../states/states"
-import { type Cell, move, type Place, readCell, toRows } from "./cells"
+import { type Cell, type Column, move, type Place, readCell, toColumns, toRows } from "./cells"
+import { EarlierRuns } from "./earlier_runs"
 import "./grid.css"
 
 const PITCH_PX = 20
@@ -28,16 +30,14 @@ const FIRST_DATE = 3
 const ROW_PX = 22
 /** Below this width all runs are there and the grid scrolls, as on phones. */
 const MIN_FITTED_PX = 700
-const NAME_PX = 180
-const NARROW_NAME_PX = 120
-const NAME_LENGTH = 22
+const NAME_PX = 168
+const NARROW_NAME_PX = 108
+const NAME_GAP_PX = 12
 
 interface GridProps {
   grid: GridData
   /** Width in px that is free for the grid. */
   width: number
-  /** The same runs with their dates and params, as far as they are known. */
-  details: Run[]
   /** If set, a click selects a cell instead of opening it. */
   selection: Selection | null
 }
@@ -48,19 +48,25 @@ interface Selection {
   onPick: (task: string, run: string) => void
 }
 
-/** The states of the tasks in the newest runs. Each cell opens the log of that task. */
-export function Grid({ grid, width, details, selection }: GridProps) {
+/** The states of the tasks for the newest ticks. Each cell opens the log of that task. */
+export function Grid({ grid, width, selection }: GridProps) {
   const isNarrow = width < MIN_FITTED_PX
-  const nameWidth = isNarrow ? NARROW_NAME_PX : NAME_PX
-  const fitting = isNarrow ? grid.runs.length : Math.floor((width - nameWidth) / PITCH_PX)
-  const rows = useMemo(() => toRows(grid, fitting), [grid, fitting])
-  const runs = useMemo(() => grid.runs.slice(0, fitting).reverse(), [grid.runs, fitting])
-  const labels = useMemo(() => shortNames(grid.tasks, NAME_LENGTH), [grid.tasks])
+  const every = useMemo(() => toColumns(grid), [grid])
+  const spare = Math.max(width / 4, width - every.length * PITCH_PX - NAME_GAP_PX)
+  const { labels, width: labelWidth } = useMemo(
+    () => fitNames(grid.tasks, isNarrow ? NARROW_NAME_PX : NAME_PX, spare),
+    [grid.tasks, isNarrow, spare],
+  )
+  const nameWidth = labelWidth + NAME_GAP_PX
+  const fitting = isNarrow ? every.length : Math.floor((width - nameWidth) / PITCH_PX)
+  const columns = useMemo(() => every.slice(-fitting), [every, fitting])
+  const rows = useMemo(() => toRows(grid.tasks, columns), [grid.tasks, columns])
+  const runs = useMemo(() => columns.map(({ run }) => run).reverse(), [columns])
   const box = useRef<HTMLDivElement>(null)
   const [pointed, setPointed] = useState<Place | null>(null)
   // The cell that Tab reaches: at first that of the newest run.
   const [chosen, setChosen] = useState<Place | null>(null)
-  const current = chosen ?? { row: 0, column: runs.length - 1 }
+  const current = chosen ?? { row: 0, column: columns.length - 1 }
   const list = useVirtualizer({
     count: rows.length,
     getScrollElement: () => box.current,
@@ -91,8 +97,7 @@ export function Grid({ grid, width, details, selection }: GridProps) {
     setPointed(row === undefined || column === undefined ? null : { row, column })
   }
 
-  const all = runs.length * PITCH_PX
-  const known = new Map(details.map((run) => [run.id, run]))
+  const all = columns.length * PITCH_PX
   return (
     // biome-ignore lint/a11y/noStaticElementInteractions: the cells are links
     <div
@@ -107,23 +112,31 @@ export function Grid({ grid, width, details, selection }: GridProps) {
     >
       <div className="grid-head">
         <div className="grid-name">
-          <Pointed grid={grid} rows={rows} runs={runs} place={pointed} known={known} />
+          <Pointed grid={grid} columns={columns} place={pointed} />
         </div>
         <div>
-          <RunChart runs={grid.runs} width={all} height={58} pitch={PITCH_PX} label="Recent runs" />
+          <RunChart runs={runs} width={all} height={58} pitch={PITCH_PX} label="Recent runs" />
           <div className="grid-dates" aria-hidden="true">
-            {runs.map(({ id }, column) => {
-              const run = known.get(id)
+            {columns.map(({ key, date }, column) => {
+              const fromEnd = columns.length - 1 - column
               return (
-                run &&
                 column >= FIRST_DATE &&
-                (runs.length - 1 - column) % DATE_EVERY === 0 && (
-                  <span key={id} style={{ right: (runs.length - 1 - column) * PITCH_PX + 2 }}>
-                    {runDate(run).slice(5, 16)}
+                fromEnd % DATE_EVERY === 0 && (
+                  <span key={key} style={{ right: fromEnd * PITCH_PX + 2 }}>
+                    {date.slice(5, 16)}
                   </span>
                 )
               )
             })}
+          </div>
+          <div className="grid-earlier">
+            {columns.map(({ key, date, run, earlier }) => (
+              <div key={key}>
+                {run && earlier.length > 0 && (
+                  <EarlierRuns date={date} current={run} earlier={earlier} />
+                )}
+              </div>
+            ))}
           </div>
         </div>
       </div>
@@ -139,7 +152,7 @@ export function Grid({ grid, width, details, selection }: GridProps) {
             name={grid.tasks[index] ?? ""}
             label={labels[index] ?? ""}
             letters={rows[index] ?? ""}
-            runs={runs}
+            columns={columns}
             legend={grid.legend}
             outdated={grid.outdated}
             selection={selection}
@@ -157,7 +170,7 @@ interface RowProps {
   name: string
   label: string
   letters: string
-  runs: RunBrief[]
+  columns: Column[]
   legend: GridData["legend"]
   outdated: GridData["outdated"]
   /** Column of the cell that Tab reaches. */
@@ -171,7 +184,7 @@ const Row = memo(function Row({
   name,
   label,
   letters,
-  runs,
+  columns,
   legend,
   outdated,
   current,
@@ -182,7 +195,22 @@ const Row = memo(function Row({
       <span className="grid-name cut-text" title={name}>
         {label}
       </span>
-      {runs.map((run, column) => {
+      {columns.map(({ key, date, run, skipped }, column) => {
+        const place = { "data-place": `${index}/${column}`, tabIndex: column === current ? 0 : -1 }
+        if (!run) {
+          const label = `${date}: ${describeSkipped(skipped)}`
+          return (
+            <a
+              key={key}
+              className="grid-cell grid-skipped"
+              href={href(schedulePath(skipped?.schedule))}
+              title={label}
+              {...place}
+            >
+              <span className="unseen">{label}</span>
+            </a>
+          )
+        }
         const cell = readCell(letters[column] ?? "-", legend)
         const cause = own(outdated, run.id)
         const isSelected =
@@ -201,8 +229,7 @@ const Row = memo(function Row({
               event.preventDefault()
               selection.onPick(name, run.id)
             }}
-            data-place={`${index}/${column}`}
-            tabIndex={column === current ? 0 : -1}
+            {...place}
           >
             {cell && <Inside {...cell} />}
           </a>
@@ -211,6 +238,12 @@ const Row = memo(function Row({
     </div>
   )
 })
+
+const schedulePath = (name = "") =>
+  `${workflowPath(workflowOf(name))}?show=schedule&schedule=${encodeURIComponent(name)}`
+
+const describeSkipped = (skipped: Column["skipped"]) =>
+  skipped && `${count(skipped.ticks, "tick")} without a run, ${skipped.reason}`
 
 function describe(cell: Cell | null): string {
   if (!cell) return "not in this run's version"
@@ -230,24 +263,21 @@ function Inside({ state, isRepeated }: Cell) {
 
 interface PointedProps {
   grid: GridData
-  rows: string[]
-  runs: RunBrief[]
+  columns: Column[]
   place: Place | null
-  known: Map<string, Run>
 }
 
 /** Says what the cell under the mouse is. */
-function Pointed({ grid, rows, runs, place, known }: PointedProps) {
-  const run = place && runs[place.column]
-  const cell = place && readCell(rows[place.row]?.[place.column] ?? "-", grid.legend)
-  if (!run) return <span className="quiet">newest on the right</span>
-  const detail = known.get(run.id)
+function Pointed({ grid, columns, place }: PointedProps) {
+  const column = place && columns[place.column]
+  if (!column) return <span className="quiet">newest on the right</span>
+  const { letters, date, details, skipped } = column
   return (
     <>
       <b className="cut-text">{grid.tasks[place.row]}</b>
-      {describe(cell)}
-      <span className="quiet">{detail ? runDate(detail) : <Ago time={run.created} />}</span>
-      <span className="quiet cut-text">{detail && paramsText(detail)}</span>
+      {skipped ? "no run" : describe(readCell(letters[place.row] ?? "-", grid.legend))}
+      <span className="quiet">{date}</span>
+      <span className="quiet cut-text">{details ? paramsText(details) : skipped?.reason}</span>
     </>
   )
 }
@@ -276,6 +306,10 @@ export function GridKey() {
       <span>
         <span className="grid-cell grid-ok" data-outdated="true" />
         outdated
+      </span>
+      <span>
+        <span className="grid-cell grid-skipped" />
+        no run
       </span>
     </p>
   )

@@ -11,7 +11,7 @@ import type { Definition, Param, TaskDefinition } from "./definition"
 import { scheduleNames } from "./facts"
 import { describeType, toText } from "./form_values"
 import { settableParams } from "./param_keys"
-import { RecentRuns } from "./recent_runs"
+import { MAX_RUNS, RecentRuns } from "./recent_runs"
 import { RunsTab } from "./runs_tab"
 import { Fields, TaskDetails } from "./task_details"
 import "./overview_tab.css"
@@ -33,7 +33,9 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
     { isFixed: true },
   )
   const runs = useRead<RunPage>(
-    grid.runs.length > 0 ? address(["runs"], { workflow: name, current: true, limit: 60 }) : null,
+    grid.runs.length > 0
+      ? address(["runs"], { workflow: name, current: true, limit: MAX_RUNS })
+      : null,
     { every: grid.runs.some(({ ended }) => !ended) ? LIVE_MS : CALM_MS },
   )
   const definition = workflow?.definition as Definition | undefined
@@ -58,13 +60,7 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
     <div className="overview-tab">
       <div>
         <ProblemText error={graph.error ?? runs.error} />
-        <RunsTab
-          key={name}
-          name={name}
-          schedules={scheduleNames(name, definition)}
-          grid={grid}
-          runs={runs.data?.items ?? []}
-        />
+        <RunsTab key={name} name={name} schedules={scheduleNames(name, definition)} grid={grid} />
         {rows && (
           <Graph
             key={version}

@@ -5,7 +5,7 @@ import { paramsText, runDate } from "../run/tick"
 import { State } from "../states/mark"
 import { shownState } from "../states/states"
 
-const MAX_RUNS = 12
+export const MAX_RUNS = 12
 
 /** The last runs of a workflow, each with its date and params. */
 export function RecentRuns({ runs }: { runs: Run[] }) {
@@ -18,7 +18,7 @@ export function RecentRuns({ runs }: { runs: Run[] }) {
         <span className="wide right">Duration</span>
         <span className="right">Started</span>
       </div>
-      {runs.slice(0, MAX_RUNS).map((run) => (
+      {runs.map((run) => (
         <a key={run.id} className="recent-runs-row" href={href(runPath(run.id))}>
           <State state={shownState(run)} />
           <time dateTime={run.tick}>{runDate(run)}</time>

@@ -1,11 +1,11 @@
 import { useMemo, useState } from "react"
 import { useMay } from "../api/me"
-import type { Grid as GridData, Run } from "../api/types"
+import type { Grid as GridData } from "../api/types"
 import { useWidth } from "../parts/width"
 import { GridBar } from "../rerun/grid_bar"
 import { type Picked, span, toggle } from "../rerun/picks"
 import { href } from "../routes/hash"
-import { byDate, withoutGoodTasks } from "./cells"
+import { withoutGoodTasks } from "./cells"
 import { Grid, GridKey } from "./grid"
 
 /** From this number on, failed tasks are hard to find. */
@@ -15,17 +15,14 @@ interface RunsTabProps {
   name: string
   schedules: string[]
   grid: GridData
-  runs: Run[]
 }
 
-/** The newest runs of the workflow with their tasks. */
-export function RunsTab({ name, schedules, grid, runs }: RunsTabProps) {
+/** The newest ticks of the workflow with their tasks. */
+export function RunsTab({ name, schedules, grid }: RunsTabProps) {
+  const runs = grid.details
   const [box, width] = useWidth()
   const [isShort, setShort] = useState(false)
-  const shown = useMemo(
-    () => byDate(isShort ? withoutGoodTasks(grid) : grid, runs),
-    [isShort, grid, runs],
-  )
+  const shown = useMemo(() => (isShort ? withoutGoodTasks(grid) : grid), [isShort, grid])
   const mayRerun = useMay("operator", name)
   const [picks, setPicks] = useState<Picked[] | null>(null)
   const selected = picks && span(picks, runs)
@@ -37,12 +34,7 @@ export function RunsTab({ name, schedules, grid, runs }: RunsTabProps) {
   return (
     <div ref={box}>
       {width > 0 && (
-        <Grid
-          grid={shown}
-          width={width}
-          details={runs}
-          selection={selected && { ...selected, onPick }}
-        />
+        <Grid grid={shown} width={width} selection={selected && { ...selected, onPick }} />
       )}
       {mayRerun && (
         <div className="buttons grid-bar">

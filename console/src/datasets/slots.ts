@@ -1,0 +1,139 @@
+/** Lines up the partitions of a table. If their names are dates, that shows which are missing. */
+
+import type { PartitionStrip } from "../api/types"
+import type { Range } from "../calendar/days"
+import { numberOf, type Period, readLocal, readPeriod, textOf, timeOf, type Unit } from "./periods"
+
+/** A period with all of its partitions, or a single partition that has no date. */
+export interface Slot {
+  /** The number of the period, or the name of the partition. */
+  key: number | string
+  size: number
+  /** 0 for a gap. */
+  partitions: number
+  isOutdated: boolean
+}
+
+export interface Slots {
+  /** Null if the names aren't dates. */
+  unit: Unit | null
+  slots: Slot[]
+  /** By how many periods a tick follows the partition that it writes. */
+  lag: number
+}
+
+/** The first and the last of some slots, by position. */
+export type Span = [first: number, last: number]
+
+/** Dates that lie further apart are lined up without their gaps. */
+const MAX_SLOTS = 200_000
+/** The periods of a day, a week and a year. */
+const CYCLES = { hour: 24, day: 7, month: 12 }
+
+function unitOf(periods: Period[]): Unit {
+  if (periods.some(({ unit }) => unit === "hour")) return "hour"
+  const isMonth = ({ unit, time }: Period) =>
+    unit === "month" || (periods.length > 2 && new Date(time).getUTCDate() === 1)
+  return periods.every(isMonth) ? "month" : "day"
+}
+
+/** A table that has had no Sunday in three weeks isn't missing its Sundays. */
+function findRhythm(unit: Unit, numbers: number[], length: number): (number: number) => boolean {
+  const cycle = CYCLES[unit]
+  const counts = new Map<number, number>()
+  for (const number of numbers) counts.set(number % cycle, (counts.get(number % cycle) ?? 0) + 1)
+  const isRegular = length > 2 * cycle && [...counts.values()].every((count) => count > 1)
+  return (number) => !isRegular || counts.has(number % cycle)
+}
+
+export function toSlots({ sizes, outdated, loader }: PartitionStrip): Slots {
+  const stale = new Set(outdated)
+  const all = Object.entries(sizes).map(([key, size]) => ({
+    period: readPeriod(key),
+    slot: { key, size, partitions: 1, isOutdated: stale.has(key) },
+  }))
+  const byName = (): Slots => {
+    const { compare } = new Intl.Collator("en", { numeric: true })
+    const slots = all.map(({ slot }) => slot).sort((a, b) => compare(a.key, b.key))
+    return { unit: null, slots, lag: 0 }
+  }
+  const periods = all.flatMap(({ period }) => period ?? [])
+  if (periods.length <= all.length / 2) return byName()
+
+  const unit = unitOf(periods)
+  const gap = (key: number): Slot => ({ key, size: 0, partitions: 0, isOutdated: false })
+  const present = new Map<number, Slot>()
+  for (const { period, slot } of all) {
+    if (!period) continue
+    const number = numberOf(unit, period.time)
+    const sum = present.get(number) ?? gap(number)
+    sum.size += slot.size
+    sum.partitions += 1
+    sum.isOutdated ||= slot.isOutdated
+    present.set(number, sum)
+  }
+  const numbers = [...present.keys()].sort((a, b) => a - b)
+  const [first = 0, newest = 0] = [numbers[0], numbers.at(-1)]
+  let [lag, last] = [0, newest]
+  const example = loader && readPeriod(loader.partition)
+  if (example && loader.tick) {
+    lag = numberOf(unit, readLocal(loader.tick)) - numberOf(unit, example.time)
+    if (loader.last) last = Math.max(newest, numberOf(unit, readLocal(loader.last)) - lag)
+  }
+  if (last - first > MAX_SLOTS) return byName()
+
+  const isExpected = findRhythm(unit, numbers, newest - first + 1)
+  const slots: Slot[] = []
+  for (let number = first; number <= last; number++) {
+    if (isExpected(number)) slots.push(present.get(number) ?? gap(number))
+  }
+  const undated = all.flatMap(({ period, slot }) => (period ? [] : slot))
+  return { unit, slots: [...slots, ...undated], lag }
+}
+
+export function findGaps(slots: Slot[]): Span[] {
+  const gaps: Span[] = []
+  for (const [at, { partitions }] of slots.entries()) {
+    if (partitions > 0) continue
+    const open = gaps.at(-1)
+    if (open?.[1] === at - 1) open[1] = at
+    else gaps.push([at, at])
+  }
+  return gaps
+}
+
+/** Divides a span into at most so many bars. */
+export function toBars([first, last]: Span, most: number): Span[] {
+  const step = Math.ceil((last - first + 1) / most)
+  const bars: Span[] = []
+  for (let at = first; at <= last; at += step) bars.push([at, Math.min(last, at + step - 1)])
+  return bars
+}
+
+export function sumUp(slots: Slot[], [first, last]: Span) {
+  const some = slots.slice(first, last + 1)
+  const missing = some.filter(({ partitions }) => partitions === 0).length
+  const size = some.reduce((sum, slot) => sum + slot.size, 0)
+  return {
+    size,
+    mean: size / Math.max(1, some.length - missing),
+    missing,
+    partitions: some.reduce((sum, slot) => sum + slot.partitions, 0),
+    outdated: some.filter(({ isOutdated }) => isOutdated).length,
+  }
+}
+
+export function nameOf({ unit, slots }: Slots, span: Span): string {
+  const names = [...new Set(span)].map((at) => {
+    const key = slots[at]?.key
+    return unit && typeof key === "number" ? textOf(unit, timeOf(unit, key)) : key
+  })
+  return names.join(" to ")
+}
+
+/** Returns the days whose ticks write these slots, or null if they have no dates. */
+export function daysOf({ unit, slots, lag }: Slots, span: Span): Range | null {
+  const [first, last] = span.map((at) => slots[at]?.key)
+  if (!unit || typeof first !== "number" || typeof last !== "number") return null
+  return [textOf("day", timeOf(unit, first + lag)), textOf("day", timeOf(unit, last + lag + 1) - 1)]
+}

@@ -1,0 +1,102 @@
+import { useState } from "react"
+import { address } from "../api/http"
+import { useMay } from "../api/me"
+import { useRead } from "../api/queries"
+import { workflowOf } from "../api/rights"
+import type { DataNode, DatasetGraph, Run } from "../api/types"
+import { OutdatedDialog } from "../calendar/outdated_dialog"
+import { count } from "../parts/text"
+import { datasetPath, href, runPath, workflowPath } from "../routes/hash"
+import { dataDate } from "../run/tick"
+import { State } from "../states/mark"
+import { stateOf } from "./flow"
+
+const REFRESH_MS = 10_000
+
+export const useDatasetGraph = () =>
+  useRead<DatasetGraph>(address(["datasets:graph"]), { every: REFRESH_MS })
+
+interface TroubleProps {
+  name: string
+  trouble: DataNode["troubles"][number]
+}
+
+/** What is wrong with a dataset, and what you can do about it. */
+export function Troubles({ node }: { node: DataNode }) {
+  return node.troubles.map((trouble) => {
+    const Remedy = REMEDIES[trouble.state]
+    return (
+      <article key={`${trouble.state} ${trouble.writer}`} className="dataset-trouble">
+        <State state={stateOf(trouble)} />
+        {trouble.writer ? (
+          <Remedy name={node.name} trouble={trouble} />
+        ) : (
+          <p>The cause is in a workflow that your roles don't include.</p>
+        )}
+      </article>
+    )
+  })
+}
+
+function Failed({ name, trouble }: TroubleProps) {
+  const { data: run } = useRead<Run>(address(["runs", trouble.run]))
+  const task = run?.failure?.call || run?.failure?.task
+  const date = run && dataDate(run)
+  const isRejected = trouble.state === "rejected"
+  return (
+    <>
+      <p>
+        <b>{task ? `${trouble.writer}/${task}` : trouble.writer}</b> failed{date && ` for ${date}`}
+        {isRejected ? ", so the new data wasn't published." : "."}
+      </p>
+      {run && <pre>{run.failure?.error || run.reason}</pre>}
+      <div className="buttons">
+        <a className="button" href={href(runPath(trouble.run))}>
+          Repair the run
+        </a>
+        {isRejected && (
+          <a className="button" href={href(datasetPath(name, undefined, trouble.run))}>
+            View the draft
+          </a>
+        )}
+      </div>
+    </>
+  )
+}
+
+function Late({ trouble: { writer, run, reason } }: TroubleProps) {
+  return (
+    <>
+      <p>
+        <b>{writer}</b> missed its deadline.
+      </p>
+      <pre>{reason}</pre>
+      <a
+        className="button"
+        href={href(run ? runPath(run) : `${workflowPath(writer)}?show=schedule`)}
+      >
+        {run ? "View the run" : "View the schedule"}
+      </a>
+    </>
+  )
+}
+
+function Outdated({ trouble: { writer, dates } }: TroubleProps) {
+  const [isOpen, setOpen] = useState(false)
+  const mayStart = useMay("operator", workflowOf(writer))
+  return (
+    <>
+      <p>
+        The data behind {count(dates, "date")} of <b>{writer}</b> has changed.
+      </p>
+      <button type="button" className="button" disabled={!mayStart} onClick={() => setOpen(true)}>
+        Bring up to date…
+      </button>
+      {isOpen && (
+        <OutdatedDialog schedule={{ name: writer }} range={null} onClose={() => setOpen(false)} />
+      )}
+    </>
+  )
+}
+
+const REMEDIES = { rejected: Failed, failed: Failed, late: Late, outdated: Outdated }
