@@ -62,6 +62,10 @@ def chromium() -> str | None:
     return next(filter(None, map(shutil.which, filter(None, names))), None)
 
 
+def firefox() -> str | None:
+    return shutil.which("firefox-esr") or shutil.which("firefox")
+
+
 def _missing_browser() -> str | None:
     if chromium() is None:
         return "Chromium is not installed"
@@ -159,6 +163,11 @@ REQUIREMENTS = {
         "tests of the web console in a browser",
         "On Debian and Ubuntu: apt-get install chromium-headless-shell, then run: make test-all",
         "playwright",
+    ),
+    "firefox": Requirement(
+        lambda: None if firefox() else "Firefox is not installed",
+        "tests of the web console in Firefox",
+        "On Debian: apt-get install firefox-esr, then run: make test-peers",
     ),
     "workbench": Requirement(
         _missing_jupyter,

@@ -57,7 +57,7 @@ jobs:
             postgresql mariadb-server chromium-headless-shell bubblewrap busybox-static nginx-light \
             openssl iproute2 iptables rsync default-jre-headless cron podman uidmap wine wine64 \
             mmdebstrap user-mode-linux qemu-system-x86 qemu-system-arm buildah e2fsprogs kmod \
-            linux-image-cloud-amd64 maven strace systemd zsh fish
+            linux-image-cloud-amd64 maven strace systemd zsh fish firefox-esr
           # Tests import this PyTorch, so its Python has to have the version of Debian's.
           micromamba create -q -y -p /opt/peers -c conda-forge python=3.11 pytorch-cpu numpy 'llama.cpp=*=cpu*'
           echo TORCHRUN=/opt/peers/bin/torchrun >> "$GITHUB_ENV"
