@@ -14,8 +14,8 @@ from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, LINK_VERSION, RERU
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.following.commands import FireFollower
-from grampus.ledger.following.kept_ticks import note_outcome
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.workflows.kept_ticks import note_outcome
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
 from grampus.ledger.runs.apply.workflows.schedules import Outcome, record_tick
 from grampus.ledger.runs.commands import SubmitRun

@@ -4,7 +4,6 @@ Needs apply version 13."""
 from __future__ import annotations
 
 from grampus.ledger.commands import Refusal
-from grampus.ledger.following import kept_ticks
 from grampus.ledger.runs.apply.rows.event_rows import (
     Stage,
     advance_group,
@@ -13,6 +12,7 @@ from grampus.ledger.runs.apply.rows.event_rows import (
     set_stage,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.workflows import kept_ticks
 from grampus.ledger.runs.apply.workflows.schedules import Outcome
 from grampus.ledger.runs.events import EventsReady
 from grampus.ledger.topics.commands import MAX_SETTLED, SettleEvents

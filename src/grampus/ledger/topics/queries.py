@@ -16,7 +16,7 @@ from grampus.ledger.apply_versions import (
     LOG_VERSION,
     TOPIC_VERSION,
 )
-from grampus.ledger.following.kept_ticks import find_event
+from grampus.ledger.runs.apply.workflows.kept_ticks import find_event
 from grampus.ledger.runs.queries.queries import RunQueries
 
 

@@ -216,7 +216,8 @@ def _add_states(
     gaps = set() if is_planned else find_gaps(db, key.name, new, is_by_hand=start == "by hand")
     groups: dict[tuple[int | None, int | None, bool], dict[str, int]] = {}
     for each in differences:
-        date = concerns = tick
+        date: int | None = tick
+        concerns: int | None = tick
         if not is_planned:  # Filling a gap counts like a put.
             inherited, concerns = (0, 0) if each.part in gaps else (each.old_date, each.concerned)
             date = tick if is_dated else inherited
