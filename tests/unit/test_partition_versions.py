@@ -5,14 +5,21 @@ from __future__ import annotations
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.api.reruns.dependents import Repaired, _Search
 from grampus.api.reruns.outdated_plan import Wanted, find_dates, plan_acceptance
 from grampus.api.reruns.outdated_views import describe_ticks
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.partitions import PartitionChange
 from grampus.domain.workflow import Schedule, StartWorkflow, Task
-from grampus.ledger.datasets.commands import DeleteDataset, PutPartitions
+from grampus.ledger.datasets.commands import (
+    MAX_PIECE_BYTES,
+    DeleteDataset,
+    PutPartitions,
+    in_pieces,
+)
 from grampus.ledger.datasets.history import read_undo_points
 from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.datasets.partition_sweep import KEEP_STAGED_MS
@@ -420,3 +427,29 @@ def test_dropping_partitions_leaves_the_others(site):
     site.put_some({"day=1": "a", "day=10": "b", "day=2": "c"})
     assert site.drop("day=1*") == (2, True)
     assert site.table() == {"day=2": "c"}
+
+
+def test_large_changes_are_staged_in_pieces_that_fit():
+    changes = [PartitionChange(name, None, bytes(MAX_PIECE_BYTES // 3)) for name in "abcde"]
+    assert [len(piece) for piece in in_pieces(changes)] == [2, 2, 1]
+
+
+def test_a_failed_reader_keeps_a_late_earlier_date_that_later_dates_have_replaced(site):
+    site.publish("w", writes("*"))
+    site.publish("mail", reads("*"), schedule=Schedule(after=("w",)))
+    site.play("w", 2, {"own": "rows2"})
+    site.end(run := site.play("mail", 2), state=FAILED)
+    site.play("w", 1, {"late": "rows1"})
+    for date in range(3, 12):
+        site.play("w", date, {"late": f"rows{date}"})
+        site.tidy()
+    retry(site, run)
+    assert site.seen(run)[0] == {"own": "rows2", "late": "rows1"}
+
+
+def test_a_rerun_takes_over_the_names_of_only_the_reused_tasks(site):
+    site.publish("both", writes(TODAY), replace(reads(TODAY), after=("load",)))
+    first = site.play("both", 1, {"day=1": "a"}, None)
+    site.publish("both", writes(TODAY), replace(reads(YESTERDAY), after=("load",)))
+    sql = "SELECT count(*) FROM task_selectors WHERE run = ?"
+    assert [site.db.value(sql, (run,)) for run in (first, site.rerun(first, "report"))] == [2, 1]

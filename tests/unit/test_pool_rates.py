@@ -10,7 +10,7 @@ from grampus.domain.required_version import required_apply_version
 from grampus.domain.run import AttemptState
 from grampus.domain.scalars.rate import parse_rate
 from grampus.domain.workflow import PoolClaim, Retry, Shell, Task, Workflow
-from grampus.ledger.pools.commands import SetPool, SetPoolRate
+from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
 from grampus.ledger.runs.commands import (
     BeginLeadership,
     ReportAttempt,
@@ -18,6 +18,7 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.scheduler.core.inputs import WorkerConnected
+from grampus.scheduler.core.placement.pools import Pools
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.tasks.failure import NotYet, class_names
 from grampus.tasks.retry_after import parse_retry_after
@@ -152,3 +153,18 @@ def test_the_next_try_waits_as_long_as_the_attempt_has_asked(option, delay, wait
 )
 def test_retry_after_counts_from_the_servers_clock(header, delay):
     assert parse_retry_after(header, "Sun, 06 Nov 1994 08:49:00 GMT") == delay
+
+
+def test_a_rate_allows_a_start_at_the_very_moment_when_it_is_due():
+    pools = Pools()
+    pools.set_rate("crm", "1/s", started=0)
+    assert [pools.advance(uptime) for uptime in (999, 1_000, 1_001)] == [False, True, False]
+
+
+def test_a_deleted_pool_leaves_no_rate_for_the_next_one_of_its_name():
+    site = Site()
+    site.set_rate("1/1h")
+    assert site.do(DeletePool(site.now, "crm", "ann")) == "deleted"
+    site.set_pool("crm", 4)
+    site.start(*calls(3))
+    assert len(site.started) == 3
