@@ -376,3 +376,8 @@ def test_a_new_project_leads_to_the_manual(grampus: Run, tmp_path: Path) -> None
     notes.write_text("Our own rules")
     assert "kept    AGENTS.md" in grampus("init", str(notes.parent))[1]
     assert notes.read_text() == "Our own rules"
+
+
+def test_the_options_of_a_job_are_not_unknown(grampus: Run) -> None:
+    _, _, err = grampus("submit", "--gpus", "1", "--mem", "2", "--", "train", "--epochs")
+    assert "also unknown: --mem\n" in err

@@ -83,9 +83,12 @@ class LeafCommand(TyperCommand):
     def _unknown_options(self, ctx: Any, args: list[str]) -> list[str]:
         """Returns all of them. The parser stops at the first, so it tries again without that."""
         unknown: list[str] = []
+        parser = super().make_parser(ctx)
+        # Otherwise, the value of an unknown option would count as the start of a job's command.
+        parser.allow_interspersed_args |= "--" in args
         while True:
             try:
-                super().make_parser(ctx).parse_args(args=list(args))
+                parser.parse_args(args=list(args))
             except Exception as error:
                 name = getattr(error, "option_name", "")
                 if hasattr(error, "possibilities") and name not in unknown:
