@@ -1,6 +1,9 @@
-"""Follows "How do I…" and the scaling guide on one node, in a project from `grampus init`."""
+"""Follows "How do I…" on one node, in a project from `grampus init`, and the scaling guide."""
 
 import json
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -54,5 +57,13 @@ def test_the_answers_with_packages_work(reader):
 
 @pytest.mark.peers
 @pytest.mark.spark
-def test_a_pipeline_grows_from_return_values_to_spark(reader):
-    follow(reader, "data/scaling")
+def test_a_pipeline_grows_from_return_values_to_spark(tmp_path):
+    """Spark probes outside addresses, so this guide gets a node in a network with no way out."""
+    only_loopback = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    command = [sys.executable, "-m", "tests.acceptance.test_how_do_i", tmp_path]
+    subprocess.run([*only_loopback, *command], cwd=DOCS.parent, check=True)
+
+
+if __name__ == "__main__":
+    with reading(Path(sys.argv[1])) as offline:
+        follow(offline, "data/scaling")
