@@ -41,9 +41,13 @@ def floor(value: object, unit: str) -> Any:
     return _change(value, lambda when: _floor(when, unit))
 
 
-def trailing(value: object, length: str) -> list[Any]:
+def trailing(value: object, length: str, step: str | None = None) -> list[Any]:
     """Returns the dates or times that end with `value`, the oldest first. `7d` gives seven days."""
     count, unit = read_trailing(length)
+    check_step(length, step)
+    if step not in (None, unit):
+        days = _day_number(value) - _day_number(shift(value, f"-{length}"))
+        count, unit = read_trailing(f"{days}d")
     return [shift(value, f"-{back}{unit}") for back in reversed(range(count))]
 
 
@@ -53,6 +57,24 @@ def read_trailing(length: object) -> tuple[int, str]:
         text = f"trailing takes a number from 1 to {_MAX_TRAILING} and a unit, such as '7d'"
         raise TemplateError(f"{text}, not {str(length)[:40]!r}; units are {_ALLOWED}")
     return int(found[1]), found[2]
+
+
+def check_step(length: object, step: object = None) -> None:
+    """Raises TemplateError. Two weeks can mean 14 dates or two, so that needs a step."""
+    count, unit = read_trailing(length)
+    if unit not in ("w", "mo", "y"):
+        if step not in (None, unit):
+            raise TemplateError("trailing takes a step only for weeks, months and years")
+    elif step not in ("d", unit):
+        raise TemplateError(
+            f"write trailing('{length}', 'd') for each day of that time, or"
+            f" trailing('{length}', '{unit}') for only {count} of them"
+        )
+
+
+def _day_number(value: object) -> int:
+    when = _read(value)
+    return (when.when if isinstance(when, Moment) else when).toordinal()
 
 
 def strftime(value: object, format: str) -> str:

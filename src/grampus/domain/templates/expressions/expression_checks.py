@@ -26,7 +26,7 @@ _COUNT = re.compile(r"\{\{\d+(,\d*)?\}\}")
 _MINUS = re.compile(r"\{\{-\S")
 _DATE_CHECKS: dict[str, Callable[[object], object]] = {
     "shift": date_filters.read_shift,
-    "trailing": date_filters.read_trailing,
+    "trailing": date_filters.check_step,
     "floor": date_filters.check_unit,
     "strftime": date_filters.check_format,
 }
@@ -126,7 +126,8 @@ def _check_named(node: nodes.Filter) -> None:
 
 def _check_date_filter(node: nodes.Filter) -> None:
     """Checks the argument of `shift`, `floor` and `strftime`, if it is a text."""
-    check = _DATE_CHECKS.get(node.name)
+    has_step = node.name == "trailing" and node.kwargs
+    check = None if has_step else _DATE_CHECKS.get(node.name)
     match node.args:
         case [nodes.Const(value=value)] if check is not None:
             try:

@@ -262,7 +262,9 @@ def _environment() -> _Sandbox:
         "float": _float,
         "shift": _shift,
         "floor": _floor,
-        "trailing": lambda value, length: date_filters.trailing(_as_date(value), length),
+        "trailing": lambda value, length, step=None: date_filters.trailing(
+            _as_date(value), length, step
+        ),
         "strftime": _strftime,
         "ds_expand": expand,
         "ds_number": lambda value: as_number(to_native(value)),
