@@ -453,3 +453,12 @@ def test_a_rerun_takes_over_the_names_of_only_the_reused_tasks(site):
     site.publish("both", writes(TODAY), replace(reads(YESTERDAY), after=("load",)))
     sql = "SELECT count(*) FROM task_selectors WHERE run = ?"
     assert [site.db.value(sql, (run,)) for run in (first, site.rerun(first, "report"))] == [2, 1]
+
+
+def test_a_new_partition_needs_the_keys_of_the_others(site):
+    load(site, 1)
+    assert "dya=2 has other keys" in refused(site.put_some({"dya=2": "b"}), "conflict")
+    site.publish("typo", writes("*"))
+    assert "such as day=1" in error_of(site, site.play("typo", 1, {"Day=2": "b"}))
+    site.put_some({"day=1": None, "date=1": "a"})
+    assert site.table() == {"date=1": "a"}

@@ -37,6 +37,14 @@ def depth_of(name: str) -> int:
     return name.count("/") + 1
 
 
+def have_other_keys(name: str, other: str) -> bool:
+    """Returns True if both have `key=value` at a level, with different keys."""
+    return any(
+        "=" in ours and "=" in theirs and ours.partition("=")[0] != theirs.partition("=")[0]
+        for ours, theirs in zip(name.split("/"), other.split("/"), strict=False)
+    )
+
+
 def position_of(name: str) -> str:
     """Returns a key that sorts each level by its text, and then by the values of its numbers."""
     levels = []

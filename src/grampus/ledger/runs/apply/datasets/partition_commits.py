@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth_of
+from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth_of, have_other_keys
 from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
@@ -61,6 +61,11 @@ ON p.name = ?1 AND p.line = ?2 AND p.part = j.value WHERE {IN_VERSION}
 _CONTENTS = """
 SELECT json_group_object(id, json_array(hash || path, hex(fingerprint), size, files))
 FROM partition_content WHERE id IN (SELECT value FROM json_each(?))
+"""
+_NEWEST_NAME = """
+SELECT part FROM dataset_partition INDEXED BY dataset_partition_by_first
+WHERE name = ? AND line = '' AND last IS NULL AND content > 0 AND part != ''
+ORDER BY first DESC, part DESC LIMIT 1
 """
 _CLOSE = """
 UPDATE dataset_partition SET last = ?3 - 1
@@ -130,7 +135,23 @@ def why_unfit(db: Database, commit: Commit) -> str:
                 f" {MAX_PARTITIONS:,}. Use larger ones, or drop some: grampus dataset delete"
                 f" {name}/PARTITION"
             )
-    return ""
+    # A line that has versions of its own may have dropped the table's partitions.
+    may_differ = commit.converts or commit.goes_back or base.trial or not shape.partitions
+    return "" if may_differ else _describe_other_keys(db, base, commit.changes)
+
+
+def _describe_other_keys(db: Database, base: VersionKey, changes: Changes) -> str:
+    """Readers of `day=*` would pass over a mistyped `dya=5`."""
+    present = db.value(_NEWEST_NAME, (base.name,))
+    if not present or changes.get(present) == ABSENT:
+        return ""
+    odd = {x: id for x, id in changes.items() if id != ABSENT and have_other_keys(x, present)}
+    if not odd or not (new := odd.keys() - _read_before(db, base, odd).keys()):
+        return ""
+    return (
+        f"dataset {base.name} has partitions such as {present}, but {min(new)} has other keys."
+        " Correct its name, or write it to another dataset"
+    )
 
 
 def describe_unpartitioned(name: str) -> str:
