@@ -40,8 +40,10 @@ class DatasetUse(NamedTuple):
 def uses_of(task: Task) -> Iterator[DatasetUse]:
     for dataset, read_entry in task.reads.items():
         name, read = dataset.removesuffix(LATEST), in_full(read_entry)
+        # Each member of an engine has its own copy, so the others wouldn't see a change.
+        is_read_only = read.read_only or task.engine is not None
         yield DatasetUse(
-            "reads", name, read.folder, read.read_only, read.partitions, read.allow_missing
+            "reads", name, read.folder, is_read_only, read.partitions, read.allow_missing
         )
     for dataset, write_entry in task.writes.items():
         name, write = dataset.removesuffix(LATEST), write_in_full(write_entry)
