@@ -1,7 +1,8 @@
 """Finds the members of a gang whose machines this one can't connect to.
 
 A framework would take a connection to its port for that of a member. So the probe goes to another
-port of the members' range, and a refusal shows that packets get through.
+port of the members' range, and a refusal shows that packets get through, unless a firewall has sent
+it.
 """
 
 from __future__ import annotations
@@ -21,7 +22,12 @@ PAUSE_S, PROBE_S = 5.0, 8.0
 ROUNDS = 2
 #: A member probes the first one, and so many after itself.
 NEIGHBORS = 8
-_NO_ROUTE = errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN
+_NO_ROUTE = errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EACCES
+#: The level and number of IP_RECVERR and IPV6_RECVERR, with which a socket keeps ICMP errors.
+_KEEP_ERRORS = {
+    socket.AF_INET: (socket.IPPROTO_IP, 11),
+    socket.AF_INET6: (socket.IPPROTO_IPV6, 25),
+}
 
 
 async def report_unreached(members: Sequence[str], rank: int, tell: Callable[[str], None]) -> None:
@@ -55,8 +61,12 @@ async def probe(member: str) -> str:
             # In case something does listen there, the handshake is reset instead of completed.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            async with asyncio.timeout(PROBE_S):
-                await asyncio.get_running_loop().sock_connect(sock, split_address(far))
+            sock.setsockopt(*_KEEP_ERRORS[sock.family], 1)
+            try:
+                async with asyncio.timeout(PROBE_S):
+                    await asyncio.get_running_loop().sock_connect(sock, split_address(far))
+            except ConnectionRefusedError:
+                return "connection refused by a firewall" if _has_icmp_error(sock) else ""
     except TimeoutError:
         return "no response"
     except OSError as error:
@@ -64,3 +74,12 @@ async def probe(member: str) -> str:
     except UnicodeError:
         return "that is no host name"
     return ""
+
+
+def _has_icmp_error(sock: socket.socket) -> bool:
+    """A closed port answers with a reset, whereas a firewall's `reject` sends ICMP by default."""
+    try:
+        sock.recv(1, socket.MSG_ERRQUEUE)
+    except BlockingIOError:
+        return False
+    return True
