@@ -100,6 +100,8 @@ def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
         return True  # Those routes only accept the driver of a dynamic run.
     if _ADDRESS.fullmatch(path):
         return True
+    if method == "GET" and path == f"/api/v1/runs/{attempt.run}/tasks/{attempt.task}":
+        return True  # Member 0 of an engine asks what has become of its helpers.
     if path == "/api/v1/airflow":
         return True  # That route only accepts Airflow tasks.
     if _is_below(path, (MLFLOW_PATH,)):

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from grampus.domain.training.engines import DASHBOARD_VARIABLE, DROPPED_OUT_EXIT, ENGINE_SECRET
+from grampus.domain.training.engines import DASHBOARD_VARIABLE, DROPPED_OUT_EXIT, ENGINE_SECRET, NOT_STARTED_EXIT
 from grampus.domain.workflow import Shell
 from grampus.system.kept_release import import_root
 from grampus.tasks.engines.member import (
@@ -134,8 +134,8 @@ def _wait_for_start(supervisor: subprocess.Popen[bytes], member: Member) -> Star
     supervisor.stdin.flush()
     if line := supervisor.stdout.readline():
         started = msgspec.json.decode(line, type=Started)
-    elif supervisor.wait() == 0 and member.place.rank:
-        started = Started()  # Member 0 has failed, and reports why.
+    elif supervisor.wait() != NOT_STARTED_EXIT and member.place.rank:
+        started = Started()  # It was stopped or has dropped out, which member 0 reports.
     else:
         started = Started(error=f"its supervisor ended with exit code {supervisor.returncode}")
     if started.error:

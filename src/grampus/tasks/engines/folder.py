@@ -20,6 +20,7 @@ from grampus.datasets.absolute_paths import WORK_PATH
 from grampus.system import syscalls
 from grampus.tasks.engines.link import SILENCE_S, Welcome, relay
 from grampus.tasks.engines.member import Member
+from grampus.tasks.engines.mounts import OwnTmp, bind_read_only
 from grampus.tasks.failure import TaskFailure
 
 NO_SFTP_SERVER = "there is no sftp-server: install it (Debian: apt install openssh-sftp-server)"
@@ -27,9 +28,6 @@ _NO_MOUNTS = "tasks have no mounts of their own: allow user namespaces, as `gram
 _SFTP_FOLDERS = "/usr/lib/openssh:/usr/libexec/openssh:/usr/lib/ssh:/usr/libexec/ssh:/usr/libexec"
 #: Other members change the folder too, so nothing about it may be cached.
 _SSHFS_OPTIONS = "passive,dir_cache=no,attr_timeout=0,entry_timeout=0,negative_timeout=0"
-_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
-#: nosuid, nodev and noexec. In a user namespace, a remount has to repeat them.
-_LOCKED_FLAGS = 2 | 4 | 8
 
 
 def find_sftp_server() -> str | None:
@@ -64,6 +62,8 @@ class HelperFolder:
     ) -> None:
         self._member, self._own = member, member.place.folder
         self._sshfs: subprocess.Popen[bytes] | None = None
+        self._tmp: OwnTmp | None = None
+        self._has_other_tmp = identity("/tmp") != welcome.tmp_identity
         self._log = Path(member.place.scratch, "sshfs.log")
         #: Why executors can't write to it, or "".
         self.obstacle = ""
@@ -82,14 +82,19 @@ class HelperFolder:
             said = self._log.read_text(errors="replace").strip()[-500:]
             raise TaskFailure(f"it has lost member 0's folder, because sshfs has ended: {said}")
 
+    def find_stray_file(self) -> str:
+        return self._tmp.find_file() if self._tmp else ""
+
     def _cover(self, obstacle: str, connect: Callable[[], ssl.SSLSocket]) -> str:
         syscalls.unshare_mounts()
         inputs = {x: os.open(x, os.O_PATH) for x in self._member.reads if os.path.isdir(x)}
         if obstacle := obstacle or self._mount(connect):
-            _bind_read_only(self._own, self._own)
+            bind_read_only(self._own, self._own)
         for path, descriptor in inputs.items():
-            _bind_read_only(f"/proc/self/fd/{descriptor}", path)
+            bind_read_only(f"/proc/self/fd/{descriptor}", path)
             os.close(descriptor)
+        if self._has_other_tmp:
+            self._tmp = OwnTmp(self._member.place.scratch)
         if os.geteuid():
             syscalls.drop_capabilities()
         return obstacle
@@ -169,12 +174,6 @@ def _start_relay(connect: Callable[[], ssl.SSLSocket]) -> socket.socket:
 def _outlast_executors() -> None:
     """An engine repeats the work of an executor that dies, but not of one that reports an error."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-
-
-def _bind_read_only(source: str, path: str) -> None:
-    locked = os.statvfs(source).f_flag & _LOCKED_FLAGS
-    syscalls.mount(source, path, "", _MS_BIND | _MS_REC)
-    syscalls.mount("none", path, "", _MS_REMOUNT | _MS_BIND | _MS_RDONLY | locked)
 
 
 def _remove_if_empty(folder: Path) -> None:

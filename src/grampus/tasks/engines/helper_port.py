@@ -66,8 +66,12 @@ class HelperPort:
     def _serve_status(self, peer: ssl.SSLSocket, rank: int) -> None:
         folder = self._member.place.folder
         obstacle = "" if self._sftp_server else f"on member 0, {NO_SFTP_SERVER}"
+        welcome = Welcome(
+            self._member.head_port, folder, identity(folder), obstacle, identity("/tmp")
+        )
+        self.statuses[rank] = Status()
         try:
-            link.send(peer, Welcome(self._member.head_port, folder, identity(folder), obstacle))
+            link.send(peer, welcome)
             while True:
                 status = self.statuses[rank] = link.receive(peer, Status)
                 if self._is_stopping.wait(_READY_PAUSE_S if status.is_ready else _STARTING_PAUSE_S):

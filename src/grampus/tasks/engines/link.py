@@ -14,8 +14,6 @@ from msgspec import Struct
 #: After this silence, each end gives the other up. The engines take longer, so a helper has lost
 #: the folder before its work is repeated.
 SILENCE_S = 20.0
-#: How long members wait for each other. One may still be installing packages or fetching datasets.
-JOIN_TIMEOUT_S = 1800.0
 _BUFFER_BYTES = 1 << 18
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 T = TypeVar("T")
@@ -34,14 +32,19 @@ class Welcome(Struct, frozen=True):
     identity: str
     #: Why member 0 can't serve it, or "".
     obstacle: str
+    tmp_identity: str
 
 
 class Status(Struct, frozen=True):
-    """A helper repeats it, and gets an `Order` each time."""
+    """A helper repeats it, and gets an `Order` each time. It sends a last one after `stop`."""
 
     is_ready: bool = False
     #: Why it can't write to the folder, or "".
     obstacle: str = ""
+    #: Why it could not start.
+    error: str = ""
+    #: A file that its executors have left in /tmp, where member 0 doesn't see it.
+    stray_file: str = ""
 
 
 class Order(Struct, frozen=True):

@@ -30,23 +30,28 @@ from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import tls_context, write_key
 from grampus.tasks.engines.link import Hello, Order, Status, Welcome
 from grampus.tasks.engines.member import Member, Started, free_port, load_engine
+from grampus.tasks.engines.roll_call import RollCall, ask_servers
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.run_warnings import warn
 
 _STARTING_PAUSE_S, _READY_PAUSE_S = 0.05, 0.2
 _NOTE_INTERVAL_S = 30.0
-#: A member that fails to start has this long to report its own error, which says more.
-_REPORT_S = 10.0
+_MAX_ERROR_CHARS = 2000
 
 
 class Stopped(Exception):
     """The supervisor was asked to end."""
 
 
+class DroppedOut(Exception):
+    """A helper has lost member 0. Even during the start, that doesn't fail the task."""
+
+
 class Supervisor:
     def __init__(self, member: Member) -> None:
         self._member, self._engine = member, load_engine(member.engine)
         self._has_started = False
+        self._stray_files: set[str] = set()
         self._began = self._noted = time.monotonic()
         self._signals, writer = os.pipe()
         signal.signal(signal.SIGTERM, lambda *_: os.write(writer, b"."))
@@ -60,6 +65,9 @@ class Supervisor:
                 (self._help if member.place.rank else self._lead)(cleanup)
         except Stopped:
             return 0
+        except DroppedOut as error:
+            _note(f"it has lost {self._name(0)}: {error}")
+            return DROPPED_OUT_EXIT
         except (TaskFailure, OSError) as error:
             if not self._has_started:
                 self._answer(Started(error=str(error)))
@@ -77,32 +85,51 @@ class Supervisor:
         daemons = Daemons(self._engine.programs(member), variables, member.cwd)
         port = HelperPort(member)
         cleanup.callback(daemons.kill)
+        cleanup.callback(self._warn_of_stray_files, port)
         cleanup.callback(port.dismiss)
         if member.place.nodes > 1:
             port.open()
-        self._wait_for_all(daemons, port)
+        reported = self._wait_for_all(daemons, port)
+        self._warn_of_losses(reported)
         self._answer(Started(variables=variables, unshared=self._describe_unshared(port)))
-        reported: set[int] = set()
         while True:
-            lost = set(port.lost) - reported
+            lost = {rank: why for rank, why in port.lost.copy().items() if rank not in reported}
             self._pause(_READY_PAUSE_S)
             daemons.advance()
-            for rank in sorted(lost):
-                warn(f"{self._name(rank)} {port.lost[rank]}, so the others take over its work")
+            self._warn_of_losses(lost)
             reported |= lost
 
-    def _wait_for_all(self, daemons: Daemons, port: HelperPort) -> None:
-        helpers = range(1, self._member.place.nodes)
+    def _wait_for_all(self, daemons: Daemons, port: HelperPort) -> dict[int, str]:
+        """Returns the helpers that it has given up, each with the reason."""
+        place = self._member.place
+        helpers = range(1, place.nodes)
+        roll = RollCall(place.members[0] if helpers else "", ask_servers, time.monotonic())
         while True:
             daemons.advance()
             port.is_head_ready = daemons.ready_count > 0
-            if lost := sorted(port.lost):
-                self._pause(_REPORT_S)
-                raise TaskFailure(f"{self._name(lost[0])} {port.lost[lost[0]]}")
-            late = [x for x in helpers if not port.statuses.get(x, Status()).is_ready]
+            gone, statuses = roll.absent | port.lost, port.statuses.copy()
+            for rank, status in statuses.items():
+                if status.error:
+                    raise TaskFailure(f"on {self._name(rank)}, {status.error}")
+            late = [x for x in helpers if x not in gone and not statuses.get(x, Status()).is_ready]
             if daemons.are_ready and not late:
-                return
+                return gone
+            roll.check([x for x in late if x not in statuses], time.monotonic())
             self._keep_waiting(self._name(late[0] if daemons.are_ready else 0))
+
+    def _warn_of_losses(self, lost: dict[int, str]) -> None:
+        for rank, why in sorted(lost.items()):
+            warn(f"{self._name(rank)} {why}, so the others take over its work")
+
+    def _warn_of_stray_files(self, port: HelperPort) -> None:
+        for rank, status in sorted(port.statuses.items()):
+            if status.stray_file and status.stray_file not in self._stray_files:
+                self._stray_files.add(status.stray_file)
+                warn(
+                    f"executors of {self._name(rank)} wrote {status.stray_file}, which the other"
+                    " members can't see, so rows may be missing. Write results to a relative path,"
+                    " and let executors create their scratch files with `tempfile`"
+                )
 
     def _describe_unshared(self, port: HelperPort) -> str:
         for rank, status in sorted(port.statuses.items()):
@@ -114,34 +141,41 @@ class Supervisor:
         return ""
 
     def _help(self, cleanup: ExitStack) -> None:
-        peer = self._join()
-        welcome = link.receive(peer, Welcome)
+        peer, welcome = self._join()
+        # Member 0 takes the end of this connection for the end of the executors.
+        cleanup.callback(peer.close)
+        try:
+            self._work(peer, welcome, cleanup)
+        except (TaskFailure, OSError) as error:
+            if not self._has_started:
+                _exchange(peer, Status(error=str(error)[:_MAX_ERROR_CHARS]))
+            raise
+
+    def _work(self, peer: ssl.SSLSocket, welcome: Welcome, cleanup: ExitStack) -> None:
         folder = HelperFolder(self._member, welcome, partial(self._connect, "folder"), cleanup)
         member = replace(self._member, head_port=welcome.head_port, cwd=folder.cwd)
         variables = self._engine.configure(member)
         daemons = Daemons(self._engine.programs(member), variables, member.cwd)
-        # Member 0 takes the end of this connection for the end of the executors.
-        cleanup.callback(peer.close)
         cleanup.callback(daemons.kill)
         while True:
             if daemons.are_ready and not self._has_started:
                 self._answer(Started())
-            try:
-                link.send(peer, Status(self._has_started, folder.obstacle))
-                order = link.receive(peer, Order)
-            except OSError as error:
-                raise TaskFailure(f"it has lost {self._name(0)}: {error}") from None
+            status = Status(self._has_started, folder.obstacle, stray_file=folder.find_stray_file())
+            order = _exchange(peer, status)
             self._pause(0)
             if order.step == "stop":
+                _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
                 return
             folder.check()
             if order.step == "work":
                 daemons.advance()
 
-    def _join(self) -> ssl.SSLSocket:
+    def _join(self) -> tuple[ssl.SSLSocket, Welcome]:
+        """It needs no deadline, because a helper ends with member 0."""
         while True:
             try:
-                return self._connect("status")
+                peer = self._connect("status")
+                return peer, link.receive(peer, Welcome)
             except OSError as error:
                 self._keep_waiting(f"member 0 at {self._member.place.members[0]} ({error})")
 
@@ -154,12 +188,10 @@ class Supervisor:
 
     def _keep_waiting(self, whom: str) -> None:
         now = time.monotonic()
-        if now > self._began + link.JOIN_TIMEOUT_S:
-            raise TaskFailure(f"it has waited {link.JOIN_TIMEOUT_S / 60:g} minutes for {whom}")
-        if now > self._noted + _NOTE_INTERVAL_S:
+        if now > self._noted + max(_NOTE_INTERVAL_S, self._noted - self._began):
             self._noted = now
             _note(f"waiting for {whom}")
-        self._pause(_STARTING_PAUSE_S)
+        self._pause(_STARTING_PAUSE_S if self._noted == self._began else _READY_PAUSE_S)
 
     def _pause(self, seconds: float) -> None:
         if select.select([sys.stdin.fileno(), self._signals], [], [], seconds)[0]:
@@ -172,6 +204,14 @@ class Supervisor:
 
     def _name(self, rank: int) -> str:
         return f"member {rank} at {self._member.place.host_of(rank)}"
+
+
+def _exchange(peer: ssl.SSLSocket, status: Status) -> Order:
+    try:
+        link.send(peer, status)
+        return link.receive(peer, Order)
+    except OSError as error:
+        raise DroppedOut(error) from None
 
 
 def _note(text: str) -> None:

@@ -1,0 +1,68 @@
+"""Rearranges the folders that a helper's executors see. The caller has mounts of its own."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from grampus.system import syscalls
+
+_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
+#: nosuid, nodev and noexec. In a user namespace, a remount has to repeat them.
+_LOCKED_FLAGS = 2 | 4 | 8
+#: Each entry of /tmp takes a mount, so a crowded one isn't watched.
+_MAX_TMP_ENTRIES = 2000
+
+
+def bind_read_only(source: str, path: str) -> None:
+    locked = os.statvfs(source).f_flag & _LOCKED_FLAGS
+    syscalls.mount(source, path, "", _MS_BIND | _MS_REC)
+    syscalls.mount("none", path, "", _MS_REMOUNT | _MS_BIND | _MS_RDONLY | locked)
+
+
+def divert_new_entries(folder: Path, scratch: str) -> None:
+    """`folder` keeps its entries, but those that are added from now on go to `scratch`."""
+    stand_in = tempfile.mkdtemp(dir=scratch)
+    # The entry that holds `scratch` comes first, or it would repeat the mounts of the others.
+    entries = list(folder.iterdir()) if os.access(folder, os.R_OK | os.X_OK) else []
+    for entry in sorted(entries, key=lambda each: not Path(scratch).is_relative_to(each)):
+        twin = f"{stand_in}/{entry.name}"
+        with suppress(FileNotFoundError, PermissionError):
+            if entry.is_symlink():
+                os.symlink(entry.readlink(), twin)
+                continue
+            (os.mkdir if entry.is_dir() else os.mknod)(twin)
+            syscalls.mount(str(entry), twin, "", _MS_BIND | _MS_REC)
+    if folder == folder.parent:
+        os.chroot(stand_in)  # A mount on top of the root would stay out of sight.
+    else:
+        syscalls.mount(stand_in, str(folder), "", _MS_BIND | _MS_REC)
+    os.chdir(scratch)
+
+
+class OwnTmp:
+    """Finds the files that executors add to /tmp. `tempfile` and its kin get another folder, so
+    these have a fixed path, or one that the driver has chosen."""
+
+    def __init__(self, scratch: str) -> None:
+        self._known: set[str] | None = None
+        with suppress(OSError):
+            if len(os.listdir("/tmp")) <= _MAX_TMP_ENTRIES:
+                divert_new_entries(Path("/tmp"), scratch)
+                if os.environ.get("TMPDIR", "/tmp") == "/tmp":
+                    os.environ["TMPDIR"] = tempfile.mkdtemp(dir="/tmp")
+                self._known = set(os.listdir("/tmp"))
+
+    def find_file(self) -> str:
+        """Empty files, such as locks, hold no result."""
+        if self._known is None:
+            return ""
+        for name in sorted(set(os.listdir("/tmp")) - self._known):
+            with suppress(OSError):
+                top = Path("/tmp", name)
+                for path in top.rglob("*") if top.is_dir() else [top]:
+                    if path.is_file() and path.stat().st_size:
+                        return os.fsencode(top).decode(errors="replace")
+        return ""
