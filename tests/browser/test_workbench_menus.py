@@ -187,11 +187,14 @@ def read_report(console: Page) -> None:
 def choose_memory_and_gpus(lab: Page, client: Client) -> None:
     lab.get_by_role("button", name="Kernel Settings…").click()
     dialog = lab.get_by_role("dialog", name="Kernel settings for")
-    dialog.get_by_label("Memory").fill("700M")
+    dialog.get_by_label("Memory").fill("1G")
     dialog.get_by_label("GPUs").fill("2")
-    with lab.expect_response(lambda each: each.request.method == "PATCH"):
+    dialog.get_by_label("Engine").select_option("Dask")
+    dialog.get_by_label("Nodes").fill("1")
+    with lab.expect_response(lambda each: each.request.method == "PATCH") as answer:
         dialog.get_by_role("button", name="Apply").click()
-    wanted = ("READY", 700_000_000, 2)
+    assert answer.value.request.post_data_json["kernel"]["grampus"]["engine"] == "dask"
+    wanted = ("READY", 1_000_000_000, 2)
     until(
         lambda: wanted in [(k.state, k.memory, k.gpu) for k in client.interpreters.list()], 120, 0.2
     )

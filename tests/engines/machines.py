@@ -18,6 +18,7 @@ import psutil
 
 from tests.acceptance.lan import Machines, machines
 from tests.requirements import ENGINES
+from tests.waiting import until
 
 NOBODY = 65534
 WORKERS = "vw"
@@ -69,7 +70,7 @@ class EngineSite(Machines):
         command, env = [*self.base_command, *arguments], self._login()
         return subprocess.run(command, env=env, capture_output=True, text=True, timeout=timeout)
 
-    def start_worker(self, name):
+    def start_worker(self, name, **env):
         other = self.folder / WORKERS.replace(name, "")
         script = _MACHINE.format(
             home=self.folder / name / "home", other=other, user=NOBODY, host=self.lan.hosts[name]
@@ -77,7 +78,7 @@ class EngineSite(Machines):
         self.worker(
             name,
             f"--label=name={name}",
-            prefix=["unshare", "-mu", "sh", "-c", script, "sh"],
+            prefix=["unshare", "-mu", "sh", "-c", script, "sh", *map("=".join, env.items())],
         )
 
     def start(self, client, engine, call=None, *, workflow="etl_job", **options):
@@ -103,11 +104,31 @@ class EngineSite(Machines):
         return found
 
 
+def log_of(client, run):
+    return "".join(piece.text for piece in client.logs(run))
+
+
+def wait_for_line(client, run, text):
+    def is_there():
+        assert client.task(run, "job").state != "FAILED", log_of(client, run)[-5000:]
+        return text in log_of(client, run)
+
+    until(is_there, 300, every=1)
+
+
+def finish(client, run):
+    """Returns its warnings."""
+    ended = client.wait(run, timeout=600)
+    assert ended.state == "SUCCEEDED", f"{ended.reason}\n{log_of(client, run)[-5000:]}"
+    assert client.task(run, "job").tries == 1
+    return [each.text for each in ended.warnings]
+
+
 @contextmanager
-def engine_site(**settings: str) -> Iterator[EngineSite]:
+def engine_site(servers: str = "a", **settings: str) -> Iterator[EngineSite]:
     with (
         tempfile.TemporaryDirectory(prefix="grampus-engines-") as folder,
-        machines(Path(folder), "a", WORKERS, EngineSite) as site,
+        machines(Path(folder), servers, WORKERS, EngineSite) as site,
     ):
         site.folder.chmod(0o755)
         site.tmp.chmod(0o1777)
@@ -116,7 +137,7 @@ def engine_site(**settings: str) -> Iterator[EngineSite]:
         for name in (*WORKERS, *(f"{each}/home" for each in WORKERS)):
             (site.folder / name).mkdir()
             os.chown(site.folder / name, NOBODY, NOBODY)
-        site.grow("a")
+        site.grow(servers)
         site.wait_for_version()
         for name in WORKERS:
             site.start_worker(name)

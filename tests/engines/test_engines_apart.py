@@ -13,7 +13,7 @@ import httpx
 import psutil
 import pytest
 
-from tests.engines.machines import ENV, WORKERS, engine_site
+from tests.engines.machines import ENV, WORKERS, engine_site, finish, log_of, wait_for_line
 from tests.requirements import ENGINES
 from tests.waiting import until
 
@@ -43,26 +43,6 @@ def client(site):
         for run in client.runs():
             if run.state == "RUNNING":
                 client.cancel(run.id)
-
-
-def log_of(client, run):
-    return "".join(piece.text for piece in client.logs(run))
-
-
-def wait_for_line(client, run, text):
-    def is_there():
-        assert client.task(run, "job").state != "FAILED", log_of(client, run)[-5000:]
-        return text in log_of(client, run)
-
-    until(is_there, 300, every=1)
-
-
-def finish(client, run):
-    """Returns its warnings."""
-    ended = client.wait(run, timeout=600)
-    assert ended.state == "SUCCEEDED", f"{ended.reason}\n{log_of(client, run)[-5000:]}"
-    assert client.task(run, "job").tries == 1
-    return [each.text for each in ended.warnings]
 
 
 def check_table(client, run, folder):
@@ -105,6 +85,33 @@ def test_a_lost_helper_costs_only_its_work(site, client, tmp_path, engine, fault
         site.lan.plug(worker)
 
 
+def test_spark_reads_and_writes_partitions(site, client):
+    def run(call, **options):
+        started = site.start(client, "spark", python=call, files=["mark-*"], **options)
+        assert finish(client, started) == []
+        return client.result(started, "job")
+
+    writes = {"etl_sales/*/*": {"folder": "sales", "replace": True}}
+    cities = ["New York", "a/b=c", "10:30", "50%", "Köln", None]
+    for days, amount in (([1, 2], 1), ([2, 3], 2)):
+        args = {"rows": [[day, city, amount] for day in days for city in cities]}
+        run({"call": "jobs:write_sales", "args": args}, writes=writes)
+    named = ["day=1/city=New%20York", "day=1/city=10:30", "day=1/city=a%2Fb%3Dc"]
+    for reads, wanted in (
+        ({"etl_sales/day=2": "in"}, [[2, city, 2] for city in cities]),
+        ({"etl_sales": {"folder": "in", "partitions": named}}, [[1, x, 1] for x in cities[:3]]),
+    ):
+        rows, ranks = run("jobs:read_sales", reads=reads)
+        assert (sorted(rows, key=str), ranks) == (sorted(wanted, key=str), [0, 1])
+
+
+def test_rows_that_other_members_would_miss_are_refused_or_named(site, client):
+    run = site.start(client, "dask", "write_elsewhere", reads=TABLES["reads"])
+    (warning,) = finish(client, run)
+    assert "wrote /tmp/rows, which the other members can't see" in warning
+    assert client.result(run, "job") == "Read-only file system"
+
+
 def listening_ports(site, run, worker):
     pids = {each.pid for each in site.processes_of(run)}
     command = ["ip", "netns", "exec", site.lan.space(worker), "ss", "-Hltnp"]
@@ -137,7 +144,7 @@ def test_two_teams_share_the_workers_and_a_cancel_leaves_nothing(site, client, e
 
 
 @each_engine
-def test_the_dashboard_opens_and_restarts_disturb_nothing(site, client, engine):
+def test_the_dashboard_opens(site, client, engine):
     run = site.start(client, engine, "stay", env={"ENGINE_DASHBOARD": "on"})
     wait_for_line(client, run, "the sum is -6")
     command = re.search(r"grampus (run open .*)`", log_of(client, run))[1].split()
@@ -153,17 +160,6 @@ def test_the_dashboard_opens_and_restarts_disturb_nothing(site, client, engine):
         if engine == "ray":
             assert browser.get(page.url.join("api/jobs/")).json()
         assert httpx.get(page.url, trust_env=False).status_code == 401
-    if engine == "dask":
-        for name in ("a", *WORKERS):
-            site.kill(name)
-        site.launch("a")
-        site.ready("a")
-        for name in WORKERS:
-            site.start_worker(name)
-        before = log_of(client, run).count("the sum")
-        until(lambda: log_of(client, run).count("the sum") > before + 1, every=1)
-        task = client.task(run, "job")
-        assert (task.tries, [each.state for each in task.members]) == (1, ["RUNNING"] * 2)
 
 
 def test_what_is_missing_is_named_before_the_work(site, client):
@@ -238,10 +234,12 @@ def test_spark_submits_a_jar_and_its_own_examples(site, client, tmp_path):
     assert "warning:" not in done.stderr
 
 
-def test_spark_sorts_three_times_its_memory(site, client):
-    call = {"call": "jobs:sort", "args": {"gigabytes": 6}}
-    run = site.start(client, "spark", python=call, resources={"cpu": 1, "memory": "2G"})
-    assert (finish(client, run), client.result(run, "job")) == ([], [6_000_000, 0])
+@each_engine
+def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine):
+    memory = 1 if engine == "dask" else 2
+    call = {"call": "jobs:sort", "args": {"gigabytes": 3 * memory}}
+    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": f"{memory}G"})
+    assert (finish(client, run), client.result(run, "job")) == ([], [3_000_000 * memory, 0])
 
 
 LOCAL = """

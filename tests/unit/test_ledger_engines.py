@@ -6,6 +6,7 @@ import pytest
 
 from grampus.domain.run import AttemptState
 from grampus.domain.training.engines import DROPPED_OUT_EXIT, NOT_STARTED_EXIT
+from grampus.domain.workflow import Endpoint
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.runs.commands import CancelRun
 from grampus.ledger.runs.events import AttemptStopping
@@ -77,3 +78,20 @@ def test_only_member_0_holds_what_the_task_writes():
     report(jobs, 1, LOST)
     holders = jobs.ledger.database.query("SELECT session FROM dataset_writer")
     assert list(holders) == [(jobs.sessions[0],)]
+
+
+@pytest.mark.parametrize("end", [SUCCEEDED, FAILED, LOST, CANCELLED])
+def test_a_kernel_ends_with_member_0_and_frees_all_workers(end):
+    for fate in [*FATES, (FAILED, NOT_STARTED_EXIT)]:
+        jobs = Jobs(engine="dask", nodes=3, endpoint=Endpoint(restart="never"))
+        jobs.ledger.database.execute("UPDATE session SET endpoints = 1")
+        jobs.book()
+        for rank in range(3):
+            report(jobs, rank, AttemptState.RUNNING)
+        if fate:
+            report(jobs, 1, *fate)
+        jobs.finish(0, end)
+        assert jobs.view.state in ("SUCCEEDED", "FAILED")
+        assert not jobs.loaded().live
+        used = jobs.ledger.database.query("SELECT busy, running_endpoints FROM session")
+        assert set(used) == {(0, 0)}

@@ -7,12 +7,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from grampus.api.notes.interpreters import check_engine
 from grampus.domain.validation.resources import check_resources
+from grampus.domain.workbench import InterpreterSetup, own_workflow
 from grampus.domain.workflow import Resources, Shell, Task
+from grampus.errors import InvalidInput
+from grampus.sdk.loading import note_workflow
 from grampus.tasks.engines import daemons, link
 from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
 from grampus.tasks.engines.member import LOOPBACK, Member, Place, Program, listen, require_package
+from grampus.tasks.engines.roll_call import RollCall
 from grampus.tasks.failure import TaskFailure
 from tests.waiting import PATIENCE, until
 
@@ -109,3 +114,37 @@ def test_a_helper_works_once_the_head_is_ready_and_is_given_up_when_it_leaves(tm
                 link.send(helper, link.Status())
                 assert link.receive(helper, link.Order).step == step
     assert port.lost == {1: "has ended"}
+
+
+@pytest.mark.parametrize(
+    ("states", "seconds", "text"),
+    [
+        ({1: "LOST"}, 10, "was lost before it joined"),
+        ({1: "FAILED"}, 10, "was lost before it joined"),
+        ({1: "RUNNING"}, 80, "has not connected to a:1"),
+        ({1: "STARTING"}, 1810, "has not started"),
+        ({}, 1810, "has not started"),
+    ],
+)
+def test_only_a_helper_that_may_be_preparing_is_awaited_for_long(states, seconds, text):
+    roll = RollCall("a:1", lambda: states, 0)
+    for now in range(0, seconds + 1, 10):
+        assert not roll.absent
+        roll.check([1], now)
+    assert text in roll.absent[1]
+
+
+@pytest.mark.parametrize("size", [{"nodes": 2}, {"engine": "ray", "cpu": 1000, "memory": 10**9}])
+def test_a_kernel_needs_both_an_engine_and_its_size(size):
+    with pytest.raises(InvalidInput, match="size of"):
+        check_engine(InterpreterSetup(**size))
+
+
+def test_a_scheduled_notebook_has_the_cluster_of_its_kernel():
+    asked = b'{"engine": "ray", "nodes": 3, "cpu": 2, "memory": "4G"}'
+    content = b'{"metadata": {"grampus_interpreter": %s}}' % asked
+    scheduled = note_workflow._task("a.ipynb", content, (), None, None, None)
+    setup = InterpreterSetup(engine="ray", nodes=3, cpu=2000, memory=4 * 10**9)
+    for task in (scheduled, *own_workflow("default", setup).tasks):
+        assert (task.engine, task.nodes, task.resources.cpu, task.slots) == ("ray", 3, 2000, 1)
+    assert not list(check_resources(scheduled))

@@ -47,6 +47,8 @@ def is_spark_server(task: Task) -> bool:
 def spark_for_note(workflow: str, task: Task) -> str | None:
     """Returns the Spark service that a task uses if it runs on the same worker, although the task
     does not name it. This applies to notes, both in interpreters and as tasks."""
+    if task.engine == "spark":
+        return None
     return DEFAULT_SPARK if is_interpreter(workflow) or isinstance(task.action, Notebook) else None
 
 

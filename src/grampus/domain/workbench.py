@@ -16,6 +16,7 @@ from grampus.domain.access.caller import NODE_USER
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.service import ENDPOINT_TASK, WORKBENCH
+from grampus.domain.training.engines import EngineName
 from grampus.domain.workflow import (
     DEFAULT_GROUP,
     Endpoint,
@@ -98,6 +99,10 @@ class InterpreterSetup(Struct, frozen=True, omit_defaults=True):
     #: Its memory limit in bytes, and its GPUs in thousandths. Without a limit it books a default.
     memory: int = 0
     gpu: int = 0
+    #: Its own cluster. Each node has the memory and GPUs above, and `cpu` thousandths of a CPU.
+    engine: EngineName | None = None
+    nodes: int = 1
+    cpu: int = 0
 
 
 class _Params(Struct):
@@ -210,7 +215,9 @@ def own_workflow(
         task = replace(task, resources=Resources(memory=TERMINAL_MEMORY))
     if setup.memory:
         task = replace(task, resources=Resources(memory=setup.memory, enforce=True))
-    task = replace(task, resources=replace(task.resources, gpu=setup.gpu))
+    task = replace(task, resources=replace(task.resources, gpu=setup.gpu, cpu=setup.cpu))
+    if setup.engine:  # Each node takes a slot, as in a task, so that quotas count it.
+        task = replace(task, engine=setup.engine, nodes=setup.nodes, slots=1)
     assert task.endpoint is not None
     task = replace(task, endpoint=replace(task.endpoint, prefers=setup.worker, leans_to=leans_to))
     param = Param("setup", default="{}", description="What it knows from its start, as JSON.")

@@ -107,7 +107,7 @@ class Host:
             save(watch_files(self.spec.later_uses, scope), self.spec.scratch)
         # Without a bundle, an attempt starts in its own folder, unless `cwd` names another.
         own_folder = self.spec.bundle or ("." if task.cwd is None else None)
-        if task.secrets or task.connections:
+        if task.secrets or task.connections or (task.engine and task.endpoint):
             from grampus.tasks.notebook.with_secrets import with_secrets
 
             # This is an interpreter.

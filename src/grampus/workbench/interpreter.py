@@ -43,6 +43,7 @@ except ModuleNotFoundError as error:
 
 from grampus.clock import SystemClock
 from grampus.domain.spark import KERNEL_VARIABLE
+from grampus.domain.training.engines import COPY_VARIABLE
 from grampus.domain.workbench import TERMINAL
 from grampus.tasks.cell_secrets import read_offered
 from grampus.tasks.masking.cell_outputs import CellMasks
@@ -233,6 +234,8 @@ class InterpreterServer(ServerApp):
         kernels.files, kernels.packages = self.files, self.packages
         if self.files.copy is not None:
             PageConnection.gate.conditions.append(self.files.before_cell)
+            if own_setup().engine:
+                os.environ[COPY_VARIABLE] = str(self.files.copy.root)
         connect_notebook(read_offered())
         spec, variables = underlying_kernel(kernel, kernels.kernel_spec_manager.find_kernel_specs())
         os.environ.update(variables)

@@ -3,6 +3,7 @@
 import os
 import shutil
 import socket
+import tempfile
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -119,12 +120,33 @@ def open_pages(addresses):
     return found
 
 
+def random_rows(seed):
+    """Returns 25 MB."""
+    import numpy as np
+    import pandas as pd
+
+    keys = np.random.default_rng(seed).integers(1 << 62, size=25_000)
+    return pd.DataFrame({"key": keys, "text": [f"{key:020}" * 50 for key in keys]})
+
+
 def sort(gigabytes):
-    """Sorts rows of a kilobyte with Spark, and returns their number and those out of order."""
-    rows = connect().range(gigabytes * 1_000_000, numPartitions=24)
-    rows = rows.selectExpr("xxhash64(id) AS key", "repeat(md5(string(id)), 32) AS text")
-    rows.sparkSession.conf.set("spark.sql.shuffle.partitions", 4)
-    rows.sort("key").write.parquet("sorted")
+    """Sorts rows of a kilobyte, and returns their number and how many are out of order."""
+    engine, parts = connect(), 40 * gigabytes
+    if ENGINE == "spark":
+        rows = engine.range(gigabytes * 1_000_000, numPartitions=24)
+        rows = rows.selectExpr("xxhash64(id) AS key", "repeat(md5(string(id)), 32) AS text")
+        engine.conf.set("spark.sql.shuffle.partitions", 4)
+        rows.sort("key").write.parquet("sorted")
+    elif ENGINE == "dask":
+        import dask.dataframe as dd
+
+        rows = dd.from_map(random_rows, range(parts)).sort_values("key")
+        rows.to_parquet("sorted", name_function=lambda part: f"{part:05}.parquet")
+    else:
+        engine.data.DataContext.get_current().execution_options.preserve_order = True
+        seeds = engine.data.range(parts, override_num_blocks=parts)
+        rows = seeds.map_batches(lambda batch: random_rows(batch["id"][0]), batch_size=1)
+        rows.sort("key").write_parquet("sorted")
     import numpy as np
     import pyarrow.parquet as pq
 
@@ -146,6 +168,56 @@ def write_everywhere():
     client, path = connect(), Path("new/rows").absolute()
     print("inputs:", list(client.run(lambda: len(os.listdir("in"))).values()))
     client.run(lambda: path.mkdir(parents=True, exist_ok=True))
+
+
+def write_elsewhere():
+    client = connect()
+    client.run(lambda: os.write(tempfile.mkstemp()[0], b"scratch"))
+    client.run(lambda: Path("/tmp/rows").write_text("tea"))
+    try:
+        Path("in/0.parquet").unlink()
+    except OSError as error:
+        return error.strerror
+
+
+def write_sales(rows):
+    spread = connect().sparkContext.parallelize(rows, 2).map(lambda row: [*row, rank()])
+    frame = spread.toDF("day int, city string, amount int, rank int")
+    frame.write.partitionBy("day", "city").mode("overwrite").parquet("sales")
+
+
+def read_sales():
+    rows = connect().read.parquet("in").rdd
+    found = rows.map(lambda row: ([row.day, row.city, row.amount], rank())).collect()
+    return [[row for row, _ in found], sorted({own for _, own in found})]
+
+
+def own_gpu(*ignored):
+    rank()
+    return os.environ["CUDA_VISIBLE_DEVICES"]
+
+
+def list_gpus():
+    if ENGINE == "spark":
+        from pyspark.sql import SparkSession
+
+        asked = {f"spark.{each}.resource.gpu.amount": 1 for each in ("executor", "task")}
+        context = SparkSession.builder.config(map=asked).getOrCreate().sparkContext
+        return context.parallelize(range(2), 2).map(own_gpu).collect()
+    engine = connect()
+    if ENGINE == "dask":
+        return list(engine.run(own_gpu).values())
+    return engine.get([engine.remote(num_gpus=1)(own_gpu).remote() for _ in range(2)])
+
+
+def write_after_a_signal():
+    engine = connect()
+    with socket.create_server(("", 7000)) as listener:
+        print("waiting for the signal.", flush=True)
+        listener.settimeout(600)
+        listener.accept()[0].close()
+    Path("out").mkdir(exist_ok=True)
+    engine.run(lambda: Path(f"out/part-{rank()}").write_text("tea"))
 
 
 def gather_with_jax():

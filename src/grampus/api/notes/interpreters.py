@@ -21,8 +21,9 @@ from grampus.api.run_notifier import MAX_STREAMS
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.reservations import refuse_scopes
 from grampus.domain.required_version import describe_new_features, required_apply_version
-from grampus.domain.scalars.size import parse_size
+from grampus.domain.scalars.size import format_size, parse_size
 from grampus.domain.spark import DEFAULT_SPARK, SERVICE_KERNEL
+from grampus.domain.training.engines import LEAST_MEMORY
 from grampus.domain.workbench import (
     IDLE_LIMIT_S,
     InterpreterSetup,
@@ -73,6 +74,18 @@ def read_resources(memory: str, gpu: float) -> dict[str, int]:
         text = "has to be a whole number, or a share from 0.05 to 1"
         raise InvalidInput([Problem(text, field="setup.gpu", found=f"{gpu:g}")])
     return {"memory": size, "gpu": gpus(gpu)}
+
+
+def check_engine(setup: InterpreterSetup) -> None:
+    """Raises InvalidInput."""
+    if setup.engine is None:
+        if setup.nodes > 1 or setup.cpu:
+            text = "`nodes` and `cpu` are the size of a cluster: choose spark, ray or dask"
+            raise InvalidInput([Problem(text, field="setup.engine")])
+    elif not setup.cpu or setup.memory < LEAST_MEMORY[setup.engine]:
+        least = format_size(LEAST_MEMORY[setup.engine])
+        text = f"needs the size of each node: set `cpu`, and a `memory` of {least} or more"
+        raise InvalidInput([Problem(text, field="setup.engine")])
 
 
 async def start_interpreter(

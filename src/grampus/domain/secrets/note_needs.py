@@ -1,4 +1,4 @@
-"""Reads what a notebook asks for: a group of workers, memory, GPUs, secrets and connections.
+"""Reads what a notebook asks for: a group of workers, memory, GPUs, a cluster and secrets.
 
 The dialog "Interpreter…" writes it to the metadata, so that an interpreter, `note run` and a
 schedule have the same. The kernel's name says the group, and whether it has GPUs.
@@ -10,9 +10,11 @@ from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.domain.scalars.size import parse_size
+from grampus.domain.training.engines import EngineName
 from grampus.domain.workflow import Resources
 from grampus.errors import InvalidInput, Problem
 
@@ -34,12 +36,17 @@ class NoteNeeds(Struct, frozen=True):
     memory: str = ""
     #: A number of GPUs, or a share of one.
     gpu: Annotated[float, Meta(ge=0, le=64)] = 0
+    engine: EngineName | None = None
+    nodes: Annotated[int, Meta(ge=1)] = 1
+    #: The CPUs of each node.
+    cpu: Annotated[float, Meta(ge=0, le=4096)] = 0
 
     @property
     def resources(self) -> Resources:
         """Raises ValueError if `memory` is no size."""
         memory = parse_size(self.memory) if self.memory else 0
-        return Resources(memory=memory, gpu=int(round(self.gpu * WHOLE_GPU, 6)))
+        gpu = int(round(self.gpu * WHOLE_GPU, 6))
+        return Resources(memory=memory, cpu=round(self.cpu * 1000), gpu=gpu)
 
 
 class _Notebook(Struct):
@@ -64,4 +71,4 @@ def read_needs(path: str, content: bytes) -> NoteNeeds:
     name = str(kernel.get("name")) if isinstance(kernel, dict) else ""
     group = name.removesuffix(GPU_MARK).partition(GROUP_MARK)[2] or None
     gpu = (found.gpu or 1) if name.endswith(GPU_MARK) else 0
-    return NoteNeeds(group, secrets, connections, found.memory, gpu)
+    return replace(found, group=group, secrets=secrets, connections=connections, gpu=gpu)

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from msgspec.structs import replace
 
 from grampus.domain.workflow import Task
 
+EngineName = Literal["dask", "ray", "spark"]
 #: The engines, each with the memory in bytes below which its own processes don't fit.
 LEAST_MEMORY = {"dask": 1_000_000_000, "ray": 2_000_000_000, "spark": 2_000_000_000}
 #: Among an attempt's secrets, the one that locks its engine. All members have the same.
 ENGINE_SECRET = "secrets.grampus engine"
+#: For the kernel of a notebook: its `Member` as JSON, and the root of its working copy.
+MEMBER_VARIABLE, COPY_VARIABLE = "_GRAMPUS_ENGINE_MEMBER", "_GRAMPUS_ENGINE_COPY"
 #: In a task's `env`: `on` or `off`.
 DASHBOARD_VARIABLE = "ENGINE_DASHBOARD"
 #: The exit codes of a helper that could not start, and of one that has dropped out later.
@@ -18,4 +23,4 @@ NOT_STARTED_EXIT, DROPPED_OUT_EXIT = 1, 69
 
 def for_helper(task: Task) -> Task:
     """Returns the task as its helpers have it. They keep nothing, and end with member 0."""
-    return replace(task, writes={}, files=(), mlflow=False, stall=None, timeout=None)
+    return replace(task, writes={}, files=(), mlflow=False, stall=None, timeout=None, endpoint=None)

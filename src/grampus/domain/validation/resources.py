@@ -52,8 +52,8 @@ _CODE = (Shell, Python, Notebook)
 KINDS_WITH: dict[str, tuple[type, ...]] = {
     "resources": (*_CODE, Score, Serve, Sql),
     "labels": (*_CODE, Score, Serve, Sql, Http, Sleep),
-    "nodes": (Shell, Python),
-    "engine": (Shell, Python),
+    "nodes": _CODE,
+    "engine": _CODE,
     "checkpoints": _CODE,
     "preemptible": (*_CODE, Score),
     "stall": (*_CODE, Score),
@@ -213,6 +213,8 @@ def _check_gang(task: Task) -> Iterator[Fault]:
     yield from check_range("nodes", task.nodes, 1, MAX_NODES)
     if task.nodes <= 1:
         return
+    if isinstance(task.action, Notebook) and task.engine is None:
+        yield "nodes", "a notebook runs only once: set `engine` too, or remove it", None, None
     if task.map is not None:
         text = "cannot be used with `map`: put this task into a workflow, and map that workflow"
         yield "nodes", text, None, None

@@ -131,7 +131,7 @@ def _task(
     group = group or needs.group or DEFAULT_GROUP
     return Task(
         TASK, action, group=group, secrets=needs.secrets, connections=needs.connections,
-        resources=needs.resources,
+        resources=needs.resources, engine=needs.engine, nodes=needs.nodes,
     )  # fmt: skip
 
 

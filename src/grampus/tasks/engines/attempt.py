@@ -7,15 +7,24 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
+from pathlib import Path
 from typing import Any, NoReturn
 
 import msgspec
 
-from grampus.domain.training.engines import DASHBOARD_VARIABLE, DROPPED_OUT_EXIT, ENGINE_SECRET, NOT_STARTED_EXIT
-from grampus.domain.workflow import Shell
+from grampus.domain.training.engines import (
+    DASHBOARD_VARIABLE,
+    DROPPED_OUT_EXIT,
+    ENGINE_SECRET,
+    MEMBER_VARIABLE,
+    NOT_STARTED_EXIT,
+)
+from grampus.domain.workbench import is_interpreter
+from grampus.domain.workflow import Notebook, Shell
 from grampus.system.kept_release import import_root
 from grampus.tasks.engines.member import (
     LOOPBACK,
@@ -29,7 +38,9 @@ from grampus.tasks.engines.member import (
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.host import Host
 
-_STOP_TIMEOUT_S = 30.0
+_STOP_TIMEOUT_S, _REJOIN_PAUSE_S = 30.0, 0.5
+#: For `notebook/sql_magic.py`, which can't decode a `Member`.
+_NAME_VARIABLE = "_GRAMPUS_ENGINE_NAME"
 
 
 def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
@@ -37,16 +48,22 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
     is_command = host.owns_process and isinstance(host.spec.task.action, Shell)
     with ExitStack() as stack:
         member = _describe_member(host, stack)
-        supervisor = _start_supervisor(member, host.spec.task.env)
-        stack.callback(_stop, supervisor)
-        started = _wait_for_start(supervisor, member)
+        if member.is_interactive or isinstance(host.spec.task.action, Notebook):
+            if not member.place.rank:  # The kernel starts the cluster: see `kernel.py`.
+                described = msgspec.json.encode(member).decode()
+                with added_variables({MEMBER_VARIABLE: described, _NAME_VARIABLE: member.engine}):
+                    return run()
+            _help_kernel(host, member)
+        supervisor = start_supervisor(member)
+        stack.callback(stop_supervisor, supervisor)
+        started = wait_for_start(supervisor, member)
         if member.place.rank:
             code = DROPPED_OUT_EXIT if supervisor.wait() else 0
             if not code and not is_command:
                 return None
             _exit_like(code)
-        _announce(host, member, started)
-        stack.enter_context(_variables(started.variables))
+        announce(member, started)
+        stack.enter_context(added_variables(started.variables))
         code = 1
         try:
             if not is_command:
@@ -63,6 +80,27 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
             if code and started.unshared:
                 host.warn(started.unshared)
     _exit_like(code)
+
+
+def _help_kernel(host: Host, member: Member) -> NoReturn:
+    """In the Workbench, it serves one cluster after another until the attempt is stopped."""
+    from grampus.tasks.cell_secrets import offered
+    from grampus.tasks.notebook.packages.environment import site_of
+    from grampus.tasks.notebook.with_secrets import cell_values
+
+    if (command := host.spec.kernel) and command[0] != sys.executable:  # It has `requires`.
+        sys.path.insert(0, str(site_of(Path(command[0]).parents[1])))
+    with offered(cell_values(host.spec.task, host.secrets())):
+        while True:
+            with start_supervisor(member) as supervisor:
+                try:
+                    wait_for_start(supervisor, member)
+                except TaskFailure as error:  # Member 0 reports it.
+                    print(f"grampus: {error}", file=sys.stderr, flush=True)
+                code = supervisor.wait()
+            if not member.is_interactive or code < 0:
+                _exit_like(DROPPED_OUT_EXIT if code else 0)
+            time.sleep(_REJOIN_PAUSE_S)
 
 
 def _describe_member(host: Host, stack: ExitStack) -> Member:
@@ -85,6 +123,8 @@ def _describe_member(host: Host, stack: ExitStack) -> Member:
         reads=tuple(map(os.path.abspath, host.spec.reads.values())),
         dashboard_port=free_port(LOOPBACK) if dashboard in ("on", "true") else 0,
         driver=os.getpid() if booked else 0,
+        is_interactive=is_interpreter(host.spec.workflow),
+        sets_threads="OMP_NUM_THREADS" in task.env,
     )
 
 
@@ -111,11 +151,11 @@ def _local_place(host: Host, stack: ExitStack) -> Place:
     )
 
 
-def _start_supervisor(member: Member, declared: Mapping[str, str]) -> subprocess.Popen[bytes]:
+def start_supervisor(member: Member) -> subprocess.Popen[bytes]:
     # Executors import what the task can. There is one for each processor, so it gets one thread.
     path = dict.fromkeys([*map(os.path.abspath, sys.path), import_root()])
     env = {**os.environ, "PYTHONPATH": os.pathsep.join(path), "PYTHONUNBUFFERED": "1"}
-    if "OMP_NUM_THREADS" not in declared:
+    if not member.sets_threads:
         env["OMP_NUM_THREADS"] = "1"
     return subprocess.Popen(
         [sys.executable, "-P", "-m", "grampus.tasks.engines.supervisor"],
@@ -127,7 +167,7 @@ def _start_supervisor(member: Member, declared: Mapping[str, str]) -> subprocess
     )
 
 
-def _wait_for_start(supervisor: subprocess.Popen[bytes], member: Member) -> Started:
+def wait_for_start(supervisor: subprocess.Popen[bytes], member: Member) -> Started:
     assert supervisor.stdin is not None
     assert supervisor.stdout is not None
     supervisor.stdin.write(msgspec.json.encode(member) + b"\n")
@@ -143,7 +183,7 @@ def _wait_for_start(supervisor: subprocess.Popen[bytes], member: Member) -> Star
     return started
 
 
-def _stop(supervisor: subprocess.Popen[bytes]) -> None:
+def stop_supervisor(supervisor: subprocess.Popen[bytes]) -> None:
     with supervisor:
         supervisor.terminate()
         try:
@@ -152,12 +192,12 @@ def _stop(supervisor: subprocess.Popen[bytes]) -> None:
             supervisor.kill()
 
 
-def _announce(host: Host, member: Member, started: Started) -> None:
+def announce(member: Member, started: Started) -> None:
     nodes, port = member.place.nodes, member.dashboard_port
     text = f"{member.engine.title()} is ready on {nodes} node{'s' * (nodes > 1)}"
     if port and member.driver:
-        task = os.environ["GRAMPUS_TASK"]
-        text += f". For its dashboard, run `grampus run open {host.spec.run} {port} --task {task}`."
+        run, task = os.environ["GRAMPUS_RUN"], os.environ["GRAMPUS_TASK"]
+        text += f". For its dashboard, run `grampus run open {run} {port} --task {task}`."
     elif port:
         text += f". Its dashboard is at http://{LOOPBACK}:{port}"
     for line in filter(None, (text, started.unshared)):
@@ -165,7 +205,7 @@ def _announce(host: Host, member: Member, started: Started) -> None:
 
 
 @contextmanager
-def _variables(added: Mapping[str, str]) -> Iterator[None]:
+def added_variables(added: Mapping[str, str]) -> Iterator[None]:
     before = {name: os.environ[name] for name in added if name in os.environ}
     os.environ.update(added)
     try:

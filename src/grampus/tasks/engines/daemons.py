@@ -149,5 +149,6 @@ def _children() -> Iterator[int]:
 
 
 def _log(data: bytes) -> None:
-    sys.stderr.buffer.write(data)
-    sys.stderr.buffer.flush()
+    with suppress(BrokenPipeError):  # A notebook's kernel reads it, and may have been killed.
+        sys.stderr.buffer.write(data)
+        sys.stderr.buffer.flush()

@@ -12,6 +12,7 @@ import signal
 import socket
 import ssl
 import subprocess
+import sysconfig
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -20,7 +21,12 @@ from grampus.datasets.absolute_paths import WORK_PATH
 from grampus.system import syscalls
 from grampus.tasks.engines.link import SILENCE_S, Welcome, relay
 from grampus.tasks.engines.member import Member
-from grampus.tasks.engines.mounts import OwnTmp, bind_read_only
+from grampus.tasks.engines.mounts import (
+    OwnTmp,
+    bind_read_only,
+    count_sshfs_mounts,
+    make_mount_point,
+)
 from grampus.tasks.failure import TaskFailure
 
 NO_SFTP_SERVER = "there is no sftp-server: install it (Debian: apt install openssh-sftp-server)"
@@ -28,6 +34,8 @@ _NO_MOUNTS = "tasks have no mounts of their own: allow user namespaces, as `gram
 _SFTP_FOLDERS = "/usr/lib/openssh:/usr/libexec/openssh:/usr/lib/ssh:/usr/libexec/ssh:/usr/libexec"
 #: Other members change the folder too, so nothing about it may be cached.
 _SSHFS_OPTIONS = "passive,dir_cache=no,attr_timeout=0,entry_timeout=0,negative_timeout=0"
+#: A kernel's packages rarely change, and an import looks at thousands of them.
+_PACKAGE_OPTIONS = "passive,dir_cache=no,attr_timeout=1,entry_timeout=1,auto_cache"
 
 
 def find_sftp_server() -> str | None:
@@ -61,7 +69,15 @@ class HelperFolder:
         cleanup: ExitStack,
     ) -> None:
         self._member, self._own = member, member.place.folder
-        self._sshfs: subprocess.Popen[bytes] | None = None
+        self._sshfs: list[subprocess.Popen[bytes]] = []
+        self._mount_count = 0
+        #: The paths to mount, each with its options for sshfs.
+        self._shared = {self._own: _SSHFS_OPTIONS}
+        if kernel := welcome.kernel:
+            _require_python(kernel.python)
+            if kernel.copy:
+                self._shared[kernel.copy] = _SSHFS_OPTIONS
+            self._shared[kernel.packages] = _PACKAGE_OPTIONS
         self._tmp: OwnTmp | None = None
         self._has_other_tmp = identity("/tmp") != welcome.tmp_identity
         self._log = Path(member.place.scratch, "sshfs.log")
@@ -76,11 +92,17 @@ class HelperFolder:
             shown, self.obstacle = self._imitate(welcome.folder, cleanup), _NO_MOUNTS
         is_inside = Path(member.cwd).is_relative_to(self._own)
         self.cwd = shown + member.cwd.removeprefix(self._own) if is_inside else member.cwd
+        if kernel:
+            if self.obstacle:
+                raise TaskFailure(f"the notebook's folder can't be shared, because {self.obstacle}")
+            self.cwd = kernel.cwd
 
     def check(self) -> None:
-        if self._sshfs is not None and self._sshfs.poll() is not None:
+        if any(each.poll() is not None for each in self._sshfs):
             said = self._log.read_text(errors="replace").strip()[-500:]
             raise TaskFailure(f"it has lost member 0's folder, because sshfs has ended: {said}")
+        if count_sshfs_mounts() < self._mount_count:
+            raise TaskFailure("it has lost member 0's folder, because its mount point was deleted")
 
     def find_stray_file(self) -> str:
         return self._tmp.find_file() if self._tmp else ""
@@ -88,33 +110,39 @@ class HelperFolder:
     def _cover(self, obstacle: str, connect: Callable[[], ssl.SSLSocket]) -> str:
         syscalls.unshare_mounts()
         inputs = {x: os.open(x, os.O_PATH) for x in self._member.reads if os.path.isdir(x)}
-        if obstacle := obstacle or self._mount(connect):
+        for path in self._shared:
+            if not any(str(parent) in self._shared for parent in Path(path).parents):
+                make_mount_point(path, self._member.place.scratch)
+        if self._has_other_tmp:
+            self._tmp = OwnTmp(self._member.place.scratch)
+        for path in self._shared:
+            obstacle = obstacle or self._mount(path, connect)
+        self._mount_count = count_sshfs_mounts()
+        if obstacle:
             bind_read_only(self._own, self._own)
         for path, descriptor in inputs.items():
             bind_read_only(f"/proc/self/fd/{descriptor}", path)
             os.close(descriptor)
-        if self._has_other_tmp:
-            self._tmp = OwnTmp(self._member.place.scratch)
         if os.geteuid():
             syscalls.drop_capabilities()
         return obstacle
 
-    def _mount(self, connect: Callable[[], ssl.SSLSocket]) -> str:
+    def _mount(self, path: str, connect: Callable[[], ssl.SSLSocket]) -> str:
         """Mounts without `fusermount`, which is setuid. Returns why that failed, or ""."""
         uid, gid, program = os.geteuid(), os.getegid(), shutil.which("sshfs") or "sshfs"
         with (
             _start_relay(connect) as stream,
             open("/dev/fuse", "r+b", buffering=0) as device,
-            self._log.open("wb") as log,
+            self._log.open("ab") as log,
         ):
             options = f"fd={device.fileno()},rootmode=40000,user_id={uid},group_id={gid}"
             try:
-                syscalls.mount("grampus", self._own, "fuse.sshfs", 0, options)
+                syscalls.mount("grampus", path, "fuse.sshfs", 0, options)
             except OSError as error:
                 return f"FUSE can't be mounted ({error.strerror}): allow it for the worker"
-            options = f"{_SSHFS_OPTIONS},uid={uid},gid={gid}"
-            self._sshfs = subprocess.Popen(
-                [program, "-f", "-o", options, f":{self._own}", f"/dev/fd/{device.fileno()}"],
+            options = f"{self._shared[path]},uid={uid},gid={gid}"
+            sshfs = subprocess.Popen(
+                [program, "-f", "-o", options, f":{path}", f"/dev/fd/{device.fileno()}"],
                 stdin=stream.fileno(),
                 stdout=stream.fileno(),
                 stderr=log,
@@ -122,6 +150,7 @@ class HelperFolder:
                 env={},  # A library path of the task could lead into the mount.
                 preexec_fn=_outlast_executors,
             )
+        self._sshfs.append(sshfs)
         return ""
 
     def _imitate(self, path: str, cleanup: ExitStack) -> str:
@@ -153,6 +182,14 @@ class HelperFolder:
         else:
             shutil.copy2(source, target)
             os.chmod(target, os.stat(target).st_mode & 0o555)
+
+
+def _require_python(wanted: str) -> None:
+    if (own := sysconfig.get_config_var("SOABI")) != wanted:
+        raise TaskFailure(
+            f"Python is {own}, but the notebook's packages are for {wanted}: choose a group whose"
+            " workers all have that Python"
+        )
 
 
 def _start_relay(connect: Callable[[], ssl.SSLSocket]) -> socket.socket:

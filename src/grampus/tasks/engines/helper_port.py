@@ -30,7 +30,7 @@ class HelperPort:
         #: By rank: what each helper has said last, and why it was given up.
         self.statuses: dict[int, Status] = {}
         self.lost: dict[int, str] = {}
-        self._file_servers: dict[int, subprocess.Popen[bytes]] = {}
+        self._file_servers: dict[int, list[subprocess.Popen[bytes]]] = {}
         self._changed, self._is_stopping = threading.Condition(), threading.Event()
         self._handshakes = threading.Semaphore(_MAX_HANDSHAKES)
         self._context = tls_context(member.key_file, is_server=True)
@@ -64,10 +64,17 @@ class HelperPort:
                 serve(peer, hello.rank)
 
     def _serve_status(self, peer: ssl.SSLSocket, rank: int) -> None:
+        if rank in self.statuses or self._is_stopping.is_set():
+            return  # A kernel's helper is looking for the next cluster.
         folder = self._member.place.folder
         obstacle = "" if self._sftp_server else f"on member 0, {NO_SFTP_SERVER}"
         welcome = Welcome(
-            self._member.head_port, folder, identity(folder), obstacle, identity("/tmp")
+            self._member.head_port,
+            folder,
+            identity(folder),
+            obstacle,
+            identity("/tmp"),
+            self._member.kernel,
         )
         self.statuses[rank] = Status()
         try:
@@ -85,7 +92,7 @@ class HelperPort:
 
     def _give_up(self, rank: int, why: str) -> None:
         with self._changed:
-            if server := self._file_servers.get(rank):
+            for server in self._file_servers.get(rank, ()):
                 server.kill()
             self.lost[rank] = why
             self._changed.notify_all()
@@ -94,9 +101,10 @@ class HelperPort:
         ours, theirs = socket.socketpair()
         with ours:
             with theirs, self._changed:
-                if self._sftp_server is None or rank in self.lost or rank in self._file_servers:
+                if self._sftp_server is None or rank in self.lost:
                     return
-                self._file_servers[rank] = subprocess.Popen(
+                server = subprocess.Popen(
                     [self._sftp_server], stdin=theirs.fileno(), stdout=theirs.fileno()
                 )
+                self._file_servers.setdefault(rank, []).append(server)
             link.relay(peer, ours)

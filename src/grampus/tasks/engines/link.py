@@ -1,4 +1,4 @@
-"""The two TLS connections from a helper to member 0: one for its status, and one for the folder."""
+"""The TLS connections from a helper to member 0: one for its status, and one for each folder."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from typing import Literal, TypeVar
 
 import msgspec
 from msgspec import Struct
+
+from grampus.tasks.engines.member import KernelFolders
 
 #: After this silence, each end gives the other up. The engines take longer, so a helper has lost
 #: the folder before its work is repeated.
@@ -33,6 +35,7 @@ class Welcome(Struct, frozen=True):
     #: Why member 0 can't serve it, or "".
     obstacle: str
     tmp_identity: str
+    kernel: KernelFolders | None
 
 
 class Status(Struct, frozen=True):

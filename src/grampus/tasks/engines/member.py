@@ -14,6 +14,7 @@ from typing import NamedTuple, Protocol, cast
 from msgspec import Struct
 
 from grampus.domain.training.gangs import split_address
+from grampus.tasks.cell_secrets import is_in_cell
 from grampus.tasks.failure import TaskFailure
 
 LOOPBACK = "127.0.0.1"
@@ -57,6 +58,19 @@ class Place(Struct, frozen=True, kw_only=True):
         return self.memory if self.rank else int(self.memory * (1 - DRIVER_SHARE))
 
 
+class KernelFolders(Struct, frozen=True):
+    """What helpers need from a notebook's kernel, beyond the task's folder."""
+
+    cwd: str
+    #: The root of its working copy, or "".
+    copy: str
+    #: The folder that `%pip` installs into, and the version of Python that it is for.
+    packages: str
+    python: str
+    #: The entries of its `sys.path` that lie in these folders.
+    imports: tuple[str, ...]
+
+
 class Member(Struct, frozen=True, kw_only=True):
     engine: str
     place: Place
@@ -70,6 +84,11 @@ class Member(Struct, frozen=True, kw_only=True):
     dashboard_port: int = 0
     #: The process to end if the engine dies, so that it doesn't wait forever; 0 in `local()`.
     driver: int = 0
+    #: True if the task's `env` has OMP_NUM_THREADS.
+    sets_threads: bool = False
+    #: True in the Workbench, where each process of the kernel starts a new cluster.
+    is_interactive: bool = False
+    kernel: KernelFolders | None = None
 
     def __repr__(self) -> str:
         return f"Member({self.engine}, {self.place.rank})"
@@ -129,7 +148,10 @@ def load_engine(name: str) -> Engine:
 
 
 def require_package(name: str, least: tuple[int, ...], requirement: str) -> None:
-    remedy = f"add {requirement}>={'.'.join(map(str, least))} to the task's `requires`"
+    wanted = f"{requirement}>={'.'.join(map(str, least))}"
+    remedy = f"add {wanted} to the task's `requires`"
+    if is_in_cell():
+        remedy = f"run `%pip install '{wanted}'` in the Workbench, or {remedy}"
     try:
         version = metadata.version(name)
     except metadata.PackageNotFoundError:

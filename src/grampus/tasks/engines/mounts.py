@@ -9,7 +9,7 @@ from pathlib import Path
 
 from grampus.system import syscalls
 
-_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC = 1, 32, 0x1000, 0x4000
+_MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_MOVE, _MS_REC = 1, 32, 0x1000, 0x2000, 0x4000
 #: nosuid, nodev and noexec. In a user namespace, a remount has to repeat them.
 _LOCKED_FLAGS = 2 | 4 | 8
 #: Each entry of /tmp takes a mount, so a crowded one isn't watched.
@@ -25,6 +25,7 @@ def bind_read_only(source: str, path: str) -> None:
 def divert_new_entries(folder: Path, scratch: str) -> None:
     """`folder` keeps its entries, but those that are added from now on go to `scratch`."""
     stand_in = tempfile.mkdtemp(dir=scratch)
+    syscalls.mount(stand_in, stand_in, "", _MS_BIND)
     # The entry that holds `scratch` comes first, or it would repeat the mounts of the others.
     entries = list(folder.iterdir()) if os.access(folder, os.R_OK | os.X_OK) else []
     for entry in sorted(entries, key=lambda each: not Path(scratch).is_relative_to(each)):
@@ -38,8 +39,22 @@ def divert_new_entries(folder: Path, scratch: str) -> None:
     if folder == folder.parent:
         os.chroot(stand_in)  # A mount on top of the root would stay out of sight.
     else:
-        syscalls.mount(stand_in, str(folder), "", _MS_BIND | _MS_REC)
+        # Whoever empties `scratch` must not find the real entries there.
+        syscalls.mount(stand_in, str(folder), "", _MS_MOVE)
     os.chdir(scratch)
+
+
+def make_mount_point(path: str, scratch: str) -> None:
+    """Creates a path of another machine, without changing this one's folders."""
+    if not os.path.isdir(path):
+        nearest = next(each for each in Path(path).parents if os.path.isdir(each))
+        divert_new_entries(nearest.resolve(), scratch)
+        os.makedirs(path)
+
+
+def count_sshfs_mounts() -> int:
+    """Unlike `ismount`, it doesn't wait for member 0."""
+    return Path("/proc/self/mountinfo").read_bytes().count(b" - fuse.sshfs grampus ")
 
 
 class OwnTmp:

@@ -48,7 +48,9 @@ def configure(member: Member) -> dict[str, str]:
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
     file.write_bytes(_lines(_defaults(member)) + users + b"\n" + _lines(_fixed(member)))
-    (folder / "daemon.conf").write_bytes(_lines(_fixed(member) | _daemon_settings() | _offer_gpus(place.gpus, folder)))
+    (folder / "daemon.conf").write_bytes(
+        _lines(_fixed(member) | _daemon_settings() | _offer_gpus(place.gpus, folder))
+    )
     return {
         "SPARK_HOME": str(home),
         "JAVA_HOME": str(java.resolve().parents[1]),

@@ -6,8 +6,10 @@ stops it.
 
 from __future__ import annotations
 
+import fcntl
 import os
 import select
+import shutil
 import signal
 import socket
 import ssl
@@ -15,22 +17,24 @@ import sys
 import time
 from contextlib import ExitStack, suppress
 from functools import partial
+from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.run import AttemptState
 from grampus.domain.training.engines import DROPPED_OUT_EXIT
 from grampus.domain.training.gangs import split_address
 from grampus.system import syscalls
 from grampus.system.portable import IS_LINUX
 from grampus.tasks.engines import link
-from grampus.tasks.engines.daemons import Daemons, kill_descendants
+from grampus.tasks.engines.daemons import START_TIMEOUT_S, Daemons, kill_descendants
 from grampus.tasks.engines.folder import HelperFolder
 from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import tls_context, write_key
 from grampus.tasks.engines.link import Hello, Order, Status, Welcome
 from grampus.tasks.engines.member import Member, Started, free_port, load_engine
-from grampus.tasks.engines.roll_call import RollCall, ask_servers
+from grampus.tasks.engines.roll_call import RollCall, States, ask_servers
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.run_warnings import warn
 
@@ -60,6 +64,8 @@ class Supervisor:
         member = self._member
         try:
             with ExitStack() as cleanup:
+                if member.is_interactive:
+                    self._take_scratch()
                 cleanup.callback(kill_descendants)
                 write_key(member.key_file, member.secret, member.place.certificate)
                 (self._help if member.place.rank else self._lead)(cleanup)
@@ -78,6 +84,20 @@ class Supervisor:
                 os.kill(member.driver, signal.SIGTERM)
             return DROPPED_OUT_EXIT
         return 0
+
+    def _take_scratch(self) -> None:
+        """Waits for the supervisor of the kernel's last process, and removes what it has left."""
+        scratch = Path(self._member.place.scratch)
+        lock = os.open(scratch, os.O_RDONLY)  # It stays open until this process ends.
+        while True:
+            with suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            if time.monotonic() > self._began + START_TIMEOUT_S:
+                raise TaskFailure("its last cluster has not stopped: shut the kernel down")
+            self._keep_waiting("the last cluster to stop")
+        for entry in scratch.iterdir():
+            (shutil.rmtree if entry.is_dir() else os.unlink)(entry)
 
     def _lead(self, cleanup: ExitStack) -> None:
         member = replace(self._member, head_port=free_port(self._member.place.host))
@@ -98,12 +118,14 @@ class Supervisor:
             daemons.advance()
             self._warn_of_losses(lost)
             reported |= lost
+            if member.is_interactive:  # Its end would be too late.
+                self._warn_of_stray_files(port)
 
     def _wait_for_all(self, daemons: Daemons, port: HelperPort) -> dict[int, str]:
         """Returns the helpers that it has given up, each with the reason."""
         place = self._member.place
         helpers = range(1, place.nodes)
-        roll = RollCall(place.members[0] if helpers else "", ask_servers, time.monotonic())
+        roll = RollCall(place.members[0] if helpers else "", self._read_states, time.monotonic())
         while True:
             daemons.advance()
             port.is_head_ready = daemons.ready_count > 0
@@ -116,6 +138,11 @@ class Supervisor:
                 return gone
             roll.check([x for x in late if x not in statuses], time.monotonic())
             self._keep_waiting(self._name(late[0] if daemons.are_ready else 0))
+
+    def _read_states(self) -> States:
+        if self._member.is_interactive:  # Its helpers have nothing to fetch or install.
+            return dict.fromkeys(range(self._member.place.nodes), AttemptState.RUNNING)
+        return ask_servers()
 
     def _warn_of_losses(self, lost: dict[int, str]) -> None:
         for rank, why in sorted(lost.items()):
@@ -154,6 +181,10 @@ class Supervisor:
     def _work(self, peer: ssl.SSLSocket, welcome: Welcome, cleanup: ExitStack) -> None:
         folder = HelperFolder(self._member, welcome, partial(self._connect, "folder"), cleanup)
         member = replace(self._member, head_port=welcome.head_port, cwd=folder.cwd)
+        if welcome.kernel:
+            sys.path[:0] = welcome.kernel.imports
+            os.environ["PYTHONPATH"] = os.pathsep.join(sys.path)
+            os.environ["PYTHONDONTWRITEBYTECODE"] = "1"  # That would cost more than it saves.
         variables = self._engine.configure(member)
         daemons = Daemons(self._engine.programs(member), variables, member.cwd)
         cleanup.callback(daemons.kill)
@@ -215,7 +246,8 @@ def _exchange(peer: ssl.SSLSocket, status: Status) -> Order:
 
 
 def _note(text: str) -> None:
-    print(f"grampus: {text}", file=sys.stderr, flush=True)
+    with suppress(BrokenPipeError):
+        print(f"grampus: {text}", file=sys.stderr, flush=True)
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ from nbclient.exceptions import CellExecutionError, CellTimeoutError, DeadKernel
 from traitlets.config import Config
 
 from grampus.domain.definition.import_path import import_path
+from grampus.domain.training.engines import COPY_VARIABLE, MEMBER_VARIABLE
 from grampus.tasks.cell_secrets import read_offered
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.masking.cell_outputs import CellMasks
@@ -116,6 +117,12 @@ def end_control_thread():
 
 answer = ""
 """
+_START_ENGINE = """
+import IPython
+from grampus.tasks.engines.kernel import cluster_of
+
+answer = cluster_of(IPython.get_ipython()).start()
+"""
 #: Sends `answer` as the text of an error. A value would pass through IPython's formatters, which
 #: cells can replace: those of rich add colours.
 _ANSWER = "GrampusAnswer"
@@ -133,6 +140,8 @@ class KernelPlace(NamedTuple):
     environment: Callable[[], KernelEnvironment] | None = None
     #: The revision of the notes in the folder.
     revision: int | None = None
+    #: The root of its working copy, if it has one.
+    copy: str = ""
 
 
 def execute(
@@ -179,6 +188,8 @@ def execute(
             )  # fmt: skip
             client.command, env = _launch(command, python, place, Path(folder, "env"))
             env |= variables
+            if MEMBER_VARIABLE in env:
+                env[COPY_VARIABLE] = place.copy
             client.masks = CellMasks(secrets) if (secrets := read_offered()) else None
             result = asyncio.run(_run(client, notebook, language, bundle, env, place.folder))
         revision = {} if place.revision is None else {"notes_revision": place.revision}
@@ -287,6 +298,8 @@ async def _run(
                 await client.ask(_KEEP_OUTPUTS)
                 await client.ask(_EXIT_AS_IN_SCRIPTS)
                 await client.ask(_END_IN_ORDER)
+            if MEMBER_VARIABLE in env and (problem := await client.ask(_START_ENGINE)) != "":
+                raise TaskFailure(problem or "`engine` needs a Python kernel that has grampus")
             for index, cell in enumerate(notebook.cells):
                 number = client.code_cells_executed + 1
                 await client.async_execute_cell(cell, index, execution_count=number)

@@ -30,6 +30,7 @@ def _add_sql() -> None:
 
     folder, is_spark_kernel = os.getcwd(), "GRAMPUS_SPARK_KERNEL" in os.environ
     kernel_spark: Any = None
+    has_own_spark = os.environ.get("_GRAMPUS_ENGINE_NAME") == "spark"
 
     class SparkImport:
         """Hands Spark's sessions to `spark/kernel.py` as soon as pyspark has been imported."""
@@ -78,6 +79,12 @@ def _add_sql() -> None:
         except ImportError as error:
             advice = "Run %pip install 'pyspark[connect]>=4', and restart the kernel"
             print(f"`spark` is not defined: {error}. {advice}", file=sys.stderr)
+
+    def start_engine(*ignored: "Any") -> None:
+        from grampus.tasks.engines.kernel import cluster_of
+
+        if problem := cluster_of(shell).start():
+            print(f"grampus: {problem}", file=sys.stderr)
 
     def find_spark(*ignored: "Any") -> None:
         """Sets SPARK_REMOTE when the worker has a Spark service. Runs before each cell."""
@@ -130,7 +137,10 @@ def _add_sql() -> None:
                 f"%%sql needs Spark's client: pip install 'pyspark[connect]'. {databases}"
             ) from None
         session = SparkSession.getActiveSession()
-        if session is None and not is_spark_kernel and "SPARK_REMOTE" not in os.environ:
+        if session is None and has_own_spark:
+            if "spark" not in shell.user_ns:
+                raise UsageError("this notebook's Spark cluster has not started")
+        elif session is None and not is_spark_kernel and "SPARK_REMOTE" not in os.environ:
             session = kernel_spark and kernel_spark.service_session()
             if session is None:
                 raise UsageError(
@@ -162,6 +172,10 @@ def _add_sql() -> None:
 
     if "sql" not in shell.magics_manager.magics["cell"]:
         shell.register_magic_function(sql, "cell")
+    if "_GRAMPUS_ENGINE_MEMBER" in os.environ:
+        shell.events.register("pre_run_cell", start_engine)
+    if has_own_spark:
+        return
     shell.events.register("pre_run_cell", define_spark if is_spark_kernel else find_spark)
     sys.meta_path.insert(0, SparkImport())
 

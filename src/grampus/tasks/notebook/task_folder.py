@@ -35,7 +35,7 @@ def run_in_folder(
         with _failing(f"the folder of {note} cannot be fetched"):
             workflow = os.environ["GRAMPUS_WORKFLOW"]
             own = stack.enter_context(task_copy(Path(copies), workflow, note, store))
-            place = KernelPlace(str(own.folder), revision=own.revision)
+            place = KernelPlace(str(own.folder), revision=own.revision, copy=str(own.copy.root))
             packages = None
             if not has_requires:
                 packages = FolderPackages(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from grampus.domain.secrets.secret_names import cell_items
+from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.workflow import Task
 from grampus.tasks.cell_secrets import offered
 from grampus.tasks.failure import TaskFailure
@@ -13,15 +14,22 @@ from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.value import ExecutedNotebook
 
 
+def cell_values(task: Task, held: SecretValues) -> dict[str, str]:
+    items = cell_items(task)
+    values = {
+        name: value for name, value in held.values.items() if ".".join(name.split(".")[:2]) in items
+    }
+    if task.engine and ENGINE_SECRET in held.values:  # It is only there to be masked.
+        values["engine.secret"] = held.values[ENGINE_SECRET]
+    return values
+
+
 def with_secrets(
     task: Task, held: SecretValues, run: Callable[[], ExecutedNotebook]
 ) -> ExecutedNotebook:
     """Calls `run` while cells can read the values, and masks these in the executed notebook. The
     result of the task is never changed: the worker refuses one that contains a secret."""
-    items = cell_items(task)
-    values = {
-        name: value for name, value in held.values.items() if ".".join(name.split(".")[:2]) in items
-    }
+    values = cell_values(task, held)
     with offered(values):
         if not values:
             return run()

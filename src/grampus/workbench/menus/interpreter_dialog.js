@@ -8,6 +8,7 @@
   const ALLOWED = 'grampus-allowed-secrets';
   const MAX_ALLOWED = 500;
   const KINDS = ['secrets', 'connections'];
+  const ENGINES = { spark: 'Spark', ray: 'Ray', dask: 'Dask' };
   const STYLE = `
     .grampus-dialog { width: min(520px, 90vw); padding: 20px 24px; box-sizing: border-box; overflow-wrap: anywhere;
       background: var(--jp-layout-color1); color: var(--jp-ui-font-color1); box-shadow: var(--jp-elevation-z20);
@@ -123,8 +124,27 @@
     return { memory: typeof memory === 'string' ? memory : '', gpu: Number(gpu) || 1, worker: typeof worker === 'string' ? worker : '' };
   };
 
-  // Returns the name of the kernel, memory, GPUs and worker for a new interpreter. `start_wait.js` calls this.
-  window.grampusResources = async (context, name) => {
+  const clusterOf = (context) => {
+    const { engine, nodes, cpu } = context?.model.getMetadata(FIELD) ?? {};
+    return engine ? { engine: String(engine), nodes: Number(nodes) || 1, cpu: Number(cpu) || 1 } : {};
+  };
+  const clusterKey = (path, { engine, nodes, cpu }) => `${engine} ${nodes} ${cpu} ${path}`;
+
+  const allowedCluster = async (context) => {
+    const cluster = clusterOf(context);
+    if (!cluster.engine || readAllowed().includes(clusterKey(context.path, cluster))) return cluster;
+    const size = `${cluster.nodes} node${cluster.nodes > 1 ? 's' : ''}`;
+    const text = `${context.path} asks for ${ENGINES[cluster.engine] ?? cluster.engine} on ${size}. It keeps their CPUs and memory until you shut its kernel down.`;
+    const buttons = [['Start without', 'no'], ['Allow', 'yes', 'main']];
+    if ((await ask('Give a cluster to this notebook?', [make('p', {}, text)], buttons)) !== 'yes') return {};
+    remember([clusterKey(context.path, cluster)]);
+    return cluster;
+  };
+
+  // Returns the name of the kernel, memory, GPUs, worker and cluster for a new interpreter. `start_wait.js` calls this.
+  window.grampusResources = async (context, name) => ({ ...(await allowedResources(context, name)), ...(await allowedCluster(context)) });
+
+  const allowedResources = async (context, name) => {
     const { memory, gpu, worker } = resourcesOf(context);
     if (!name?.endsWith(GPU_MARK)) return { name, memory, worker };
     // If the notebook has another kernel, the user has just chosen this one.
@@ -153,7 +173,25 @@
     check();
     const rows = [['Memory', memory], ['GPUs', gpu]].map(([text, input]) => make('label', {}, make('span', {}, text), input));
     const element = make('fieldset', {}, make('legend', {}, 'Resources'), ...rows, quiet('A kernel that uses more memory than this is stopped.'));
-    return { element, read: () => ({ ...(memory.value && { memory: memory.value }), ...(Number(gpu.value) && { gpu: Number(gpu.value) }) }) };
+    return { element, memory, read: () => ({ ...(memory.value && { memory: memory.value }), ...(Number(gpu.value) && { gpu: Number(gpu.value) }) }) };
+  };
+
+  const clusterChoice = (context, memory) => {
+    const asked = clusterOf(context);
+    const options = Object.entries({ '': 'None', ...ENGINES }).map(([value, text]) => make('option', { value, selected: value === asked.engine }, text));
+    const engine = make('select', { ariaLabel: 'Engine' }, ...options);
+    const nodes = make('input', { type: 'number', required: true, min: 1, max: 256, value: asked.nodes ?? 2 });
+    const cpu = make('input', { type: 'number', required: true, min: 0.1, step: 'any', value: asked.cpu ?? 1 });
+    const rows = [['Nodes', nodes], ['CPUs', cpu]].map(([text, input]) => make('label', {}, make('span', {}, text), input));
+    const size = make('div', {}, ...rows, quiet('Each node gets these CPUs, and the resources above.'));
+    engine.onchange = () => {
+      size.hidden = nodes.disabled = cpu.disabled = !engine.value;
+      memory.required = Boolean(engine.value);
+      if (engine.value) memory.value ||= '4G';
+    };
+    engine.onchange();
+    const element = make('fieldset', {}, make('legend', {}, 'Cluster'), engine, size);
+    return { element, read: () => (engine.value ? { engine: engine.value, nodes: Number(nodes.value), cpu: Number(cpu.value) } : {}) };
   };
 
   const choices = (kind, stored, chosen) => {
@@ -210,11 +248,13 @@
     const current = session.session?.kernel?.name || context.model.defaultKernelName || 'python3';
     const group = groupChoice(app, withoutGpu(current));
     const resourceFields = resourceChoice(app, context, current, group);
+    const cluster = clusterChoice(context, resourceFields.memory);
     const worker = workerChoice(app, context, group);
     const body = [
       make('fieldset', {}, make('legend', {}, 'Group of workers'), group),
       worker.element,
       resourceFields.element,
+      cluster.element,
       lists.secrets.element,
       lists.connections.element,
       quiet('Cells read them in ', make('code', {}, 'grampus.context()'), ' and with ', make('code', {}, '%%sql --on NAME'),
@@ -226,7 +266,7 @@
     if (answer === 'reset') return resetPackages(context);
     if (answer !== 'apply') return;
     const needs = byKind((kind) => lists[kind].read());
-    const resources = { ...resourceFields.read(), ...worker.read() };
+    const resources = { ...resourceFields.read(), ...worker.read(), ...cluster.read() };
     const name = group.value + (resources.gpu ? GPU_MARK : '');
     if (describe(needs).length > 0 || Object.keys(resources).length > 0) context.model.setMetadata(FIELD, { ...needs, ...resources });
     else context.model.deleteMetadata(FIELD);
@@ -234,6 +274,7 @@
     context.model.setMetadata('kernelspec', { name, display_name, language });
     allow(context.path, needs);
     if (resources.gpu) remember([gpuKey(context.path, resources.gpu)]);
+    if (resources.engine) remember([clusterKey(context.path, resources)]);
     await context.save();
     await session.changeKernel({ name });
   };

@@ -138,7 +138,8 @@ class StagedAttempts:
         if made.task.endpoint is None or invocation.endpoint is None:
             return AttemptNeeds(made.task.slots, made.is_shell, lease, None, booked)
         record = _endpoint_record(made.task.endpoint, invocation)
-        return AttemptNeeds(0, made.is_shell, lease, record, booked)
+        slots = made.task.slots if made.task.engine else 0
+        return AttemptNeeds(slots, made.is_shell, lease, record, booked)
 
     def _lease(self, declared: int | None) -> int | None:
         lease = lease_of(declared)
@@ -268,7 +269,7 @@ class StagedAttempts:
             stem=staged.stem if secrets is None else raw_stem(staged.stem),
             warm=None if has_own_python else staged.module,
             warm_elsewhere=staged.module if has_own_python else None,
-            slots=0 if staged.port else task.slots,
+            slots=0 if staged.port and not task.engine else task.slots,
             spec=process.spec,
             lease=self._lease(task.lease),
             secrets=secrets,

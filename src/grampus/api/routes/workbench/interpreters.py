@@ -16,7 +16,12 @@ from msgspec.structs import replace
 from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, TheBackend, TheState, new_router, wait_until_current
 from grampus.api.notes import note_sessions
-from grampus.api.notes.interpreters import read_resources, start_interpreter, wait_until_ready
+from grampus.api.notes.interpreters import (
+    check_engine,
+    read_resources,
+    start_interpreter,
+    wait_until_ready,
+)
 from grampus.api.notes.kernels import list_kernels
 from grampus.api.notes.note_sessions import NoteSession, StoredSession, new_uuid
 from grampus.api.notes.owners import Owner, TheOwner
@@ -87,7 +92,8 @@ async def _setup(
 ) -> InterpreterSetup:
     fields = fields or InterpreterSetupFields.model_validate({})
     given = fields.model_dump() | read_resources(fields.memory, fields.gpu)
-    asked = msgspec.convert(given, InterpreterSetup)
+    asked = msgspec.convert(given | {"cpu": round(fields.cpu * 1000)}, InterpreterSetup)
+    check_engine(asked)
     return await owner.complete(asked, note)
 
 

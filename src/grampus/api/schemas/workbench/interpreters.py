@@ -7,6 +7,8 @@ from typing import Annotated
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
+from grampus.domain.resources.booking import MAX_NODES
+from grampus.domain.training.engines import EngineName
 from grampus.domain.workbench import InterpreterState
 from grampus.domain.workflow import DEFAULT_GROUP
 
@@ -48,6 +50,11 @@ class InterpreterSetupFields(Request):
         "", max_length=40, description="Its memory limit, such as `16G`. Default: no limit."
     )
     gpu: float = Field(0, ge=0, le=64, description="Its number of GPUs, or a share such as 0.25.")
+    engine: EngineName | None = Field(
+        None, description="Gives it a cluster. Each node has `cpu`, `memory` and `gpu`."
+    )
+    nodes: int = Field(1, ge=1, le=MAX_NODES, description="The number of workers in its cluster.")
+    cpu: float = Field(0, ge=0, le=4096, description="The CPUs of each node of its cluster.")
 
 
 class InterpreterRequest(Request):

@@ -318,7 +318,7 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
     when = max(started, min(command.when, command.at))
     if command.state in FINAL_ATTEMPT:
         if index in graph.helpers:
-            for dismissal in helpers.dismissals(tx, command, run, index):
+            for dismissal in helpers.dismissals(tx, command, run, graph, index):
                 report_attempt(tx, dismissal, GANG)
         tx.db.execute("UPDATE session SET busy = busy - ? WHERE id = ?", (slots, command.session))
         began = None if command.took is None else max(started, when - command.took)
@@ -400,6 +400,9 @@ def _finish(
         booked = end_member(tx, row, graph, index, attempt, worker, booked)
         if booked is None:
             return
+        if graph.endpoints:  # Whoever is blamed, the endpoint to forget is member 0's.
+            own = replace(booked.report, session=command.session, n=command.n)
+            booked = booked._replace(report=own)
         command, state, index = booked.report, booked.report.state, task_index(index)
     if graph.task(index).endpoint is not None and endpoints.end_endpoint(
         tx, command, row, graph, index, attempt, span.ended, before

@@ -84,9 +84,11 @@ def _view(row: tuple[Any, ...]) -> InterpreterView:
         run, workflow, packed, state, run_reason, created, ended, task_reason, attempt_ended, error,
         worker, silent, ready, has_answered, health,
     ) = row  # fmt: skip
-    params = msgspec.json.decode(packed)
+    params, setup = msgspec.json.decode(packed), setup_in(packed)
     now, reason = InterpreterState.WAITING, task_reason or "it waits for a worker"
     if ended is not None:
+        if setup.nodes > 1 and state == RunState.FAILED:
+            error = task_reason  # It names the member that is to blame.
         now, reason = InterpreterState.ENDED, error or run_reason or task_reason
     elif state == RunState.CANCELLING or attempt_ended is not None:
         now, reason = InterpreterState.STOPPING, run_reason
@@ -101,5 +103,5 @@ def _view(row: tuple[Any, ...]) -> InterpreterView:
     return InterpreterView(
         id=params["id"], run=run, state=now, reason=reason, kernel=params["kernel"],
         group=group_of(workflow), note=params["note"], worker=worker or "", created=created,
-        setup=setup_in(packed),
+        setup=setup,
     )  # fmt: skip

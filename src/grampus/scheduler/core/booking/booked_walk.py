@@ -79,7 +79,7 @@ class BookedWalk:
             return []
         rank = partial(self._rank_now, line, task)
         if task.endpoint is not None:
-            return _pick_for_endpoint(task, room.roomy, rank)
+            return _pick_for_endpoint(line, task, room.roomy, rank)
         return self._best(line, "now", room.roomy, rank, frozenset())
 
     def prefer_holder(
@@ -111,7 +111,7 @@ class BookedWalk:
         roomy, rank = self._index.of(line).roomy, partial(self._rank_now, line, task)
         if task.endpoint is not None:
             allowed = [each for each in roomy if each not in preference.barred]
-            return _pick_for_endpoint(task, allowed, rank)
+            return _pick_for_endpoint(line, task, allowed, rank)
         probes = [each for each in preference.probes if each in roomy and rank(each) is not None]
         best = self._best(line, "now", roomy, rank, preference.avoided)
         return first_cohort([*probes[:1], *best], line.needs) or self._best(
@@ -125,7 +125,8 @@ class BookedWalk:
             used = self.holds.used_for(worker, task)
             member = replace(task, gpus=worker.bookings.choose_gpus(line.needs, used, used))
             if rank:
-                member = replace(member, index=element_index(task.index, rank), claims=())
+                index = element_index(task.index, rank)
+                member = replace(member, index=index, claims=(), endpoint=None)
             worker.reserve(member)
             placed.append((worker, member))
         self._touched += workers
@@ -385,9 +386,13 @@ class BookedWalk:
 
 
 def _pick_for_endpoint(
-    task: ReadyTask, workers: Collection[WorkerCapacity], rank: Rank
+    line: BookedLine, task: ReadyTask, workers: Collection[WorkerCapacity], rank: Rank
 ) -> list[WorkerCapacity]:
     assert task.endpoint is not None
-    able = (each for each in workers if rank(each) is not None)
-    found = pick_worker(able, task.endpoint, task.model)
-    return [] if found is None else [found]
+    ranks = {each: place for each in workers if (place := rank(each)) is not None}
+    if (found := pick_worker(ranks, task.endpoint, task.model)) is None:
+        return []
+    if line.needs.nodes == 1:
+        return [found]
+    del ranks[found]  # A kernel with an engine runs there, and its helpers run on the others.
+    return first_cohort([found, *sorted(ranks, key=ranks.__getitem__)], line.needs)

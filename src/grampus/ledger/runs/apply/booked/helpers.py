@@ -13,16 +13,18 @@ from grampus.ledger.runs.apply.booked.ends import GANG, BookedEnd
 from grampus.ledger.runs.apply.booked.gangs import live_members
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
+from grampus.ledger.runs.graph import Graph
 
 _DISMISSED = "stopped, because member 0 has ended"
 
 
 def dismissals(
-    tx: RunTransaction, report: ReportAttempt, run: str, task: int
+    tx: RunTransaction, report: ReportAttempt, run: str, graph: Graph, task: int
 ) -> list[ReportAttempt]:
     """Returns the ends of the helpers, which precede member 0's final `report`. After a
-    cancellation they report by themselves, so that it means that no process is left."""
-    if report.state == AttemptState.CANCELLED:
+    cancellation they report by themselves, so that it means that no process is left. A kernel
+    doesn't wait for that, because the leases of its helpers never expire."""
+    if report.state == AttemptState.CANCELLED and task not in graph.endpoints:
         return []
     at, state = report.at, AttemptState.CANCELLED
     return [
