@@ -23,7 +23,7 @@ from tests.ports import free_port
 from tests.requirements import ENGINES
 
 JOB = """
-import json, os, sys, time
+import json, os, shutil, sys, time
 from distributed import Client
 
 def write(folder, megabytes):
@@ -32,6 +32,10 @@ def write(folder, megabytes):
         for _ in range(megabytes):
             file.write(block)
     os.remove(path)
+
+def numbers(seed):  # 25 MB
+    import numpy as np, pandas as pd
+    return pd.DataFrame(np.random.default_rng(seed).random((780_000, 4)), columns=list("abcd"))
 
 def join(rows):
     names = rows[rows.id % 100 == 0][["id", "day"]].rename(columns={"id": "key", "day": "name"})
@@ -52,7 +56,10 @@ with Client() as client:
     join(dd.read_parquet("in/0.parquet"))  # The workers import pandas.
     joining = seconds(lambda: join(dd.read_parquet("in")))
     writing = seconds(lambda: client.run(write, os.getcwd(), half))
-print("seconds", json.dumps([first, joining, writing]))
+    rows = dd.from_map(numbers, range(2 * half // 25))
+    saving = seconds(lambda: rows.to_parquet("out"))
+    shutil.rmtree("out")
+print("seconds", json.dumps([first, joining, saving, writing]))
 """
 PART_ROWS, PART_MB = 1_000_000, 25
 
@@ -127,11 +134,12 @@ def main() -> None:
                 (by_hand(shared, options.output_mb), in_a_task(client, file, options.output_mb))
                 for _ in range(options.rounds)
             ]
-    works = "first result", f"join {options.input_mb} MB", f"write {options.output_mb} MB"
+    writes = (f"write {options.output_mb} MB {form}" for form in ("as Parquet", "of raw bytes"))
+    works = "first result", f"join {options.input_mb} MB", *writes
     for at, work in enumerate(works):
         hand, task = (statistics.median(each[side][at] for each in rounds) for side in (0, 1))
         print(
-            f"{work:<16} by hand {hand:6.2f} s   in a task {task:6.2f} s   {task / hand:.2f} times"
+            f"{work:<28} by hand {hand:6.2f} s   in a task {task:6.2f} s   {task / hand:.2f} times"
         )
 
 

@@ -112,6 +112,11 @@ def test_rows_that_other_members_would_miss_are_refused_or_named(site, client):
     assert client.result(run, "job") == "Read-only file system"
 
 
+def test_lines_that_two_members_append_stay_whole(site, client):
+    run = site.start(client, "dask", "append_lines", files=["mark-*", "lines"])
+    assert (finish(client, run), client.result(run, "job")) == ([], [500, 500])
+
+
 def listening_ports(site, run, worker):
     pids = {each.pid for each in site.processes_of(run)}
     command = ["ip", "netns", "exec", site.lan.space(worker), "ss", "-Hltnp"]

@@ -144,12 +144,18 @@ def test_a_notebook_of_a_project_writes_a_dataset_or_names_the_missing_engine(si
 def test_all_nodes_count_toward_the_quota_until_the_kernel_is_idle(site, client):
     client.quotas.set("ml_*", slots=1)
     tls = ssl.create_default_context(cafile=site.folder_of("a") / "tls/ca.pem")
-    started = httpx.post(
-        f"https://{site.address('a')}/api/v1/interpreters",
-        json={"idle": 3, "setup": {"engine": "dask", **SIZE}},
-        headers={"Authorization": f"Bearer {client.tokens.create('laptop', user='ben').token}"},
-        verify=tls, trust_env=False, timeout=60,
-    ).raise_for_status().json()
+    started = (
+        httpx.post(
+            f"https://{site.address('a')}/api/v1/interpreters",
+            json={"idle": 3, "setup": {"engine": "dask", **SIZE}},
+            headers={"Authorization": f"Bearer {client.tokens.create('laptop', user='ben').token}"},
+            verify=tls,
+            trust_env=False,
+            timeout=60,
+        )
+        .raise_for_status()
+        .json()
+    )
     until(lambda: "quota" in client.interpreters.get(started["id"]).reason, every=1)
     client.quotas.set("ml_*", slots=2)
     assert client.wait(started["run"], timeout=240).state == "SUCCEEDED"

@@ -5,6 +5,7 @@ import shutil
 import socket
 import tempfile
 import time
+from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 
@@ -178,6 +179,18 @@ def write_elsewhere():
         Path("in/0.parquet").unlink()
     except OSError as error:
         return error.strerror
+
+
+def append_lines():
+    def append():
+        line = f"{rank()}" * 3000 + "\n"
+        with open("lines", "ab", buffering=0) as file:
+            for _ in range(500):
+                file.write(line.encode())
+                time.sleep(0.002)
+
+    connect().run(append)
+    return sorted(Counter(Path("lines").read_text().splitlines()).values())
 
 
 def write_sales(rows):

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from grampus.datasets.absolute_paths import WORK_PATH
 from grampus.system import syscalls
-from grampus.tasks.engines.link import SILENCE_S, Welcome, relay
+from grampus.tasks.engines.link import SILENCE_S, Welcome, relay, stream_pair
 from grampus.tasks.engines.member import Member
 from grampus.tasks.engines.mounts import (
     OwnTmp,
@@ -32,8 +32,12 @@ from grampus.tasks.failure import TaskFailure
 NO_SFTP_SERVER = "there is no sftp-server: install it (Debian: apt install openssh-sftp-server)"
 _NO_MOUNTS = "tasks have no mounts of their own: allow user namespaces, as `grampus doctor` shows"
 _SFTP_FOLDERS = "/usr/lib/openssh:/usr/libexec/openssh:/usr/lib/ssh:/usr/libexec/ssh:/usr/libexec"
-#: Other members change the folder too, so nothing about it may be cached.
-_SSHFS_OPTIONS = "passive,dir_cache=no,attr_timeout=0,entry_timeout=0,negative_timeout=0"
+#: Other members change the folder too, so nothing about it may be cached. Without `direct_io`, the
+#: kernel also splits small writes, which is slow, and mixes up the lines that two members append.
+_SSHFS_OPTIONS = (
+    "passive,dir_cache=no,attr_timeout=0,entry_timeout=0,negative_timeout=0,"
+    "direct_io,max_write=65536"
+)
 #: A kernel's packages rarely change, and an import looks at thousands of them.
 _PACKAGE_OPTIONS = "passive,dir_cache=no,attr_timeout=1,entry_timeout=1,auto_cache"
 
@@ -195,7 +199,7 @@ def _require_python(wanted: str) -> None:
 def _start_relay(connect: Callable[[], ssl.SSLSocket]) -> socket.socket:
     """Returns a plain stream to member 0's sftp-server. Another process carries it, because this
     one waits for the mount at times."""
-    ours, theirs = socket.socketpair()
+    ours, theirs = stream_pair()
     with connect() as remote, theirs:
         remote.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(3000 * SILENCE_S))
         if os.fork() == 0:

@@ -98,7 +98,7 @@ class HelperPort:
             self._changed.notify_all()
 
     def _serve_folder(self, peer: ssl.SSLSocket, rank: int) -> None:
-        ours, theirs = socket.socketpair()
+        ours, theirs = link.stream_pair()
         with ours:
             with theirs, self._changed:
                 if self._sftp_server is None or rank in self.lost:

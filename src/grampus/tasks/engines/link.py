@@ -16,7 +16,7 @@ from grampus.tasks.engines.member import KernelFolders
 #: After this silence, each end gives the other up. The engines take longer, so a helper has lost
 #: the folder before its work is repeated.
 SILENCE_S = 20.0
-_BUFFER_BYTES = 1 << 18
+_BUFFER_BYTES, _RECORD_BYTES = 1 << 19, 1 << 14
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 T = TypeVar("T")
 Purpose = Literal["status", "folder"]
@@ -79,34 +79,62 @@ def secure(plain: socket.socket, context: ssl.SSLContext) -> ssl.SSLSocket:
     return context.wrap_socket(plain, server_side=context.protocol == ssl.PROTOCOL_TLS_SERVER)
 
 
+def stream_pair() -> tuple[socket.socket, socket.socket]:
+    """With the default buffers, the processes at its ends would take turns too often."""
+    pair = socket.socketpair()
+    for end in pair:
+        end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2 * _BUFFER_BYTES)
+    return pair
+
+
 def relay(remote: ssl.SSLSocket, local: socket.socket) -> None:
     """Copies in both directions until either end closes. Two threads can't share a TLS socket."""
-    directions = ((remote, local, bytearray()), (local, remote, bytearray()))
+    directions, poll = (_Direction(remote, local), _Direction(local, remote)), select.poll()
     remote.setblocking(False)
     local.setblocking(False)
     with suppress(OSError):
         while True:
             events = {remote: 0, local: 0}
-            for source, target, unsent in directions:
-                if not unsent:
-                    _fill(unsent, source)
-                if unsent:
-                    with suppress(*_WOULD_BLOCK):
-                        del unsent[: target.send(unsent)]
-                if unsent:
-                    events[target] |= select.POLLOUT
-                else:
-                    events[source] |= select.POLLIN
-            poll = select.poll()
+            for each in directions:
+                end, event = each.advance()
+                events[end] |= event
             for end, mask in events.items():
                 poll.register(end, mask)
-            poll.poll(1000)
+            if any(event & (select.POLLHUP | select.POLLERR) for _, event in poll.poll(1000)):
+                return
 
 
-def _fill(buffer: bytearray, source: socket.socket) -> None:
-    """Each read takes a whole TLS record, so none stays where `poll` wouldn't see it."""
-    with suppress(*_WOULD_BLOCK):
-        while len(buffer) < _BUFFER_BYTES and (piece := source.recv(_BUFFER_BYTES)):
-            buffer += piece
-        if not buffer:
-            raise ConnectionError
+class _Direction:
+    def __init__(self, source: socket.socket, target: socket.socket) -> None:
+        self._source, self._target = source, target
+        self._buffer = memoryview(bytearray(_BUFFER_BYTES + _RECORD_BYTES))
+        self._unsent = self._buffer[:0]
+
+    def advance(self) -> tuple[socket.socket, int]:
+        """Returns what it has to wait for."""
+        if not self._unsent:
+            self._unsent = self._buffer[: self._fill()]
+        if self._unsent:
+            self._send()
+        return (self._target, select.POLLOUT) if self._unsent else (self._source, select.POLLIN)
+
+    def _fill(self) -> int:
+        """Each read takes a whole TLS record, so none stays where `poll` wouldn't see it."""
+        size = 0
+        with suppress(*_WOULD_BLOCK):
+            while size < _BUFFER_BYTES and (added := self._source.recv_into(self._buffer[size:])):
+                size += added
+            if not size:
+                raise ConnectionError
+        return size
+
+    def _send(self) -> None:
+        # TLS writes one record at a time, and each would wake the other end.
+        is_corked = len(self._unsent) > _RECORD_BYTES and isinstance(self._target, ssl.SSLSocket)
+        if is_corked:
+            self._target.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        with suppress(*_WOULD_BLOCK):
+            while self._unsent:
+                self._unsent = self._unsent[self._target.send(self._unsent) :]
+        if is_corked:
+            self._target.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
