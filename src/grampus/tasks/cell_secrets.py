@@ -77,7 +77,8 @@ class CellSecrets(dict[str, str]):
     """The secrets of a notebook by name. An error says how to get one that is missing."""
 
     def __init__(self, values: Mapping[str, str]) -> None:
-        names = (name for name in values if name.startswith("secrets."))
+        # Only Grampus's own secrets, such as an engine's, have a space in their name.
+        names = (name for name in values if name.startswith("secrets.") and " " not in name)
         super().__init__({name.removeprefix("secrets."): values[name] for name in names})
 
     def __missing__(self, name: str) -> str:

@@ -15,13 +15,10 @@ from grampus.tasks.value import ExecutedNotebook
 
 
 def cell_values(task: Task, held: SecretValues) -> dict[str, str]:
-    items = cell_items(task)
-    values = {
+    items = {*cell_items(task), ENGINE_SECRET}  # That one is only there to be masked.
+    return {
         name: value for name, value in held.values.items() if ".".join(name.split(".")[:2]) in items
     }
-    if task.engine and ENGINE_SECRET in held.values:  # It is only there to be masked.
-        values["engine.secret"] = held.values[ENGINE_SECRET]
-    return values
 
 
 def with_secrets(
