@@ -21,6 +21,10 @@ pytestmark = [pytest.mark.peers, pytest.mark.engines, pytest.mark.raft, pytest.m
 each_engine = pytest.mark.parametrize("engine", ["dask", "spark", "ray"])
 TABLES = {"reads": {"etl_source": "in"}, "writes": {"etl_table": "out"}, "files": ["mark-*"]}
 ROWS = 8_000
+EXAMPLES = {
+    "dask": ["dask.bag:Bag.foldby", "dask.array:map_overlap"],
+    "ray": ["ray.data:Dataset.split_at_indices", "ray.data:Dataset.train_test_split"],
+}
 
 
 @pytest.fixture(scope="module")
@@ -85,7 +89,9 @@ def test_a_lost_helper_costs_only_its_work(site, client, tmp_path, engine, fault
         site.lan.plug(worker)
 
 
-def test_spark_reads_and_writes_partitions(site, client):
+def test_spark_reads_and_writes_partitions(site, client, tmp_path):
+    import pandas as pd
+
     def run(call, **options):
         started = site.start(client, "spark", python=call, files=["mark-*"], **options)
         assert finish(client, started) == []
@@ -93,16 +99,18 @@ def test_spark_reads_and_writes_partitions(site, client):
 
     writes = {"etl_sales/*/*": {"folder": "sales", "replace": True}}
     cities = ["New York", "a/b=c", "10:30", "50%", "Köln", None]
-    for days, amount in (([1, 2], 1), ([2, 3], 2)):
-        args = {"rows": [[day, city, amount] for day in days for city in cities]}
-        run({"call": "jobs:write_sales", "args": args}, writes=writes)
-    named = ["day=1/city=New%20York", "day=1/city=10:30", "day=1/city=a%2Fb%3Dc"]
-    for reads, wanted in (
-        ({"etl_sales/day=2": "in"}, [[2, city, 2] for city in cities]),
-        ({"etl_sales": {"folder": "in", "partitions": named}}, [[1, x, 1] for x in cities[:3]]),
-    ):
-        rows, ranks = run("jobs:read_sales", reads=reads)
-        assert (sorted(rows, key=str), ranks) == (sorted(wanted, key=str), [0, 1])
+    old = pd.DataFrame({"day": [1, 1, 2], "city": ["New York", "Oslo", "New York"], "amount": 1})
+    old.to_parquet(tmp_path / "old", partition_cols=["day", "city"])
+    client.datasets.put("etl_sales/*/*", tmp_path / "old")
+    rows = [[2, city, 2] for city in cities]
+    run({"call": "jobs:write_sales", "args": {"rows": rows}}, writes=writes)
+    client.datasets.get("etl_sales", tmp_path / "new")
+    client.datasets.put("etl_copy/*/*", tmp_path / "new")
+    named = ["day=1/city=New York", "day=2/city=10:30", "day=2/city=a%2Fb%3Dc"]
+    reads = {"etl_sales/day=2": "in", "etl_copy": {"folder": "some", "partitions": named}}
+    day, some, ranks = run("jobs:read_sales", reads=reads)
+    assert (sorted(day, key=str), ranks) == (sorted(rows, key=str), [0, 1])
+    assert sorted(some) == [[1, "New York", 1], [2, "10:30", 2], [2, "a/b=c", 2]]
 
 
 def test_rows_that_other_members_would_miss_are_refused_or_named(site, client):
@@ -237,6 +245,14 @@ def test_spark_submits_a_jar_and_its_own_examples(site, client, tmp_path):
     assert sorted(map(int, re.findall(r"(\d+): 1$", done.stdout, re.M))) == [1, 4, 9, 16]
     assert "20. 200.]" in done.stdout
     assert "warning:" not in done.stderr
+
+
+@pytest.mark.parametrize("engine", EXAMPLES)
+def test_examples_from_the_engines_reference(site, client, engine):
+    call = {"call": "jobs:run_examples", "args": {"names": EXAMPLES[engine]}}
+    run = site.start(client, engine, python=call)
+    assert finish(client, run) == []
+    assert client.result(run, "job") == [True, True], log_of(client, run)[-4000:]
 
 
 @each_engine

@@ -43,6 +43,7 @@ with zipfile.ZipFile("rates-1-py3-none-any.whl", "w") as wheel:
     wheel.writestr("rates-1.dist-info/RECORD", "")
 %pip install --no-index rates-1-py3-none-any.whl
 """
+PACKAGES = {"dask": "distributed", "spark": "pyspark", "ray": "ray"}
 CALLS = {
     "dask": "import distributed; found = distributed.Client().run(work).values()",
     "spark": "found = spark.sparkContext.parallelize(range(2), 2).map(work).collect()",
@@ -63,7 +64,7 @@ def notebook(engine, *sources):
 
 @pytest.fixture(scope="module")
 def site():
-    with engine_site(**ENV) as site:
+    with engine_site(GRAMPUS_PASS_ENV=",".join(ENV), **ENV) as site:
         yield site
 
 
@@ -111,12 +112,14 @@ def test_executors_have_the_notebooks_folder_and_packages(site, client, engine, 
         assert "77" in page.run("!cat part-0 part-1")
         shown = page.run("%env _GRAMPUS_ENGINE_MEMBER")
         assert re.search(r'"secret":"\*+"', shown)
-        client.notes.put(f"{engine}/shared.py", MODULE.replace("old", "new"))
+        client.notes.put(f"{engine}/shared.py", MODULE.replace("old", "new"), replace=True)
         if engine == "spark":
             assert "4950" in page.run("%%sql\nSELECT sum(id) FROM range(100)")
+        # As after `%pip install`, the helper now loads the engine itself through the mount.
+        page.run(f"!cp -a $PYTHONPATH/{PACKAGES[engine]} $VIRTUAL_ENV/lib/*/site-packages")
+        restart()
+        assert "['new0', 'new1']" in page.run(cell(engine))
         if engine == "dask":
-            restart()
-            assert "['new0', 'new1']" in page.run(cell(engine))
             for process in site.processes_of(run):
                 with suppress(psutil.Error):
                     if process.environ().get("GRAMPUS_RANK") == "1":

@@ -1,6 +1,8 @@
 """The tasks of the tests. Each works with any engine, which $ENGINE names."""
 
+import doctest
 import os
+import pkgutil
 import shutil
 import socket
 import tempfile
@@ -193,16 +195,25 @@ def append_lines():
     return sorted(Counter(Path("lines").read_text().splitlines()).values())
 
 
+def run_examples(names):
+    """Runs the examples of the engine's API reference, and returns whether each was right."""
+    _engine, finder = connect(), doctest.DocTestFinder(recurse=False)
+    runner = doctest.DocTestRunner(optionflags=doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE)
+    results = [runner.run(*finder.find(pkgutil.resolve_name(name))) for name in names]
+    return [each.attempted > 0 and not each.failed for each in results]
+
+
 def write_sales(rows):
     spread = connect().sparkContext.parallelize(rows, 2).map(lambda row: [*row, rank()])
-    frame = spread.toDF("day int, city string, amount int, rank int")
+    frame = spread.toDF("day int, city string, amount long, rank int")
     frame.write.partitionBy("day", "city").mode("overwrite").parquet("sales")
 
 
 def read_sales():
-    rows = connect().read.parquet("in").rdd
-    found = rows.map(lambda row: ([row.day, row.city, row.amount], rank())).collect()
-    return [[row for row, _ in found], sorted({own for _, own in found})]
+    spark, columns = connect(), ["day", "city", "amount"]
+    day, some = (spark.read.parquet(folder).select(columns) for folder in ("in", "some"))
+    rows, ranks = zip(*day.rdd.map(lambda row: (list(row), rank())).collect(), strict=True)
+    return [list(rows), list(map(list, some.collect())), sorted(set(ranks))]
 
 
 def own_gpu(*ignored):
