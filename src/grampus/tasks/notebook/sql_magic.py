@@ -80,12 +80,6 @@ def _add_sql() -> None:
             advice = "Run %pip install 'pyspark[connect]>=4', and restart the kernel"
             print(f"`spark` is not defined: {error}. {advice}", file=sys.stderr)
 
-    def start_engine(*ignored: "Any") -> None:
-        from grampus.tasks.engines.kernel import cluster_of
-
-        if problem := cluster_of(shell).start():
-            print(f"grampus: {problem}", file=sys.stderr)
-
     def find_spark(*ignored: "Any") -> None:
         """Sets SPARK_REMOTE when the worker has a Spark service. Runs before each cell."""
         path = os.environ.get("GRAMPUS_SPARK_FILE")
@@ -172,8 +166,6 @@ def _add_sql() -> None:
 
     if "sql" not in shell.magics_manager.magics["cell"]:
         shell.register_magic_function(sql, "cell")
-    if "_GRAMPUS_ENGINE_MEMBER" in os.environ:
-        shell.events.register("pre_run_cell", start_engine)
     if has_own_spark:
         return
     shell.events.register("pre_run_cell", define_spark if is_spark_kernel else find_spark)
