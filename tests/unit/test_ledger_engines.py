@@ -8,7 +8,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.training.engines import DROPPED_OUT_EXIT, NOT_STARTED_EXIT
 from grampus.domain.workflow import Endpoint
 from grampus.ledger.bookings.commands import ReportAttempt2
-from grampus.ledger.runs.commands import CancelRun
+from grampus.ledger.runs.commands import CancelRun, OpenWorkerSession2
 from grampus.ledger.runs.events import AttemptStopping
 from tests.unit.test_ledger_bookings import CANCELLED, FAILED, LOST, SUCCEEDED, Jobs, value
 
@@ -84,7 +84,9 @@ def test_only_member_0_holds_what_the_task_writes():
 def test_a_kernel_ends_with_member_0_and_frees_all_workers(end):
     for fate in [*FATES, (FAILED, NOT_STARTED_EXIT)]:
         jobs = Jobs(engine="dask", nodes=3, endpoint=Endpoint(restart="never"))
-        jobs.ledger.database.execute("UPDATE session SET endpoints = 1")
+        for name in "abc":
+            worker = name, name, "m", "b", True, "default", 4
+            jobs.do(OpenWorkerSession2(jobs.now, *worker, leased=True, endpoints=1))
         jobs.book()
         for rank in range(3):
             report(jobs, rank, AttemptState.RUNNING)

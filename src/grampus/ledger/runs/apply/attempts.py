@@ -400,7 +400,8 @@ def _finish(
         booked = end_member(tx, row, graph, index, attempt, worker, booked)
         if booked is None:
             return
-        if graph.endpoints:  # Whoever is blamed, the endpoint to forget is member 0's.
+        if index in graph.helpers and index in graph.endpoints:
+            # Whoever is blamed, the endpoint to forget is member 0's.
             own = replace(booked.report, session=command.session, n=command.n)
             booked = booked._replace(report=own)
         command, state, index = booked.report, booked.report.state, task_index(index)
