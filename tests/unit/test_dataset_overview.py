@@ -5,8 +5,8 @@ import pytest
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Deadline, Score, Shell, StartWorkflow, Task, Wait
-from grampus.ledger.datasets.overview.graph import read_graph
-from grampus.ledger.datasets.overview.troubles import Trouble
+from grampus.ledger.dataset_overview.graph import read_graph
+from grampus.ledger.dataset_overview.troubles import Trouble
 from grampus.ledger.deadlines.commands import PassDeadline, PassRunDeadline, PlanDeadline
 from tests.unit.datasets_site import Site, change, reader, writer
 

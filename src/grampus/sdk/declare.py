@@ -20,7 +20,7 @@ from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
-from grampus.sdk.known_options import checks_options
+from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.target import HasTarget, Target

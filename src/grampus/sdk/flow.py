@@ -33,10 +33,10 @@ from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, first_line
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
-from grampus.sdk.known_options import checks_options
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
+from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.param_types import has_model, param_of, schema_of, untyped_params
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError

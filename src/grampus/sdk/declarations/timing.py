@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration
-from grampus.sdk.known_options import checks_options
+from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.trace import current_trace
 
 

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from grampus.sdk.declare import Duration
-from grampus.sdk.known_options import checks_options
 from grampus.sdk.tracing import declared
 from grampus.sdk.tracing.field_reader import FieldReader
+from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.trace import Traced, caller_location
 

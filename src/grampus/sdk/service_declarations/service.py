@@ -10,10 +10,10 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 
 from grampus.domain.workflow import Python
 from grampus.sdk.declare import Duration, first_line
-from grampus.sdk.known_options import checks_options
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing import declared
 from grampus.sdk.tracing.field_reader import FieldReader
+from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.requirements import default_requires, read_requires
 from grampus.sdk.tracing.trace import Traced, display_path
 

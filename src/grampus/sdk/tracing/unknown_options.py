@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 import grampus
-from grampus.sdk.known_options import UnknownOptions
+from grampus.sdk.tracing.known_options import UnknownOptions
 
 #: What to write in place of methods that tasks and workflows have in other tools.
 _METHODS = {

@@ -24,7 +24,7 @@ _EXTRA_ALLOWANCE = 45_000
 )
 @may_be_heavy
 async def get_graph(backend: TheBackend, rights: TheRights) -> DatasetGraph:
-    from grampus.ledger.datasets.overview.graph import read_graph
+    from grampus.ledger.dataset_overview.graph import read_graph
 
     extend_allowance(_EXTRA_ALLOWANCE)
     nodes = await backend.reads.query(read_graph, rights.visible)
@@ -40,7 +40,7 @@ async def get_graph(backend: TheBackend, rights: TheRights) -> DatasetGraph:
 )
 @may_be_heavy
 async def get_strip(backend: TheBackend, rights: TheRights, name: Name) -> PartitionStrip:
-    from grampus.ledger.datasets.overview.strip import read_strip
+    from grampus.ledger.dataset_overview.strip import read_strip
 
     if (await find_version(backend, rights, name, "latest", "")).view.depth is None:
         return PartitionStrip(sizes={}, outdated=[], loader=None)

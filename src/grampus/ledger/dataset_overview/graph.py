@@ -12,8 +12,8 @@ from grampus.domain.datasets.options import dataset_in
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.apply_versions import DATASET_VERSION
-from grampus.ledger.datasets.overview.definitions import Definitions, Edge, Kind, Node, find_edges
-from grampus.ledger.datasets.overview.troubles import Trouble, read_troubles
+from grampus.ledger.dataset_overview.definitions import Definitions, Edge, Kind, Node, find_edges
+from grampus.ledger.dataset_overview.troubles import Trouble, read_troubles
 from grampus.ledger.lineage.queries import read_lineage
 from grampus.ledger.runs.queries.queries import RunQueries
 

@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 
 from grampus.domain.run import TaskState
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
-from grampus.ledger.datasets.overview.definitions import Definitions
+from grampus.ledger.dataset_overview.definitions import Definitions
 from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished, read_drafts
 from grampus.ledger.runs.failing import NewestDate, read_failing, read_recorded, search_runs
