@@ -229,6 +229,7 @@ def each(n):
         ("in_c(b'w'); in_c(b'r')", ""),
         ("os.system(f'echo {n} > t.txt; cat t.txt')", ""),
         ("os.system(f'echo {n} >> t.txt')", ""),
+        ("os.system(f'seq {n} -1 0 > t.txt; cat t.txt')", ""),
         ("os.system(f'rm -f t.txt; seq 0 {n} > t.txt; cat t.txt')", ""),
         ("T.write_text('a' * (n + 1)); os.system('cat t.txt')", ""),
         ("SEEN.append(n)", "batched.SEEN"),

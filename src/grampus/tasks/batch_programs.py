@@ -6,6 +6,7 @@ import os
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from itertools import islice
+from pathlib import Path
 
 from grampus.system import file_events
 
@@ -13,11 +14,11 @@ _READS = file_events.READ | file_events.CLOSED_AFTER_READING
 _REPLACES = file_events.CREATED | file_events.MOVED_IN
 #: How many files are remembered.
 _MAX_FILES = 10_000
+#: How much of a file's end shows whether it was overwritten.
+_END_BYTES = 256
 
 
 class ProgramFiles:
-    """It never opens those files, because closing one would release the process's locks on it."""
-
     def __init__(self, folders: Iterable[str], new_entries: Iterable[str]) -> None:
         """`new_entries` are the paths that the current element has already added to `folders`."""
         self._events = file_events.FileEvents(_READS | _REPLACES | file_events.MODIFIED)
@@ -26,6 +27,8 @@ class ProgramFiles:
         #: The kernel reports appending like overwriting. So for each file that elements change and
         #: then read, this counts how often it has grown, or is None once it hasn't.
         self._growths: dict[str, int | None] = {}
+        #: The last bytes of those files, as of their last growth.
+        self._ends: dict[str, bytes | None] = {}
         self._read_unchanged = ""
         for folder in folders:
             self._watch_tree(folder)
@@ -66,8 +69,13 @@ class ProgramFiles:
         if len(self._sizes) < _MAX_FILES:
             self._sizes[path] = size = os.path.getsize(path)
             count = self._growths.get(path, 0)
-            if is_reread and before is not None and count is not None:
-                self._growths[path] = count + 1 if size > before else None
+            end = self._ends.pop(path, None)
+            if not is_reread or before is None or count is None:
+                return
+            if size > before and (end is None or _read_end(path, before) in (end, None)):
+                self._growths[path], self._ends[path] = count + 1, _read_end(path, size)
+            else:
+                self._growths[path] = None
 
     def _watch_tree(self, top: str) -> list[str]:
         """Returns its files."""
@@ -77,3 +85,13 @@ class ProgramFiles:
                 self._events.watch(folder)
                 files += (f"{folder}/{name}" for name in names)
         return files
+
+
+def _read_end(path: str, size: int) -> bytes | None:
+    """Returns the bytes before the position `size`. For a locked file it returns None, because
+    closing it would release this process's locks."""
+    with suppress(OSError):
+        if f":{os.stat(path).st_ino} " not in Path("/proc/locks").read_text("ascii"):
+            with open(path, "rb", buffering=0) as file:
+                return file.read(size - file.seek(max(size - _END_BYTES, 0)))
+    return None
