@@ -62,7 +62,7 @@ def chromium() -> str | None:
     return next(filter(None, map(shutil.which, filter(None, names))), None)
 
 
-def firefox() -> str | None:
+def find_firefox() -> str | None:
     return shutil.which("firefox-esr") or shutil.which("firefox")
 
 
@@ -165,7 +165,7 @@ REQUIREMENTS = {
         "playwright",
     ),
     "firefox": Requirement(
-        lambda: None if firefox() else "Firefox is not installed",
+        lambda: None if find_firefox() else "Firefox is not installed",
         "tests of the web console in Firefox",
         "On Debian: apt-get install firefox-esr, then run: make test-peers",
     ),
