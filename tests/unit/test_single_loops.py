@@ -5,7 +5,7 @@ run in `tests/acceptance/test_background_loops.py`.
 """
 
 import asyncio
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from unittest.mock import AsyncMock, Mock, call
 
 import pytest
@@ -19,6 +19,7 @@ from grampus.gateway.connections import replica_watch
 from grampus.scheduler.workers.keep_alives import KeepAliveBatches
 from grampus.server.bootstrap import assembly
 from grampus.server.maintenance import browser_certificate
+from grampus.tasks.engines import attempt
 from grampus.tasks.notebook.working_copy.keeper import IDLE_INTERVAL_S, Keeper
 from grampus.tasks.tracking.relay import outbox
 from grampus.workbench.outputs import saver
@@ -286,3 +287,17 @@ async def test_a_terminal_goes_on_typing_after_an_interruption():
         for count in (1, 2):
             terminal._has_input.set()
             await until(lambda count=count: typing.await_count == count)
+
+
+def test_a_kernels_helper_joins_the_next_cluster_until_it_is_killed(monkeypatch):
+    supervisor = Mock(wait=Mock(side_effect=[0, 1, -9]))
+    monkeypatch.setattr(attempt, "start_supervisor", lambda _: nullcontext(supervisor))
+    monkeypatch.setattr(attempt, "wait_for_start", Mock())
+    monkeypatch.setattr(attempt, "_exit_like", Mock(side_effect=SystemExit))
+    monkeypatch.setattr(attempt, "_REJOIN_PAUSE_S", 0)
+    task = Mock(secrets=(), connections=())
+    host = Mock(secrets=lambda: Mock(values={}))
+    host.spec = Mock(kernel=(), task=task)
+    with pytest.raises(SystemExit):
+        attempt._help_kernel(host, Mock(is_interactive=True))
+    assert supervisor.wait.call_count == 3
