@@ -97,3 +97,15 @@ def test_all_names_within_the_limit_count(machine, monkeypatch, limit, warns):
     with (machine.tmp / "etl/locks/load").open() as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         asyncio.run(run())
+
+
+@pytest.mark.parametrize("operation", [fcntl.LOCK_EX, fcntl.LOCK_UN])
+def test_a_brief_outside_use_only_matters_while_the_team_holds_its_lock(machine, operation):
+    async def run():
+        with machine.attempt() as warnings:
+            (machine.tmp / "load.lock").write_text("")
+        assert bool(warnings) == (operation == fcntl.LOCK_EX)
+
+    with (machine.own / "load.lock").open("w") as file:
+        fcntl.flock(file, operation)
+        asyncio.run(run())

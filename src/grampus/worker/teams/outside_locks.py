@@ -74,7 +74,8 @@ class OutsideLocks:
         namesakes = self._find_namesakes(view, used)
         locked = _read_locked_inodes() if namesakes else set()
         for path, own in namesakes.items():
-            is_brief = path in used and _has_no_data(path) and _has_no_data(own)
+            is_used_by_both = path in used and (own in used or _inode_of(own) in locked)
+            is_brief = is_used_by_both and _has_no_data(path) and _has_no_data(own)
             if path.isprintable() and (is_brief or _inode_of(path) in locked):
                 for warnings in self._attempts[view].values():
                     warnings.add(_describe(view.team, path))
