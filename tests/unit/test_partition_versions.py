@@ -456,6 +456,7 @@ def test_a_rerun_takes_over_the_names_of_only_the_reused_tasks(site):
 
 
 def test_a_new_partition_needs_the_keys_of_the_others(site):
+    assert "other keys" in refused(site.put_some({"day=1": "a", "dya=2": "b"}), "conflict")
     load(site, 1)
     assert "dya=2 has other keys" in refused(site.put_some({"dya=2": "b"}), "conflict")
     site.publish("typo", writes("*"))

@@ -135,16 +135,15 @@ def why_unfit(db: Database, commit: Commit) -> str:
                 f" {MAX_PARTITIONS:,}. Use larger ones, or drop some: grampus dataset delete"
                 f" {name}/PARTITION"
             )
-    # A line that has versions of its own may have dropped the table's partitions.
-    may_differ = commit.converts or commit.goes_back or base.trial or not shape.partitions
+    may_differ = commit.converts or commit.goes_back
     return "" if may_differ else _describe_other_keys(db, base, commit.changes)
 
 
 def _describe_other_keys(db: Database, base: VersionKey, changes: Changes) -> str:
     """Readers of `day=*` would pass over a mistyped `dya=5`."""
     present = db.value(_NEWEST_NAME, (base.name,))
-    if not present or changes.get(present) == ABSENT:
-        return ""
+    if not present or changes.get(present) == ABSENT or not _read_before(db, base, {present: 0}):
+        present = max((part for part, id in changes.items() if id != ABSENT), default=LOOSE)
     odd = {x: id for x, id in changes.items() if id != ABSENT and have_other_keys(x, present)}
     if not odd or not (new := odd.keys() - _read_before(db, base, odd).keys()):
         return ""
