@@ -20,7 +20,7 @@ from grampus.rpc.dialer import Dialer
 from grampus.rpc.names import Names
 from grampus.rpc.tls import Https
 from grampus.rpc.tls_folder import TlsFolder
-from grampus.system.http_proxy import HttpProxy
+from grampus.system.http_proxy import HttpProxy, proxy_url
 from tests.connect_proxy import connect_proxy
 from tests.looped import looped
 from tests.waiting import PATIENCE
@@ -75,6 +75,9 @@ async def test_the_last_addresses_serve_until_new_ones_arrive(dns, monkeypatch):
     dns.answers.set()
     assert await known.addresses(NAME) == ["127.0.0.2"]
     assert known.trouble([NAME]) == ""
+    with monkeypatch.context() as later:
+        later.setattr(names, "SLOW_S", 0)
+        assert known.trouble([NAME]) == "", "a look-up that has ended doesn't become slow"
     dns.numbers = []
     assert await known.addresses(NAME) == ["127.0.0.2"]
     assert "fails" in known.trouble([NAME])
@@ -196,3 +199,8 @@ def test_a_client_says_why_the_proxy_has_failed(direct, scheme, told, monkeypatc
                 address, "GET", "/", None, {}, connect_timeout=PATIENCE, read_timeout=PATIENCE
             )
     assert told in describe_failure(address, failure.value)
+
+
+def test_an_entry_of_no_proxy_with_a_port_excludes_only_that_port():
+    environ = {"https_proxy": "proxy.test", "no_proxy": f"{NAME}:8470"}
+    assert [proxy_url("https", NAME, port, environ) for port in (8470, 8471)] == ["", "proxy.test"]

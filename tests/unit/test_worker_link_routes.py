@@ -1,5 +1,7 @@
 """A worker's routes outlast its restart."""
 
+from unittest.mock import AsyncMock
+
 from grampus.protocol import PROTOCOL_VERSION, Hello
 from grampus.worker.link import routes
 from tests.looped import looped
@@ -22,3 +24,11 @@ async def test_a_restart_begins_with_the_last_routes(tmp_path, monkeypatch):
     for is_open in (False, True, False):
         await start()._search(LEADER)
         assert start().is_direct(LEADER) == is_open
+
+
+@looped
+async def test_a_callback_through_a_follower_says_what_it_is():
+    known = routes.Routes([FOLLOWER], Hello(PROTOCOL_VERSION, "", "worker", "w", "", ""), None)
+    known._entries[LEADER], known.prepare_through = FOLLOWER, AsyncMock()
+    await known.prepare_callback(LEADER)
+    known.prepare_through.assert_awaited_once_with(FOLLOWER, "127.0.0.1:1", is_callback=True)
