@@ -1389,9 +1389,15 @@ export interface components {
             /** @default [] */
             connections: string[];
             /** @default 0 */
+            cpu: number;
+            /** @default null */
+            engine: ("dask" | "ray" | "spark") | null;
+            /** @default 0 */
             gpu: number;
             /** @default  */
             memory: string;
+            /** @default 1 */
+            nodes: number;
             /** @default user */
             person: string;
             /** @default [] */
