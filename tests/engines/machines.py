@@ -70,7 +70,7 @@ class EngineSite(Machines):
         command, env = [*self.base_command, *arguments], self._login()
         return subprocess.run(command, env=env, capture_output=True, text=True, timeout=timeout)
 
-    def start_worker(self, name, **env):
+    def start_worker(self, name):
         other = self.folder / WORKERS.replace(name, "")
         script = _MACHINE.format(
             home=self.folder / name / "home", other=other, user=NOBODY, host=self.lan.hosts[name]
@@ -78,7 +78,7 @@ class EngineSite(Machines):
         self.worker(
             name,
             f"--label=name={name}",
-            prefix=["unshare", "-mu", "sh", "-c", script, "sh", *map("=".join, env.items())],
+            prefix=["unshare", "-mu", "sh", "-c", script, "sh"],
         )
 
     def start(self, client, engine, call=None, *, workflow="etl_job", **options):

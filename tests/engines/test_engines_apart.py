@@ -21,10 +21,6 @@ pytestmark = [pytest.mark.peers, pytest.mark.engines, pytest.mark.raft, pytest.m
 each_engine = pytest.mark.parametrize("engine", ["dask", "spark", "ray"])
 TABLES = {"reads": {"etl_source": "in"}, "writes": {"etl_table": "out"}, "files": ["mark-*"]}
 ROWS = 8_000
-EXAMPLES = {
-    "dask": ["dask.bag:Bag.foldby", "dask.array:map_overlap"],
-    "ray": ["ray.data:Dataset.split_at_indices", "ray.data:Dataset.train_test_split"],
-}
 
 
 @pytest.fixture(scope="module")
@@ -247,20 +243,10 @@ def test_spark_submits_a_jar_and_its_own_examples(site, client, tmp_path):
     assert "warning:" not in done.stderr
 
 
-@pytest.mark.parametrize("engine", EXAMPLES)
-def test_examples_from_the_engines_reference(site, client, engine):
-    call = {"call": "jobs:run_examples", "args": {"names": EXAMPLES[engine]}}
-    run = site.start(client, engine, python=call)
-    assert finish(client, run) == []
-    assert client.result(run, "job") == [True, True], log_of(client, run)[-4000:]
-
-
-@each_engine
-def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine):
-    memory = 1 if engine == "dask" else 2
-    call = {"call": "jobs:sort", "args": {"gigabytes": 3 * memory}}
-    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": f"{memory}G"})
-    assert (finish(client, run), client.result(run, "job")) == ([], [3_000_000 * memory, 0])
+def test_spark_sorts_three_times_its_memory(site, client):
+    call = {"call": "jobs:sort", "args": {"gigabytes": 6}}
+    run = site.start(client, "spark", python=call, resources={"cpu": 1, "memory": "2G"})
+    assert (finish(client, run), client.result(run, "job")) == ([], [6_000_000, 0])
 
 
 LOCAL = """

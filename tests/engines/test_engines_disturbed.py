@@ -1,4 +1,4 @@
-"""Engines on workers that restart, lose their leader, can't connect, or have GPUs."""
+"""Engines on workers that restart, lose their leader, or can't connect."""
 
 import socket
 import subprocess
@@ -8,7 +8,6 @@ import psutil
 import pytest
 
 from tests.engines.machines import WORKERS, engine_site, finish, wait_for_line
-from tests.fake_gpus import FakeGpus
 from tests.waiting import until
 
 pytestmark = [pytest.mark.peers, pytest.mark.engines, pytest.mark.raft, pytest.mark.timeout(900)]
@@ -63,24 +62,3 @@ def test_a_firewall_is_named_and_nobody_waits_for_a_helper_that_is_gone(site, cl
         assert client.result(run, "job") == -6
     finally:
         reject("-D")
-
-
-@pytest.fixture(scope="module")
-def gpus(site):
-    """Returns the UUIDs of each worker's two."""
-    found = []
-    for at, name in enumerate(WORKERS):
-        fake = FakeGpus(site.folder / f"gpus-{name}", first=2 * at)
-        site.kill(name)
-        site.start_worker(name, **fake.env)
-        found.append(fake.uuids)
-    return found
-
-
-@pytest.mark.parametrize("engine", ["dask", "spark", "ray"])
-def test_executors_get_the_gpu_of_their_member(site, client, gpus, engine):
-    resources = {"cpu": 1, "memory": "3G", "gpu": 1}
-    run = site.start(client, engine, "list_gpus", resources=resources, files=["mark-*"])
-    finish(client, run)
-    for seen, offered in zip(sorted(client.result(run, "job")), gpus, strict=True):
-        assert seen in offered

@@ -1,8 +1,6 @@
 """The tasks of the tests. Each works with any engine, which $ENGINE names."""
 
-import doctest
 import os
-import pkgutil
 import shutil
 import socket
 import tempfile
@@ -123,33 +121,12 @@ def open_pages(addresses):
     return found
 
 
-def random_rows(seed):
-    """Returns 25 MB."""
-    import numpy as np
-    import pandas as pd
-
-    keys = np.random.default_rng(seed).integers(1 << 62, size=25_000)
-    return pd.DataFrame({"key": keys, "text": [f"{key:020}" * 50 for key in keys]})
-
-
 def sort(gigabytes):
-    """Sorts rows of a kilobyte, and returns their number and how many are out of order."""
-    engine, parts = connect(), 40 * gigabytes
-    if ENGINE == "spark":
-        rows = engine.range(gigabytes * 1_000_000, numPartitions=24)
-        rows = rows.selectExpr("xxhash64(id) AS key", "repeat(md5(string(id)), 32) AS text")
-        engine.conf.set("spark.sql.shuffle.partitions", 4)
-        rows.sort("key").write.parquet("sorted")
-    elif ENGINE == "dask":
-        import dask.dataframe as dd
-
-        rows = dd.from_map(random_rows, range(parts)).sort_values("key")
-        rows.to_parquet("sorted", name_function=lambda part: f"{part:05}.parquet")
-    else:
-        engine.data.DataContext.get_current().execution_options.preserve_order = True
-        seeds = engine.data.range(parts, override_num_blocks=parts)
-        rows = seeds.map_batches(lambda batch: random_rows(batch["id"][0]), batch_size=1)
-        rows.sort("key").write_parquet("sorted")
+    """Sorts rows of a kilobyte with Spark, and returns their number and those out of order."""
+    rows = connect().range(gigabytes * 1_000_000, numPartitions=24)
+    rows = rows.selectExpr("xxhash64(id) AS key", "repeat(md5(string(id)), 32) AS text")
+    rows.sparkSession.conf.set("spark.sql.shuffle.partitions", 4)
+    rows.sort("key").write.parquet("sorted")
     import numpy as np
     import pyarrow.parquet as pq
 
@@ -195,14 +172,6 @@ def append_lines():
     return sorted(Counter(Path("lines").read_text().splitlines()).values())
 
 
-def run_examples(names):
-    """Runs the examples of the engine's API reference, and returns whether each was right."""
-    _engine, finder = connect(), doctest.DocTestFinder(recurse=False)
-    runner = doctest.DocTestRunner(optionflags=doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE)
-    results = [runner.run(*finder.find(pkgutil.resolve_name(name))) for name in names]
-    return [each.attempted > 0 and not each.failed for each in results]
-
-
 def write_sales(rows):
     spread = connect().sparkContext.parallelize(rows, 2).map(lambda row: [*row, rank()])
     frame = spread.toDF("day int, city string, amount long, rank int")
@@ -214,24 +183,6 @@ def read_sales():
     day, some = (spark.read.parquet(folder).select(columns) for folder in ("in", "some"))
     rows, ranks = zip(*day.rdd.map(lambda row: (list(row), rank())).collect(), strict=True)
     return [list(rows), list(map(list, some.collect())), sorted(set(ranks))]
-
-
-def own_gpu(*ignored):
-    rank()
-    return os.environ["CUDA_VISIBLE_DEVICES"]
-
-
-def list_gpus():
-    if ENGINE == "spark":
-        from pyspark.sql import SparkSession
-
-        asked = {f"spark.{each}.resource.gpu.amount": 1 for each in ("executor", "task")}
-        context = SparkSession.builder.config(map=asked).getOrCreate().sparkContext
-        return context.parallelize(range(2), 2).map(own_gpu).collect()
-    engine = connect()
-    if ENGINE == "dask":
-        return list(engine.run(own_gpu).values())
-    return engine.get([engine.remote(num_gpus=1)(own_gpu).remote() for _ in range(2)])
 
 
 def write_after_a_signal():

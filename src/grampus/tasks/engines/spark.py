@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import glob
-import json
 import os
 import shlex
 import shutil
@@ -48,9 +47,7 @@ def configure(member: Member) -> dict[str, str]:
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
     file.write_bytes(_lines(_defaults(member)) + users + b"\n" + _lines(_fixed(member)))
-    (folder / "daemon.conf").write_bytes(
-        _lines(_fixed(member) | _daemon_settings() | _offer_gpus(place.gpus, folder))
-    )
+    (folder / "daemon.conf").write_bytes(_lines(_fixed(member) | _daemon_settings()))
     return {
         "SPARK_HOME": str(home),
         "JAVA_HOME": str(java.resolve().parents[1]),
@@ -111,16 +108,6 @@ def _daemon_settings() -> dict[str, object]:
     """The pages of master and worker can't be turned off, so they get a key that nobody has."""
     key = base64.urlsafe_b64encode(os.urandom(48)).decode()
     return {"spark.ui.filters": _PAGE_LOCK, f"spark.{_PAGE_LOCK}.param.secretKey": key}
-
-
-def _offer_gpus(count: int, folder: Path) -> dict[str, object]:
-    """Otherwise a job that sets `spark.executor.resource.gpu.amount` would wait forever. The
-    addresses count within CUDA_VISIBLE_DEVICES."""
-    if not count:
-        return {}
-    file, name = folder / "gpus.json", {"componentName": "spark.worker", "resourceName": "gpu"}
-    file.write_text(json.dumps([{"id": name, "addresses": list(map(str, range(count)))}]))
-    return {"spark.worker.resource.gpu.amount": count, "spark.worker.resourcesFile": file}
 
 
 def _lines(settings: Mapping[str, object]) -> bytes:
