@@ -37,7 +37,7 @@ class Reader:
         command = re.sub(r"\$\((grampus .*?)\)", lambda inner: self._stdout(inner[1]), command)
         command, _, source = command.partition(" < ")
         done = subprocess.run(
-            arguments_of(command), env=self.ground.env, cwd=self.folder, text=True, timeout=600,
+            arguments_of(command), env=self.ground.env, cwd=self.folder, text=True, timeout=120,
             input=(self.folder / source).read_text() if source else "",
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
         )  # fmt: skip
