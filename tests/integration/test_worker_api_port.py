@@ -37,5 +37,7 @@ async def test_tasks_get_the_port_only_while_the_servers_url_is_out_of_reach(tmp
 
         port.on_registered((f"https://{LOOPBACK}:{address[1]}",), is_direct=True)
         assert await changes.get() == ()
+        port.on_registered((), is_direct=False)
+        assert port.amend_urls(()) == (url,), "the first task on a detour can't wait for a probe"
         running.cancel()
         await asyncio.wait([running])

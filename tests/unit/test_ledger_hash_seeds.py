@@ -17,6 +17,8 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
 UNRELEASED = [
+    "unit/test_partition_gaps.py",
+    "unit/test_kept_ticks.py",
     "unit/test_ledger_engines.py",
     "unit/test_partition_versions.py",
     "unit/test_partition_writers.py",

@@ -72,3 +72,6 @@ async def test_an_older_worker_is_ready_if_any_server_may_reach_it(
     assert (served.ready, served.change) == ((True, 1) if is_ready else (False, 0))
     assert ("w:8473" in served.reason) != is_ready
     assert without_port.ready
+    if is_ready:  # The group has ended, so another check couldn't even start.
+        relays.screen("w", health, recorded.append)
+        assert recorded[-1] is health
