@@ -301,7 +301,7 @@ CREATE TABLE dataset_partition (
     name TEXT NOT NULL, line TEXT NOT NULL, part TEXT NOT NULL, first INTEGER NOT NULL, last INTEGER,
     content INTEGER NOT NULL, at INTEGER NOT NULL, workflow TEXT NOT NULL, top TEXT NOT NULL,
     date INTEGER, is_dated INTEGER NOT NULL, outdates INTEGER NOT NULL, origin INTEGER NOT NULL,
-    PRIMARY KEY (name, line, part, first)
+    concerns INTEGER, PRIMARY KEY (name, line, part, first)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_partition_by_content ON dataset_partition (content) WHERE content > 0;
 CREATE INDEX dataset_partition_by_first ON dataset_partition (name, first) WHERE line = '';
@@ -525,6 +525,13 @@ CREATE TABLE join_token (
 , reusable INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
 CREATE INDEX join_token_by_end ON join_token (expires, id);
 
+CREATE TABLE kept_tick (
+    schedule TEXT NOT NULL, tick INTEGER NOT NULL, event INTEGER NOT NULL, run TEXT NOT NULL,
+    is_due INTEGER NOT NULL, at INTEGER NOT NULL, PRIMARY KEY (schedule, tick)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX kept_tick_by_event ON kept_tick (schedule, is_due, event);
+CREATE INDEX kept_tick_by_time ON kept_tick (at);
+
 CREATE TABLE keyspace (
     id INTEGER PRIMARY KEY CHECK (id = 1), bytes INTEGER NOT NULL, rows INTEGER NOT NULL,
     row_bytes INTEGER NOT NULL, compacted INTEGER NOT NULL
@@ -738,8 +745,9 @@ CREATE INDEX partition_claim_held ON partition_claim (name, trial, line) WHERE s
 
 CREATE TABLE partition_content (
     id INTEGER PRIMARY KEY, name TEXT NOT NULL, path TEXT NOT NULL, hash TEXT NOT NULL,
-    size INTEGER NOT NULL, files INTEGER NOT NULL, fingerprint BLOB NOT NULL
+    size INTEGER NOT NULL, files INTEGER NOT NULL, fingerprint BLOB NOT NULL, position TEXT NOT NULL
 ) STRICT;
+CREATE INDEX partition_content_by_position ON partition_content (name, position);
 
 CREATE TABLE partition_layer (
     name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, position INTEGER NOT NULL,
