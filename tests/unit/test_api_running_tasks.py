@@ -175,10 +175,14 @@ async def test_a_port_is_served_only_while_its_worker_confirms_it(monkeypatch):
         ("PUT", "/api/v1/calls/arguments/a", False, True),
         ("POST", "/api/v1/airflow", False, True),
         ("GET", "/api/v1/variables/a", False, False),
+        ("GET", "/api/v1/runs/r/tasks/t", False, True),
+        ("GET", "/api/v1/runs/r/tasks/other", False, False),
     ],
 )
 def test_what_an_attempt_may_use_without_users(method, path, only_reads, expected):
-    attempt = SimpleNamespace(workflow="w", runs_note=False, only_reads_models=only_reads)
+    attempt = SimpleNamespace(
+        workflow="w", run="r", task="t", runs_note=False, only_reads_models=only_reads
+    )
     assert attempt_credentials._may_use(attempt, method, path) == expected
 
 
