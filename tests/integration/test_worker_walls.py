@@ -9,8 +9,9 @@ import msgspec
 import pytest
 from warden_ground import play
 
+from grampus.system.landlock import abi_version
+from grampus.system.mount_table import MountPoint
 from grampus.worker.process.isolation import landlock
-from grampus.worker.process.isolation.mounting import MountPoint
 from grampus.worker.process.isolation.walls import Walls
 from grampus.worker.process.warden_messages import Launch, Started
 from grampus.worker.teams import gaps, paths
@@ -50,7 +51,7 @@ print(json.dumps(done))
 
 @pytest.mark.parametrize("abi", [2, 4, 6, 9])
 def test_each_landlock_allows_exactly_what_its_level_admits(tmp_path, abi):
-    if landlock.abi_version() < abi:
+    if abi_version() < abi:
         pytest.skip("this kernel's Landlock is older")
     for name in ("own", "given", "other"):
         (tmp_path / name).mkdir()

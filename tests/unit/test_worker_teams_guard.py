@@ -17,12 +17,12 @@ from grampus.domain.values.references import REFERRING
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.sdk.local_run.secrets import local_secrets
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.system.mount_table import MountPoint
 from grampus.system.syscalls import pidfd_open
 from grampus.worker.cache.team_paths import same_everywhere
 from grampus.worker.output import results
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.process.file_tree import remove
-from grampus.worker.process.isolation.mounting import MountPoint
 from grampus.worker.process.isolation.walls import LANDLOCK, MOUNTS, Walls
 from grampus.worker.process.output.team_output import note_launch, take_interrupted
 from grampus.worker.process.shared_memory import free_shared_memory

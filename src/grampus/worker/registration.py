@@ -39,6 +39,7 @@ from grampus.protocol import (
 from grampus.protocol.diagnostics import Describe
 from grampus.protocol.session import MAX_RESULTS, UnsyncedTime
 from grampus.storage.machine_id import boot_id, machine_id
+from grampus.system.landlock import abi_version
 from grampus.worker.core.inputs import (
     AckReceived,
     AssignReceived,
@@ -53,7 +54,6 @@ from grampus.worker.core.inputs import (
 from grampus.worker.installed_kernels import has_jupyter
 from grampus.worker.offer import Offer
 from grampus.worker.output.logs import LogHandler
-from grampus.worker.process.isolation.landlock import abi_version
 from grampus.worker.process.warden_messages import (
     EndRun,
     ExtendLeases,

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from grampus.system import kept_release
+from grampus.system.landlock import abi_version
 from grampus.worker.process.containment import PidNamespace
 from grampus.worker.process.isolation import landlock
 from grampus.worker.process.isolation.walls import MOUNTS, Walls
@@ -39,7 +40,7 @@ def main() -> None:
             sys.exit(code if code >= 0 else 128 - code)
         namespace.enter(walls, locks=False)
     else:
-        landlock.restrict(walls, landlock.abi_version())
+        landlock.restrict(walls, abi_version())
     os.chdir(folder)  # The old working directory is outside the mounts.
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     os.execv(sys.argv[1], sys.argv[1:])

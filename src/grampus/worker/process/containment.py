@@ -28,6 +28,7 @@ import sys
 from collections.abc import Sequence
 from typing import Protocol
 
+from grampus.system.landlock import abi_version
 from grampus.system.syscalls import forbid_new_privileges
 from grampus.worker.process.hidden_data import hide_paths
 from grampus.worker.process.isolation import landlock
@@ -251,7 +252,7 @@ def enter_with_walls(containment: Containment, walls: Walls | None) -> None:
         return
     containment.enter()
     if walls is not None:
-        landlock.restrict(walls, landlock.abi_version())
+        landlock.restrict(walls, abi_version())
 
 
 def forbid_imports() -> None:

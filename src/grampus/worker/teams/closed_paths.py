@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from grampus.worker.process.isolation.mounting import list_mounts
+from grampus.system.mount_table import list_mounts
 from grampus.worker.process.isolation.walls import is_within
 
 

@@ -14,7 +14,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from grampus.worker.process.isolation.mounting import COVER, find_automounts, list_mounts
+from grampus.system.mount_table import list_mounts
+from grampus.worker.process.isolation.mounting import COVER, find_automounts
 from grampus.worker.process.isolation.walls import Walls, is_within
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.paths import NodePaths, read_only_paths, split_team_paths, walls_for_tasks

@@ -28,6 +28,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.system.core_dumps import forbid_for_good
+from grampus.system.landlock import abi_version
 from grampus.system.syscalls import forbid_new_privileges, pidfd_open
 from grampus.worker.process.containment import become_subreaper, forbid_imports
 from grampus.worker.process.isolation import landlock
@@ -155,7 +156,7 @@ def _keep(entry: Entry, cgroups: list[Path]) -> int:
         forbid_new_privileges()
         forbid_imports()
         if mounts is None:
-            landlock.restrict(entry.walls, landlock.abi_version())
+            landlock.restrict(entry.walls, abi_version())
     os.fchdir(folder)
     os.closerange(3, os.sysconf("SC_OPEN_MAX"))
     become_subreaper()

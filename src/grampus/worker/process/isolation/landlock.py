@@ -6,33 +6,19 @@ none, and each of its other entries gets a rule.
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import os
-import stat
-import struct
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
-from grampus.system.syscalls import drop_capabilities, forbid_new_privileges, system_call
+from grampus.system.landlock import CONNECT, EXECUTE, READ_DIR, READ_FILE, TRUNCATE, enforce
+from grampus.system.syscalls import drop_capabilities
 from grampus.worker.process.isolation.walls import Walls, is_within
 
-_CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
-_ASK_VERSION, _PATH_BENEATH = 1, 1
-_EXECUTE, _WRITE_FILE, _READ_FILE, _READ_DIR = 1, 2, 4, 8
-_TRUNCATE, _CONNECT = 1 << 14, 1 << 16
-_READING = _EXECUTE | _READ_FILE | _READ_DIR
-_FOR_FILES = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _CONNECT
+_READING = EXECUTE | READ_FILE | READ_DIR
 #: The rights that each version of the ABI has added. Version 1 breaks renames between folders.
-_RIGHTS = {2: (1 << 14) - 1, 3: _TRUNCATE, 9: _CONNECT}
+_RIGHTS = {2: (1 << 14) - 1, 3: TRUNCATE, 9: CONNECT}
 _SIGNAL_VERSION, _SIGNAL_SCOPE = 6, 2
-
-
-def abi_version() -> int:
-    """Returns 0 if the kernel has no Landlock."""
-    with suppress(OSError):
-        return system_call(_CREATE_RULESET, None, ctypes.c_size_t(0), _ASK_VERSION)
-    return 0
 
 
 def restrict(walls: Walls, abi: int) -> None:
@@ -42,17 +28,9 @@ def restrict(walls: Walls, abi: int) -> None:
         raise OSError(errno.ENOSYS, "Landlock is turned off, or older than Linux 5.19")
     wanted = _wanted_rights(walls, handled)
     # Abstract sockets stay shared, as the network does: ranks of one job connect through them.
-    options = struct.pack("3Q", handled, 0, _SIGNAL_SCOPE if abi >= _SIGNAL_VERSION else 0)
-    ruleset = system_call(_CREATE_RULESET, options, ctypes.c_size_t(len(options)), 0)
-    try:
-        for path, rights in _find_rules("/", handled, wanted):
-            with suppress(OSError):  # It is gone or out of reach, and stays closed.
-                _add_rule(ruleset, path, rights)
-        forbid_new_privileges()
-        drop_capabilities()
-        system_call(_RESTRICT_SELF, ruleset, 0)
-    finally:
-        os.close(ruleset)
+    scopes = _SIGNAL_SCOPE if abi >= _SIGNAL_VERSION else 0
+    enforce(_find_rules("/", handled, wanted), handled, scopes)
+    drop_capabilities()
 
 
 def list_split_folders(walls: Walls) -> list[str]:
@@ -88,13 +66,3 @@ def _find_rules(path: str, inherited: int, wanted: Mapping[str, int]) -> Iterato
             names.update(os.listdir(path))
     for name in names:
         yield from _find_rules(os.path.join(path, name), rights, below)
-
-
-def _add_rule(ruleset: int, path: str, rights: int) -> None:
-    fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
-    try:
-        if not stat.S_ISDIR(os.fstat(fd).st_mode):
-            rights &= _FOR_FILES
-        system_call(_ADD_RULE, ruleset, _PATH_BENEATH, struct.pack("=Qi", rights, fd), 0)
-    finally:
-        os.close(fd)

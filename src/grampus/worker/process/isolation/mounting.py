@@ -8,12 +8,11 @@ machine's, so that they can't replace `/proc` or a library under this process.
 from __future__ import annotations
 
 import os
-import re
 import stat
 from collections.abc import Iterable
 from contextlib import ExitStack, suppress
-from typing import NamedTuple
 
+from grampus.system.mount_table import MountPoint, list_mounts
 from grampus.worker.process.isolation.walls import Mount, Walls, is_within
 
 #: The source of the empty mount over a closed folder.
@@ -23,16 +22,6 @@ _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_REC, _MS_PRIVATE = 1, 32, 0x1000, 0x4000,
 _CGROUPS = "/sys/fs/cgroup"
 #: A user namespace can't drop these. They have the same values in `statvfs` and in `mount`.
 _LOCKED_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC
-
-
-class MountPoint(NamedTuple):
-    device: str
-    #: The folder of that device which appears at `point`.
-    root: str
-    point: str
-    source: str
-    #: The type of its file system.
-    kind: str = ""
 
 
 def mount_walls(walls: Walls, mount: Mount) -> None:
@@ -101,19 +90,6 @@ def _own(folder: str) -> str:
 
 def _bind(source: str, path: str, mount: Mount) -> None:
     mount(os.fsencode(source), os.fsencode(path), None, _MS_BIND | _MS_REC, None)
-
-
-def list_mounts(process: str = "self") -> list[MountPoint]:
-    def decode(field: bytes) -> str:
-        return os.fsdecode(re.sub(rb"\\(\d{3})", lambda match: bytes([int(match[1], 8)]), field))
-
-    with open(f"/proc/{process}/mountinfo", "rb") as file:
-        rows = [line.split(b" ") for line in file]
-    mounts = []
-    for row in rows:
-        kind, source, *_ = row[row.index(b"-") + 1 :]
-        mounts.append(MountPoint(*map(decode, (*row[2:5], source, kind))))
-    return mounts
 
 
 def find_automounts(mounts: Iterable[MountPoint]) -> set[str]:
