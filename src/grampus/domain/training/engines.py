@@ -17,6 +17,8 @@ ENGINE_SECRET = "secrets.grampus engine"
 MEMBER_VARIABLE, COPY_VARIABLE = "_GRAMPUS_ENGINE_MEMBER", "_GRAMPUS_ENGINE_COPY"
 #: In a task's `env`: `on` or `off`.
 DASHBOARD_VARIABLE = "ENGINE_DASHBOARD"
+#: In a task's `env`: the folders, separated by colons, that helpers may write on their own disks.
+LOCAL_PATHS_VARIABLE = "ENGINE_LOCAL_PATHS"
 #: The exit codes of a helper that could not start, and of one that has dropped out later.
 NOT_STARTED_EXIT, DROPPED_OUT_EXIT = 1, 69
 

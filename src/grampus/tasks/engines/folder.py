@@ -20,9 +20,10 @@ from pathlib import Path
 from grampus.datasets.absolute_paths import WORK_PATH
 from grampus.system import syscalls
 from grampus.tasks.engines.link import SILENCE_S, Welcome, relay, stream_pair
+from grampus.tasks.engines.local_disks import LocalDisks, identity
 from grampus.tasks.engines.member import Member
 from grampus.tasks.engines.mounts import (
-    OwnTmp,
+    NewEntries,
     bind_read_only,
     count_sshfs_mounts,
     make_mount_point,
@@ -56,12 +57,6 @@ def why_no_sshfs() -> str:
     return ""
 
 
-def identity(folder: str) -> str:
-    """It is equal for two workers of one machine that see the same folder."""
-    status, boot = os.stat(folder), Path("/proc/sys/kernel/random/boot_id").read_text()
-    return f"{boot.strip()} {status.st_dev} {status.st_ino}"
-
-
 class HelperFolder:
     """Create it before the process has threads. Raises TaskFailure and OSError."""
 
@@ -82,8 +77,10 @@ class HelperFolder:
             if kernel.copy:
                 self._shared[kernel.copy] = _SSHFS_OPTIONS
             self._shared[kernel.packages] = _PACKAGE_OPTIONS
-        self._tmp: OwnTmp | None = None
-        self._has_other_tmp = identity("/tmp") != welcome.tmp_identity
+        self._disks = LocalDisks(member.place.scratch, welcome.disks)
+        self._new_entries: list[NewEntries] = []
+        #: False if nobody would notice a result that executors write to this machine's disks.
+        self.is_guarded = True
         self._log = Path(member.place.scratch, "sshfs.log")
         #: Why executors can't write to it, or "".
         self.obstacle = ""
@@ -94,6 +91,7 @@ class HelperFolder:
             self.obstacle = self._cover(welcome.obstacle or why_no_sshfs(), connect)
         else:
             shown, self.obstacle = self._imitate(welcome.folder, cleanup), _NO_MOUNTS
+            self.is_guarded = self._disks.protect_with_landlock()
         is_inside = Path(member.cwd).is_relative_to(self._own)
         self.cwd = shown + member.cwd.removeprefix(self._own) if is_inside else member.cwd
         if kernel:
@@ -109,16 +107,18 @@ class HelperFolder:
             raise TaskFailure("it has lost member 0's folder, because its mount point was deleted")
 
     def find_stray_file(self) -> str:
-        return self._tmp.find_file() if self._tmp else ""
+        return next(filter(None, (each.find_file() for each in self._new_entries)), "")
 
     def _cover(self, obstacle: str, connect: Callable[[], ssl.SSLSocket]) -> str:
         syscalls.unshare_mounts()
+        read_only = self._disks.protect_with_mounts()
         inputs = {x: os.open(x, os.O_PATH) for x in self._member.reads if os.path.isdir(x)}
         for path in self._shared:
             if not any(str(parent) in self._shared for parent in Path(path).parents):
                 make_mount_point(path, self._member.place.scratch)
-        if self._has_other_tmp:
-            self._tmp = OwnTmp(self._member.place.scratch)
+        for path in read_only:
+            if not Path(path).is_relative_to(self._own):
+                self._new_entries.append(NewEntries(path, self._member.place.scratch))
         for path in self._shared:
             obstacle = obstacle or self._mount(path, connect)
         self._mount_count = count_sshfs_mounts()

@@ -10,9 +10,10 @@ from contextlib import suppress
 
 from grampus.domain.training.gangs import split_address
 from grampus.tasks.engines import link
-from grampus.tasks.engines.folder import NO_SFTP_SERVER, find_sftp_server, identity
+from grampus.tasks.engines.folder import NO_SFTP_SERVER, find_sftp_server
 from grampus.tasks.engines.keys import tls_context
 from grampus.tasks.engines.link import Hello, Order, Status, Welcome
+from grampus.tasks.engines.local_disks import describe_disks, identity
 from grampus.tasks.engines.member import Member, listen
 
 _MAX_HANDSHAKES = 64
@@ -73,7 +74,7 @@ class HelperPort:
             folder,
             identity(folder),
             obstacle,
-            identity("/tmp"),
+            describe_disks(),
             self._member.kernel,
         )
         self.statuses[rank] = Status()

@@ -29,12 +29,13 @@ class Hello(Struct, frozen=True):
 
 class Welcome(Struct, frozen=True):
     head_port: int
-    #: The path of member 0's folder, and its `folder.identity`.
+    #: The path of member 0's folder, and its `local_disks.identity`.
     folder: str
     identity: str
     #: Why member 0 can't serve it, or "".
     obstacle: str
-    tmp_identity: str
+    #: See `local_disks.describe_disks`.
+    disks: tuple[str, ...]
     kernel: KernelFolders | None
 
 
@@ -46,8 +47,10 @@ class Status(Struct, frozen=True):
     obstacle: str = ""
     #: Why it could not start.
     error: str = ""
-    #: A file that its executors have left in /tmp, where member 0 doesn't see it.
+    #: A file that its executors have left in /tmp or the home, where member 0 doesn't see it.
     stray_file: str = ""
+    #: See `HelperFolder.is_guarded`.
+    is_guarded: bool = True
 
 
 class Order(Struct, frozen=True):

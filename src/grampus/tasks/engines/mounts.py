@@ -12,14 +12,22 @@ from grampus.system import syscalls
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND, _MS_MOVE, _MS_REC = 1, 32, 0x1000, 0x2000, 0x4000
 #: nosuid, nodev and noexec. In a user namespace, a remount has to repeat them.
 _LOCKED_FLAGS = 2 | 4 | 8
-#: Each entry of /tmp takes a mount, so a crowded one isn't watched.
-_MAX_TMP_ENTRIES = 2000
+#: Each entry takes a mount, so a more crowded folder stays read-only.
+_MAX_ENTRIES = 2000
+
+
+def bind(source: str, path: str) -> None:
+    syscalls.mount(source, path, "", _MS_BIND | _MS_REC)
+
+
+def remount_read_only(point: str) -> None:
+    locked = os.statvfs(point).f_flag & _LOCKED_FLAGS
+    syscalls.mount("none", point, "", _MS_REMOUNT | _MS_BIND | _MS_RDONLY | locked)
 
 
 def bind_read_only(source: str, path: str) -> None:
-    locked = os.statvfs(source).f_flag & _LOCKED_FLAGS
-    syscalls.mount(source, path, "", _MS_BIND | _MS_REC)
-    syscalls.mount("none", path, "", _MS_REMOUNT | _MS_BIND | _MS_RDONLY | locked)
+    bind(source, path)
+    remount_read_only(path)
 
 
 def divert_new_entries(folder: Path, scratch: str) -> None:
@@ -35,7 +43,7 @@ def divert_new_entries(folder: Path, scratch: str) -> None:
                 os.symlink(entry.readlink(), twin)
                 continue
             (os.mkdir if entry.is_dir() else os.mknod)(twin)
-            syscalls.mount(str(entry), twin, "", _MS_BIND | _MS_REC)
+            bind(str(entry), twin)
     if folder == folder.parent:
         os.chroot(stand_in)  # A mount on top of the root would stay out of sight.
     else:
@@ -57,26 +65,26 @@ def count_sshfs_mounts() -> int:
     return Path("/proc/self/mountinfo").read_bytes().count(b" - fuse.sshfs grampus ")
 
 
-class OwnTmp:
-    """Finds the files that executors add to /tmp. `tempfile` and its kin get another folder, so
-    these have a fixed path, or one that the driver has chosen."""
+class NewEntries:
+    """Lets executors add files to a read-only folder such as /tmp, and finds them. `tempfile` and
+    its kin get another folder, so these have a fixed path, or one that the driver has chosen."""
 
-    def __init__(self, scratch: str) -> None:
+    def __init__(self, folder: str, scratch: str) -> None:
+        self._folder = folder
         self._known: set[str] | None = None
         with suppress(OSError):
-            if len(os.listdir("/tmp")) <= _MAX_TMP_ENTRIES:
-                divert_new_entries(Path("/tmp"), scratch)
-                if os.environ.get("TMPDIR", "/tmp") == "/tmp":
-                    os.environ["TMPDIR"] = tempfile.mkdtemp(dir="/tmp")
-                self._known = set(os.listdir("/tmp"))
+            if len(os.listdir(folder)) <= _MAX_ENTRIES:
+                divert_new_entries(Path(folder), scratch)
+                self._known = set(os.listdir(folder))
 
     def find_file(self) -> str:
-        """Empty files, such as locks, hold no result."""
+        """Empty files, such as locks, hold no result, and neither do hidden folders."""
         if self._known is None:
             return ""
-        for name in sorted(set(os.listdir("/tmp")) - self._known):
+        added = set(os.listdir(self._folder)) - self._known
+        for name in sorted(each for each in added if not each.startswith(".")):
             with suppress(OSError):
-                top = Path("/tmp", name)
+                top = Path(self._folder, name)
                 for path in top.rglob("*") if top.is_dir() else [top]:
                     if path.is_file() and path.stat().st_size:
                         return os.fsencode(top).decode(errors="replace")

@@ -23,7 +23,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.run import AttemptState
-from grampus.domain.training.engines import DROPPED_OUT_EXIT
+from grampus.domain.training.engines import DROPPED_OUT_EXIT, LOCAL_PATHS_VARIABLE
 from grampus.domain.training.gangs import split_address
 from grampus.system import syscalls
 from grampus.system.portable import IS_LINUX
@@ -111,6 +111,7 @@ class Supervisor:
             port.open()
         reported = self._wait_for_all(daemons, port)
         self._warn_of_losses(reported)
+        self._warn_if_unguarded(port)
         self._answer(Started(variables=variables, unshared=self._describe_unshared(port)))
         while True:
             lost = {rank: why for rank, why in port.lost.copy().items() if rank not in reported}
@@ -148,6 +149,14 @@ class Supervisor:
         for rank, why in sorted(lost.items()):
             warn(f"{self._name(rank)} {why}, so the others take over its work")
 
+    def _warn_if_unguarded(self, port: HelperPort) -> None:
+        if ranks := [rank for rank, status in port.statuses.items() if not status.is_guarded]:
+            warn(
+                f"{self._name(min(ranks))} has neither user namespaces nor Landlock, so rows that"
+                " its executors write to a local path would be lost unnoticed. If you only write"
+                f" to buckets or shared disks, set env.{LOCAL_PATHS_VARIABLE} to /"
+            )
+
     def _warn_of_stray_files(self, port: HelperPort) -> None:
         for rank, status in sorted(port.statuses.items()):
             if status.stray_file and status.stray_file not in self._stray_files:
@@ -155,7 +164,7 @@ class Supervisor:
                 warn(
                     f"executors of {self._name(rank)} wrote {status.stray_file}, which the other"
                     " members can't see, so rows may be missing. Write results to a relative path,"
-                    " and let executors create their scratch files with `tempfile`"
+                    f" scratch files with `tempfile`, and list caches in env.{LOCAL_PATHS_VARIABLE}"
                 )
 
     def _describe_unshared(self, port: HelperPort) -> str:
@@ -191,8 +200,8 @@ class Supervisor:
         while True:
             if daemons.are_ready and not self._has_started:
                 self._answer(Started())
-            status = Status(self._has_started, folder.obstacle, stray_file=folder.find_stray_file())
-            order = _exchange(peer, status)
+            status = Status(self._has_started, folder.obstacle, is_guarded=folder.is_guarded)
+            order = _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
             self._pause(0)
             if order.step == "stop":
                 _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
