@@ -104,8 +104,27 @@ def test_what_stays_hidden_is_named(home, has_mounts):
     assert said(both, "*=~/app:ro") == said(f"{usr}:{home}/bin") == ""
     assert f"can't see {home}," in said(str(home))
     shared = home.parent / "shared"
+    (shared / "a.csv").touch()
     assert (f"can't list {shared}," in said("", f"hr_*={shared}/hr")) != has_mounts
     assert said("", f"*={shared}/hr:ro") == ""
+
+
+@pytest.mark.parametrize("is_reserved", [True, False])
+def test_moving_the_named_folder_ends_the_surprise(home, monkeypatch, is_reserved):
+    monkeypatch.setattr("grampus.worker.teams.surprises._SYSTEM_FOLDERS", ())
+    (closed := home.parent / "lake/hr").mkdir(parents=True)
+    (closed.parent / "2026").mkdir()
+    node = paths.NodePaths((str(closed),), folders=(str(closed),))
+    if is_reserved:
+        node = paths.NodePaths((), (f"hr_*={closed}",))
+    (text,) = find_surprises({}, node, home / "w", has_mounts=False)
+    assert f"list {closed.parent}, " in text
+    assert f"Move {closed} into" in text
+    closed.rmdir()
+    for target in ("/grampus-teams/hr", home / "hr"):
+        closed.symlink_to(target)
+        assert find_surprises({}, node, home / "w", has_mounts=False) == []
+        closed.unlink()
 
 
 def test_naming_them_lists_no_teams_folder(home, monkeypatch):

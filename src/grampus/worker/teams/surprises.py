@@ -18,6 +18,8 @@ from grampus.worker.teams.programs import SEARCH_PATHS, find_program_paths, sear
 from grampus.worker.teams.view import TeamView
 
 _MAX_NAMED = 5
+#: A node's folders belong in these, and shared data doesn't.
+_SYSTEM_FOLDERS = ("/var", "/etc", "/run", "/tmp", "/dev")
 
 
 def find_surprises(
@@ -35,10 +37,13 @@ def find_surprises(
             f"Teams can't see {_listed(hidden)}, so they may run other programs of the same names."
             " Move the programs elsewhere, or open their folders with team_paths"
         )
-    if not has_mounts and (unlistable := find_unlistable(node, walls)):
+    unlistable = [] if has_mounts else find_unlistable(node, walls)
+    if misleading := [each for each in unlistable if has_shared_entries(each, view)]:
+        causes = [x for x in _find_causes(node, walls) if any(is_within(x, y) for y in misleading)]
         texts.append(
-            f"Because of team_paths, other teams can't list {_listed(unlistable)}, so a pattern"
-            " such as *.csv finds nothing there. Keep shared files in a subfolder"
+            f"Teams can't list {_listed(misleading)}, so a pattern such as *.csv finds nothing"
+            f" there. Move {_listed(causes)} into a top-level folder that holds nothing else, such"
+            " as /teams. A link at the old path keeps it working"
         )
     return texts
 
@@ -61,10 +66,19 @@ def _find_hidden(env: Mapping[str, str], variable: str, view: TeamView) -> Itera
                     yield from filter(is_hidden, [os.path.realpath(link)])
 
 
+def _find_causes(node: NodePaths, walls: Walls) -> list[str]:
+    """Returns the outermost closed folders that the node's settings have put among other data."""
+    reserved = set(map(os.path.realpath, split_team_paths(node.team_paths, STRANGER)[1]))
+    of_node = map(os.path.realpath, (*node.folders, *(node.data_and_state or ())))
+    reserved |= {path for path in of_node if not any(is_within(path, x) for x in _SYSTEM_FOLDERS)}
+    closed = set(map(os.path.realpath, walls.closed))
+    split = list_split_folders(walls)
+    return sorted(path for path in reserved & closed if os.path.dirname(path) in split)
+
+
 def find_unlistable(node: NodePaths, walls: Walls) -> list[str]:
-    """Returns the folders that Landlock can't let a team list, because of `team_paths`."""
-    denied = set(map(os.path.realpath, split_team_paths(node.team_paths, STRANGER)[1]))
-    closed = denied.intersection(map(os.path.realpath, walls.closed))
+    """Returns the folders that Landlock can't let a team list, because of the node's settings."""
+    closed = _find_causes(node, walls)
     # The deepest folders come first, because they are the likeliest to have shared files.
     split = sorted(list_split_folders(walls), key=len, reverse=True)
     return [x for x in split if x != "/" and any(is_within(path, x) for path in closed)]
@@ -73,7 +87,7 @@ def find_unlistable(node: NodePaths, walls: Walls) -> list[str]:
 def has_shared_entries(folder: str, view: TeamView) -> bool:
     """Returns True if the folder has something that neither is a team's, nor leads to it."""
     with suppress(OSError), os.scandir(folder) as entries:
-        visible = (entry.path for entry in entries if not entry.name.startswith("."))
+        visible = (x.path for x in entries if not x.name.startswith((".", "lost+found")))
         return any(not any(is_within(x, path) for x in view.places) for path in visible)
     return False
 

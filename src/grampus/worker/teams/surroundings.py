@@ -52,7 +52,6 @@ _OF_ACCOUNT = (
 )
 #: Following the entries of these would replace the shims all the time.
 _ALWAYS_CHANGING = ("/tmp", "/var/tmp", SHARED_MEMORY)
-_MAX_WARNED = 10_000
 
 
 class Variables(NamedTuple):
@@ -88,9 +87,8 @@ class Surroundings:
         self._mounted: list[str] = []
         self._mount_table = b""
         self._unlistable: list[str] = []
-        #: Those in which the team would miss something, and the versions that were told so.
+        #: Those in which the team would miss something.
         self._misleading: list[str] = []
-        self._warned: dict[str, int] = {}
         self.view = TeamView(folders, has_mounts=method == MOUNTS)
         self._building = TeamView(folders, has_mounts=method == MOUNTS)
         for folder in (folders.top, *checkpoints):
@@ -131,9 +129,9 @@ class Surroundings:
             self._link_into(folders.build, building, programs)
 
     def describe_unlistable(self, invocation: Invocation, ran_program: bool = False) -> list[str]:
-        """Returns the warning for the first task of a workflow's version that runs programs. Nobody
-        can see whether they try to list such a folder, and many hide the error."""
-        if not self._misleading or self._warned.get(invocation.workflow) == invocation.version:
+        """Returns the warning for a task that runs programs or compiled libraries. Nobody can see
+        whether they try to list such a folder, and many hide the error."""
+        if not self._misleading:
             return []
         try:
             is_shell = isinstance(plan(invocation.spec).task.action, Shell)
@@ -141,14 +139,11 @@ class Surroundings:
                 return []
         except TaskFailure:
             return []  # The attempt will fail with this error.
-        if len(self._warned) >= _MAX_WARNED:
-            self._warned.clear()
-        self._warned[invocation.workflow] = invocation.version
         folder = self._misleading[0]
         return [
-            f"this worker doesn't let it list {folder}, because another team's folder is below it."
-            f" If it uses a pattern such as {folder}/*, that finds nothing: use a subfolder. Only"
-            " a version's first run on the worker says this"
+            f"this worker doesn't let it list {folder}, because a closed folder is below it. If it"
+            f" uses a pattern such as {folder}/*, that finds nothing. `grampus cluster isolation`"
+            " shows an admin which folder to move"
         ]
 
     def misses_mounts(self) -> bool:
