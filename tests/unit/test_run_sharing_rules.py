@@ -5,7 +5,9 @@ import functools
 import itertools
 import os
 import random
+import sqlite3
 import types
+from contextlib import closing
 from unittest.mock import AsyncMock
 
 import msgspec
@@ -305,3 +307,11 @@ def test_a_late_warning_is_masked_and_sent_until_a_server_has_it(monkeypatch):
     assert (first, first.session, first.n) == (second, 7, 3)
     assert "a handler failed" in first.warnings[0]
     assert "sesame" not in first.warnings[0]
+
+
+def test_a_connection_is_not_passed_on_with_its_transaction():
+    module, watched = types.ModuleType("shop"), ProjectGlobals()
+    with closing(sqlite3.connect(":memory:")) as connection:
+        module.DATABASES = {"main": connection}
+        watched.add({"shop": module})
+        assert "shop.DATABASES holds a database connection" in watched.compare().reason

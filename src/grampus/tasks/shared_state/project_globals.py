@@ -15,11 +15,16 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
-from types import CellType, FunctionType, ModuleType, NoneType, SimpleNamespace
+from types import CellType, FunctionType, GeneratorType, ModuleType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from grampus.tasks.shared_state.fingerprints import MAX_OBJECTS, TooLargeError, fingerprint
+from grampus.tasks.shared_state.fingerprints import (
+    MAX_OBJECTS,
+    TooLargeError,
+    cached_attributes,
+    fingerprint,
+)
 from grampus.tasks.shared_state.origin import is_within
 
 #: Beyond this many objects of a global, containers get a fingerprint, which is faster.
@@ -38,12 +43,13 @@ class _State(NamedTuple):
     data: list[object]
     #: How often each of its caches was filled.
     caches: list[object]
-    has_destructor: bool
+    #: What it holds that can't be kept for another step, or "".
+    hazard: str
     is_class: bool = False
 
 
-_UNSET = _State([], [], False)
-_TOO_LARGE = _State([], [], False)
+_UNSET = _State([], [], "")
+_TOO_LARGE = _State([], [], "")
 
 
 class Changes(NamedTuple):
@@ -178,8 +184,8 @@ def cached_values(cache: Any) -> list[object]:
 def _describe_change(name: str, old: _State, new: _State) -> str:
     if new is _TOO_LARGE:
         return f"{name} is too large to check for changes"
-    if new.has_destructor:
-        return f"{name} holds an object with `__del__`"
+    if new.hazard:
+        return f"{name} holds {new.hazard}"
     return f"it changed {name}" if old.data != new.data else ""
 
 
@@ -203,7 +209,7 @@ def _state_of(top: object, modules: Collection[str]) -> _State:
 def _walk(top: object, modules: Collection[str]) -> _State:
     data: list[object] = []
     caches: list[object] = []
-    has_destructor, seen = False, set[int]()
+    hazard, seen = "", set[int]()
     todo: list[Any] = [top]
     for value in todo:
         kind = type(value)
@@ -214,7 +220,8 @@ def _walk(top: object, modules: Collection[str]) -> _State:
             continue
         seen.add(id(value))
         is_own = kind.__module__ in modules
-        has_destructor |= is_own and any("__del__" in vars(base) for base in kind.__mro__)
+        if is_own and any("__del__" in vars(base) for base in kind.__mro__):
+            hazard = "an object with `__del__`"
         parts: list[object] = []
         if kind is _lru_cache_wrapper:
             if getattr(value, "__module__", None) in modules:
@@ -238,12 +245,30 @@ def _walk(top: object, modules: Collection[str]) -> _State:
         elif str(kind.__module__).startswith("grampus."):
             data.append(id(value))
             parts = [vars(value).get("__wrapped__")] if kind.__dictoffset__ else []
+        elif kind is GeneratorType:
+            data.append(value.gi_frame and value.gi_frame.f_lasti)
+            parts = gc.get_referents(value)
         else:
-            data += id(value), repr(value) if kind is count else fingerprint(value)
+            summary = repr(value) if kind is count else fingerprint(value)
+            data += id(value), summary
+            if summary is None:
+                data += _public_data(value)
+                if hasattr(kind, "commit") and hasattr(kind, "rollback"):
+                    hazard = "a database connection, whose session the next step would inherit"
         todo += parts
         if len(todo) > MAX_OBJECTS:
             raise TooLargeError
-    return _State(data, caches, has_destructor, issubclass(type(top), type))
+    return _State(data, caches, hazard, issubclass(type(top), type))
+
+
+def _public_data(value: object) -> Iterator[object]:
+    """Yields what can be compared of an object that can't be pickled, such as a queue."""
+    kind: Any = type(value)
+    attributes = object.__getattribute__(value, "__dict__") if kind.__dictoffset__ else {}
+    for name, part in list(attributes.items()):
+        is_public = not name.startswith("_") and name not in cached_attributes(kind)
+        if is_public and type(part) in (*_SCALARS, *_CONTAINERS):
+            yield name, fingerprint(part)
 
 
 def _parts_of_definition(value: type | FunctionType) -> Iterator[object]:
