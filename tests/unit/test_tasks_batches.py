@@ -189,7 +189,7 @@ def test_a_change_of_a_shared_argument_fails_instead_of_reaching_other_elements(
 
 
 PROJECT = """
-import functools, glob, os, sqlite3, tempfile
+import functools, glob, os, queue, sqlite3, tempfile
 from pathlib import Path
 SEEN, IS_FIRST, MODEL, T = [], True, None, Path("t.txt")
 square = functools.lru_cache(lambda n: n * n)
@@ -199,11 +199,12 @@ class Settings:
 class Closing:
     def __del__(self): pass
 SETTINGS, CLOSING, LATER = Settings(), Closing(), []
-def in_c(mode):
+QUEUE, NUMBERS = queue.Queue(), (0 for _ in range(9))
+def in_c(mode, path=b"t.txt"):
     import ctypes
     libc = ctypes.CDLL(None)
     libc.fopen.restype = ctypes.c_void_p
-    file = ctypes.c_void_p(libc.fopen(b"t.txt", mode))
+    file = ctypes.c_void_p(libc.fopen(path, mode))
     libc.fputs(b"a", file) if mode == b"w" else libc.fgetc(file)
     libc.fclose(file)
 def append(n, path=T):
@@ -226,6 +227,14 @@ def each(n):
         ("os.system(f'test -f t.txt || echo {n} > t.txt; cat t.txt')", "read t.txt"),
         ("os.system(f'mkdir -p a/b; echo {n} > a/b/{n}.csv; cat a/b/0*')", "read 0.csv"),
         ("in_c(b'r' if n else b'w')", "read t.txt"),
+        ("in_c(b'r' if n else b'w', b'old/new.txt')", "read new.txt"),
+        ("in_c(b'r' if n else b'w', b'old/old.txt')", "read old.txt"),
+        ("in_c(b'r', b'old/old.txt')", ""),
+        ("n < 2 and os.system(f'echo {n} >> t.txt; cat t.txt')", "read t.txt"),
+        ("n < 2 and os.system(f'seq {n} -1 0 > t.txt; cat t.txt')", ""),
+        ("QUEUE.put(n)", "batched.QUEUE"),
+        ("QUEUE.empty()", ""),
+        ("next(NUMBERS)", "batched.NUMBERS"),
         ("in_c(b'w'); in_c(b'r')", ""),
         ("os.system(f'echo {n} > t.txt; cat t.txt')", ""),
         ("os.system(f'echo {n} >> t.txt')", ""),
@@ -255,6 +264,8 @@ def each(n):
 )
 def test_only_elements_that_affect_each_other_get_a_warning(tmp_path, monkeypatch, body, text):
     (bundle := tmp_path / "bundle").mkdir()
+    (bundle / "old").mkdir()
+    (bundle / "old/old.txt").write_text("deployed")
     module, spec, warnings = ModuleType("batched"), spec_of(), []
     module.__file__, spec.bundle = str(bundle / "batched.py"), str(bundle)
     exec(PROJECT + body, vars(module))

@@ -40,6 +40,11 @@ class FileEvents:
             if number >= 0:
                 self._folders[number] = folder
 
+    def unwatch_all(self) -> None:
+        """Unlike `close`, it doesn't wait milliseconds for the kernel."""
+        while self._folders:
+            self._libc.inotify_rm_watch(self._fd, self._folders.popitem()[0])
+
     def take(self) -> list[FileEvent]:
         """Returns what has happened since the last call, in order."""
         queued = unread_bytes(self._fd) if self._fd >= 0 else 0

@@ -1,7 +1,6 @@
 """Notices when an element of a batch reads or lists a file that an earlier one has left.
 
-It uses an audit hook. For other processes and compiled libraries it asks the kernel, which costs
-milliseconds. So that only begins when an element starts a program or adds a file.
+It uses an audit hook, and asks the kernel about other processes and compiled libraries.
 """
 
 from __future__ import annotations
@@ -11,13 +10,11 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from grampus.tasks.batch_programs import ProgramFiles
+from grampus.tasks.batch_programs import ProgramFiles
 
-PROGRAM_EVENTS = frozenset({"subprocess.Popen", "os.system", "os.posix_spawn"})
-_EVENTS = PROGRAM_EVENTS | {"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"}
+_EVENTS = frozenset({"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"})
 #: These list a folder only to find modules.
 _IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil")
 #: How many files are remembered.
@@ -28,10 +25,9 @@ _watching: list[LeftFiles] = []
 class LeftFiles:
     def __init__(self, folders: Iterable[str]) -> None:
         """Without `batch`, each element would have `folders` to itself."""
-        self._folders = set(map(os.path.realpath, folders))
-        self._prefixes = tuple(os.path.join(each, "") for each in self._folders)
-        self._original, self._versions = self._list_entries(), self._read_versions()
-        self._programs: ProgramFiles | None = None
+        folders = set(map(os.path.realpath, folders))
+        self._prefixes = tuple(os.path.join(each, "") for each in folders)
+        self._programs = ProgramFiles(folders)
         self._emptied: set[str] = set()
         #: True while this class itself lists folders.
         self._is_looking = False
@@ -51,58 +47,23 @@ class LeftFiles:
             yield
         finally:
             _watching.remove(self)
-            if self._programs is not None and (path := self._programs.finish()):
+            if path := self._programs.finish():
                 self.finding = self.finding or _describe_read(path)
 
     def begin_turn(self) -> None:
         self.turn += 1
         self._emptied.clear()
-        if self._programs is not None:
-            self._programs.begin_turn()
+        self._programs.begin_turn()
 
     def end_turn(self) -> None:
-        with suppress(OSError):  # The element may have closed a folder.
-            if self._programs is None and self._has_new_entries():
-                self._watch_programs()
-            if self._programs is not None:
-                with self._looking():
-                    self._programs.end_turn(self._emptied)
-
-    def _has_new_entries(self) -> bool:
-        # A folder's time is too coarse to show what the first element did.
-        if self.turn > 1 and self._read_versions() == self._versions:
-            return False
-        with self._looking():
-            self._versions = self._read_versions()
-            return not self._list_entries() <= self._original
-
-    def _watch_programs(self) -> None:
-        with self._looking():
-            from grampus.tasks.batch_programs import ProgramFiles
-
-            self._programs = ProgramFiles(self._folders, self._list_entries() - self._original)
-
-    @contextmanager
-    def _looking(self) -> Iterator[None]:
         self._is_looking = True
         try:
-            yield
+            self._programs.end_turn(self._emptied)
         finally:
             self._is_looking = False
 
-    def _list_entries(self) -> set[str]:
-        folders = filter(os.path.isdir, self._folders)
-        return {f"{x}/{name}" for x in folders for name in os.listdir(x) if name != "__pycache__"}
-
-    def _read_versions(self) -> list[int]:
-        return [os.stat(each).st_mtime_ns for each in self._folders if os.access(each, os.F_OK)]
-
     def on_event(self, event: str, arguments: tuple[Any, ...], module: str) -> None:
         if self._is_looking:
-            return
-        if event in PROGRAM_EVENTS:
-            if self._programs is None:
-                self._watch_programs()
             return
         path = os.path.abspath(os.fsdecode(arguments[0] or "."))
         if event == "open":

@@ -16,30 +16,33 @@ _REPLACES = file_events.CREATED | file_events.MOVED_IN
 _MAX_FILES = 10_000
 #: How much of a file's end shows whether it was overwritten.
 _END_BYTES = 256
+#: Queues of events that earlier batches have used, because closing one takes milliseconds.
+_spare: list[file_events.FileEvents] = []
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_spare.clear)
 
 
 class ProgramFiles:
-    def __init__(self, folders: Iterable[str], new_entries: Iterable[str]) -> None:
-        """`new_entries` are the paths that the current element has already added to `folders`."""
-        self._events = file_events.FileEvents(_READS | _REPLACES | file_events.MODIFIED)
+    def __init__(self, folders: Iterable[str]) -> None:
+        kinds = _READS | _REPLACES | file_events.MODIFIED
+        self._events = _spare.pop() if _spare else file_events.FileEvents(kinds)
         #: The sizes of the files that earlier elements have left.
         self._sizes: dict[str, int] = {}
         #: The kernel reports appending like overwriting. So for each file that elements change and
-        #: then read, this counts how often it has grown, or is None once it hasn't.
-        self._growths: dict[str, int | None] = {}
-        #: The last bytes of those files, as of their last growth.
+        #: then read, this says whether it has always kept its content and grown.
+        self._has_grown: dict[str, bool] = {}
+        #: The last bytes of each file, or None if they can't be read.
         self._ends: dict[str, bytes | None] = {}
         self._read_unchanged = ""
         for folder in folders:
             self._watch_tree(folder)
-        self._written = {file for path in new_entries for file in self._watch_tree(path) or [path]}
 
     def begin_turn(self) -> None:
         self._events.take()
 
     def end_turn(self, emptied: Collection[str]) -> None:
         """`emptied` has the files that the element is known to have overwritten."""
-        written, reread = self._written, set[str]()
+        written, reread = set[str](), set[str]()
         for path, kind in self._events.take():
             if kind & file_events.IS_FOLDER:
                 for file in self._watch_tree(path) if kind & _REPLACES else ():
@@ -53,29 +56,27 @@ class ProgramFiles:
                 reread.add(path)
             elif self._sizes.get(path):
                 self._read_unchanged = path
-        while written:
-            path = written.pop()
+        for path in written:
             with suppress(OSError):
                 self._remember(path, is_reread=path in reread)
 
     def finish(self) -> str:
         """Returns the path of a file that passed from one element to another, or ""."""
-        self._events.close()
-        grown = (path for path, count in self._growths.items() if count and count > 1)
+        self._events.unwatch_all()
+        _spare.append(self._events)
+        grown = (path for path, has_grown in self._has_grown.items() if has_grown)
         return self._read_unchanged or next(grown, "")
 
     def _remember(self, path: str, *, is_reread: bool) -> None:
-        before = self._sizes.pop(path, None)
-        if len(self._sizes) < _MAX_FILES:
-            self._sizes[path] = size = os.path.getsize(path)
-            count = self._growths.get(path, 0)
-            end = self._ends.pop(path, None)
-            if not is_reread or before is None or count is None:
-                return
-            if size > before and (end is None or _read_end(path, before) in (end, None)):
-                self._growths[path], self._ends[path] = count + 1, _read_end(path, size)
-            else:
-                self._growths[path] = None
+        before, end = self._sizes.pop(path, None), self._ends.pop(path, None)
+        if len(self._sizes) >= _MAX_FILES or not os.path.isfile(path):
+            return
+        self._sizes[path] = size = os.path.getsize(path)
+        if self._has_grown.get(path, True):
+            self._ends[path] = _read_end(path, size)
+            if is_reread and before:
+                is_kept = end is None or _read_end(path, before) in (end, None)
+                self._has_grown[path] = size > before and is_kept
 
     def _watch_tree(self, top: str) -> list[str]:
         """Returns its files."""
@@ -91,7 +92,16 @@ def _read_end(path: str, size: int) -> bytes | None:
     """Returns the bytes before the position `size`. For a locked file it returns None, because
     closing it would release this process's locks."""
     with suppress(OSError):
-        if f":{os.stat(path).st_ino} " not in Path("/proc/locks").read_text("ascii"):
+        if not _is_locked(os.stat(path)):
             with open(path, "rb", buffering=0) as file:
                 return file.read(size - file.seek(max(size - _END_BYTES, 0)))
     return None
+
+
+def _is_locked(status: os.stat_result) -> bool:
+    for descriptor in os.listdir("/proc/self/fd"):
+        with suppress(OSError):  # The listing's own descriptor is closed.
+            is_same = os.path.samestat(os.fstat(int(descriptor)), status)
+            if is_same and b"lock:" in Path("/proc/self/fdinfo", descriptor).read_bytes():
+                return True
+    return False
