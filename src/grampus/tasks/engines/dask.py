@@ -47,7 +47,9 @@ def programs(member: Member) -> list[Program]:
     ]
     if not place.rank:
         argv += [f"--scheduler-port={member.head_port}", f"--dashboard={member.dashboard_port}"]
-    return [Program("Dask's node", argv, READY, is_logged=True, grace=2)]
+    node = Program("Dask's node", argv, READY, is_logged=True, grace=2)
+    # A worker waits 30 s for its scheduler, which has three minutes to start.
+    return [node._replace(starts_early=True, restarts=5) if place.rank else node]
 
 
 @contextmanager

@@ -129,6 +129,8 @@ class Program(NamedTuple):
     restarts: int = 0
     #: The seconds between SIGTERM and SIGKILL, if it has files outside the scratch folder.
     grace: float = 0
+    #: True if it waits for the head by itself, so that a helper can start it at once.
+    starts_early: bool = False
 
 
 class Engine(Protocol):

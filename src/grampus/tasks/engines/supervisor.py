@@ -195,7 +195,8 @@ class Supervisor:
             os.environ["PYTHONPATH"] = os.pathsep.join(sys.path)
             os.environ["PYTHONDONTWRITEBYTECODE"] = "1"  # That would cost more than it saves.
         variables = self._engine.configure(member)
-        daemons = Daemons(self._engine.programs(member), variables, member.cwd)
+        programs = self._engine.programs(member)
+        daemons = Daemons(programs, variables, member.cwd)
         cleanup.callback(daemons.kill)
         while True:
             if daemons.are_ready and not self._has_started:
@@ -207,7 +208,7 @@ class Supervisor:
                 _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
                 return
             folder.check()
-            if order.step == "work":
+            if order.step == "work" or programs[0].starts_early:
                 daemons.advance()
 
     def _join(self) -> tuple[ssl.SSLSocket, Welcome]:
