@@ -1,7 +1,8 @@
 """A task's own Dask cluster, against one started by hand on a shared disk.
 
 It needs sshfs and `make needs-engines`. Both clusters have two workers with one thread each, on
-this machine. The one started by hand has no TLS.
+this machine. The one started by hand has no TLS. The first result is timed without an input. The
+join is timed from the start, because each worker first checks its copy of the input.
 """
 
 from __future__ import annotations
@@ -51,15 +52,18 @@ with Client() as client:
     client.wait_for_workers(2)
     client.submit(abs, 1).result()
     first, half = time.time() - float(sys.argv[1]), int(sys.argv[2]) // 2
+    if not half:
+        print("seconds", [first])
+        sys.exit()
     import dask.dataframe as dd
 
     join(dd.read_parquet("in/0.parquet"))  # The workers import pandas.
-    joining = seconds(lambda: join(dd.read_parquet("in")))
+    joining = first + seconds(lambda: join(dd.read_parquet("in")))
     writing = seconds(lambda: client.run(write, os.getcwd(), half))
     rows = dd.from_map(numbers, range(2 * half // 25))
     saving = seconds(lambda: rows.to_parquet("out"))
     shutil.rmtree("out")
-print("seconds", json.dumps([first, joining, saving, writing]))
+print("seconds", json.dumps([joining, saving, writing]))
 """
 PART_ROWS, PART_MB = 1_000_000, 25
 
@@ -110,6 +114,7 @@ def in_a_task(client: Client, file: Path, megabytes: int) -> list[float]:
         file,
         shell=f'{sys.executable} -c "$JOB" {time.time()} {megabytes}',
         engine="dask",
+        reads={"rows": "in"} if megabytes else {},
         resources={"cpu": 1, "memory": "6G", "enforce": False},
         env={"JOB": JOB, "PYTHONPATH": str(ENGINES), "ENGINE_DASHBOARD": "off"},
     )
@@ -130,12 +135,17 @@ def main() -> None:
             ground.wait_for_version()
             client.datasets.put("rows", shared / "in")
             start(client, file, shell="true")  # Both workers fetch the input.
+            starts = [(by_hand(shared, 0), in_a_task(client, file, 0)) for _ in range(5)]
             rounds = [
                 (by_hand(shared, options.output_mb), in_a_task(client, file, options.output_mb))
                 for _ in range(options.rounds)
             ]
     writes = (f"write {options.output_mb} MB {form}" for form in ("as Parquet", "of raw bytes"))
-    works = "first result", f"join {options.input_mb} MB", *writes
+    report(["first result"], starts)
+    report([f"start and join {options.input_mb} MB", *writes], rounds)
+
+
+def report(works: list[str], rounds: list[tuple[list[float], list[float]]]) -> None:
     for at, work in enumerate(works):
         hand, task = (statistics.median(each[side][at] for each in rounds) for side in (0, 1))
         print(
