@@ -14,12 +14,13 @@ import json, os, sys, tempfile
 from pathlib import Path
 from grampus.system import syscalls
 from grampus.tasks.engines.local_disks import LocalDisks, describe_disks
-from grampus.tasks.engines.mounts import NewEntries
+from grampus.tasks.engines.mounts import NewEntries, make_mount_point
 
-method, is_same_machine, *paths = sys.argv[1:]
+method, shared, *paths = sys.argv[1:]
 try:
     syscalls.unshare_mounts()
-    for disk in ("/mnt", "/tmp"):
+    others = describe_disks()
+    for disk in ("/mnt", "/tmp", "/dev/shm"):
         syscalls.mount("none", disk, "tmpfs", 0)
 except OSError:
     sys.exit(77)
@@ -27,9 +28,15 @@ for folder in ("/mnt/scratch", "/mnt/home/old", "/mnt/home/.tool", "/tmp/old"):
     os.makedirs(folder)
 Path("/tmp/lock").touch()
 os.chdir("/mnt/scratch")
-disks, watched = LocalDisks("/mnt/scratch", describe_disks() if is_same_machine else ()), []
+disks = LocalDisks("/mnt/scratch", {"all": describe_disks(), "root": others, "none": ()}[shared])
+watched = [disks]
 if method == "mounts":
-    watched = [NewEntries(each, "/mnt/scratch") for each in disks.protect_with_mounts()]
+    read_only = disks.protect_with_mounts()
+    make_mount_point("/mnt/other/copy", "/mnt/scratch")
+    make_mount_point("/mnt/other/packages", "/mnt/scratch")
+    watched += [NewEntries(each, "/mnt/scratch") for each in read_only]
+    if disks.has_own_memory:
+        watched.append(NewEntries("/dev/shm", "/mnt/scratch", in_memory=True))
 else:
     assert disks.protect_with_landlock()
 os.write(tempfile.mkstemp()[0], b"scratch")
@@ -46,17 +53,18 @@ for name in paths:
         path.write_text("")
 print(json.dumps(outcomes))
 """
-CACHES = "~/.cache/a", "~/.tool/a", "/mnt/models/a", "~/words/a", "/tmp/lock", "/mnt/scratch/a"
+CACHES = "~/.cache/a", "~/.tool/a", "/mnt/models/a", "~/words/a", "/mnt/hf/a", "/dev/shm/a"
 OLD_FOLDERS = "/mnt/out/a", "~/old/a", "/tmp/old/a"
-NEW_FOLDERS = "~/out/a", "/tmp/out/a", "/tmp/a"
+NEW_FOLDERS = "~/out/a", "/tmp/out/a", "/tmp/a", "/tmp/.out/a", "/dev/shm/out/a"
 
 
-def write(method, *, is_same_machine=False, declared="/mnt/models:~/words"):
+def write(method, *, shared="none", declared="/mnt/models:~/words"):
     if method == "landlock" and abi_version() < 2:
         pytest.skip("This kernel has no Landlock")
-    paths = (*CACHES, *OLD_FOLDERS, *NEW_FOLDERS)
-    command = [sys.executable, "-c", HELPER, method, "yes" * is_same_machine, *paths]
-    env = {"PATH": os.defpath, "HOME": "/mnt/home", "ENGINE_LOCAL_PATHS": declared}
+    paths = (*CACHES, *OLD_FOLDERS, *NEW_FOLDERS, "/tmp/lock")
+    command = [sys.executable, "-c", HELPER, method, shared, *paths]
+    env = {"HF_HOME": "/mnt/hf", "HOME": "/mnt/home", "ENGINE_LOCAL_PATHS": declared}
+    env = os.environ | env | {"TMPDIR": "/tmp"}
     done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60)
     if done.returncode == 77:
         pytest.skip("This machine forbids user namespaces")
@@ -65,12 +73,14 @@ def write(method, *, is_same_machine=False, declared="/mnt/models:~/words"):
 
 @pytest.mark.parametrize(("method", "of_new"), [("mounts", "found"), ("landlock", "refused")])
 def test_only_caches_and_shared_disks_are_written_in_silence(method, of_new):
-    assert write(method) == {
+    expected = {
+        "/tmp/lock": "found",
         **dict.fromkeys(CACHES, "written"),
         **dict.fromkeys(OLD_FOLDERS, "refused"),
         **dict.fromkeys(NEW_FOLDERS, of_new),
     }
-    assert set(write(method, is_same_machine=True).values()) == {"written"}
+    assert write(method) == write(method, shared="root") == expected
+    assert set(write(method, shared="all").values()) == {"written"}
     assert set(write(method, declared="/").values()) == {"written"}
 
 

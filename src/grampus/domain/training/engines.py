@@ -19,6 +19,11 @@ MEMBER_VARIABLE, COPY_VARIABLE = "_GRAMPUS_ENGINE_MEMBER", "_GRAMPUS_ENGINE_COPY
 DASHBOARD_VARIABLE = "ENGINE_DASHBOARD"
 #: In a task's `env`: the folders, separated by colons, that helpers may write on their own disks.
 LOCAL_PATHS_VARIABLE = "ENGINE_LOCAL_PATHS"
+#: Workers pass these variables on to tasks, and helpers may write to the folders that they name.
+CACHE_VARIABLES = (
+    "XDG_CACHE_HOME HF_HOME HF_HUB_* HF_*_CACHE HF_*_OFFLINE HF_ENDPOINT"
+    " TRANSFORMERS_CACHE TRANSFORMERS_OFFLINE TORCH_HOME"
+)
 #: The exit codes of a helper that could not start, and of one that has dropped out later.
 NOT_STARTED_EXIT, DROPPED_OUT_EXIT = 1, 69
 

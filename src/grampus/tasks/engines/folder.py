@@ -20,7 +20,7 @@ from pathlib import Path
 from grampus.datasets.absolute_paths import WORK_PATH
 from grampus.system import syscalls
 from grampus.tasks.engines.link import SILENCE_S, Welcome, relay, stream_pair
-from grampus.tasks.engines.local_disks import LocalDisks, identity
+from grampus.tasks.engines.local_disks import SHARED_MEMORY, LocalDisks, identity
 from grampus.tasks.engines.member import Member
 from grampus.tasks.engines.mounts import (
     NewEntries,
@@ -79,6 +79,7 @@ class HelperFolder:
             self._shared[kernel.packages] = _PACKAGE_OPTIONS
         self._disks = LocalDisks(member.place.scratch, welcome.disks)
         self._new_entries: list[NewEntries] = []
+        self._memory: NewEntries | None = None
         #: False if nobody would notice a result that executors write to this machine's disks.
         self.is_guarded = True
         self._log = Path(member.place.scratch, "sshfs.log")
@@ -106,8 +107,11 @@ class HelperFolder:
         if count_sshfs_mounts() < self._mount_count:
             raise TaskFailure("it has lost member 0's folder, because its mount point was deleted")
 
-    def find_stray_file(self) -> str:
-        return next(filter(None, (each.find_file() for each in self._new_entries)), "")
+    def find_stray_file(self, *, is_last: bool = False) -> str:
+        places: list[LocalDisks | NewEntries] = [self._disks, *self._new_entries]
+        if is_last and self._memory:  # Until then, libraries pass arrays through its folders.
+            places.append(self._memory)
+        return next(filter(None, (each.find_file() for each in places)), "")
 
     def _cover(self, obstacle: str, connect: Callable[[], ssl.SSLSocket]) -> str:
         syscalls.unshare_mounts()
@@ -116,6 +120,8 @@ class HelperFolder:
         for path in self._shared:
             if not any(str(parent) in self._shared for parent in Path(path).parents):
                 make_mount_point(path, self._member.place.scratch)
+        if self._disks.has_own_memory:
+            self._memory = NewEntries(SHARED_MEMORY, self._member.place.scratch, in_memory=True)
         for path in read_only:
             if not Path(path).is_relative_to(self._own):
                 self._new_entries.append(NewEntries(path, self._member.place.scratch))

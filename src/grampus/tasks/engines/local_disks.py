@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import hashlib
 import os
 from collections.abc import Collection
@@ -9,15 +10,16 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from grampus.domain.training.engines import LOCAL_PATHS_VARIABLE
+from grampus.domain.training.engines import CACHE_VARIABLES, LOCAL_PATHS_VARIABLE
 from grampus.system import landlock
 from grampus.system.mount_table import list_mounts
 from grampus.tasks.engines.mounts import bind, remount_read_only
 from grampus.tasks.failure import TaskFailure
 
-#: These hold no results.
+SHARED_MEMORY = "/dev/shm"
+#: Programs have to write to these.
 _KERNEL_FOLDERS = ("/dev", "/proc", "/sys")
-#: The kernel lists these file systems together with those of the network.
+#: The kernel lists these file systems together with network file systems.
 _LOCAL_WITHOUT_DEVICE = ("tmpfs", "ramfs", "rootfs", "overlay", "fuse.fuse-overlayfs", "zfs")
 #: Their marks have to fit into one message.
 _MAX_DISKS = 2_000
@@ -54,30 +56,41 @@ class LocalDisks:
     def __init__(self, scratch: str, of_member_0: Collection[str]) -> None:
         """`of_member_0` is its result of `describe_disks`. Raises TaskFailure."""
         self._scratch, self._home = scratch, os.path.realpath(os.path.expanduser("~"))
+        self._locks = _list_locks()
         #: The paths that stay writable.
         self._open = [os.path.realpath(x) for x in self._list_open() if os.path.exists(x)]
-        self._unshared = [
+        unshared = [
             point
             for point, mark in _mark_local_disks().items()
-            if mark not in of_member_0 and not _is_below(point, (*_KERNEL_FOLDERS, *self._open))
+            if mark not in of_member_0 and not _is_below(point, self._open)
         ]
+        self.has_own_memory = SHARED_MEMORY in unshared
+        self._unshared = [each for each in unshared if not _is_below(each, _KERNEL_FOLDERS)]
+        if not _is_below("/tmp", self._unshared) or _is_below("/tmp", self._open):
+            self._locks = []
 
     def _list_open(self) -> list[str]:
-        cache = os.environ.get("XDG_CACHE_HOME") or f"{self._home}/.cache"
-        metrics = os.path.dirname(os.environ.get("GRAMPUS_METRICS", ""))
-        paths = [self._scratch, metrics, cache, *_create_declared_paths()]
-        with suppress(OSError):
-            os.makedirs(cache, exist_ok=True)
+        names = (x for each in CACHE_VARIABLES.split() for x in fnmatch.filter(os.environ, each))
+        caches = [os.path.expanduser(os.environ[name]) for name in names]
+        paths = [f"{self._home}/.cache", *filter(os.path.isabs, caches), *read_local_paths()]
+        for path in paths:
+            with suppress(OSError):  # Then executors couldn't create it either.
+                os.makedirs(path)
         with suppress(OSError):  # Libraries keep their caches and settings in hidden folders.
             paths += map(str, Path(self._home).glob(".*"))
-        for path in islice(Path("/tmp").glob("*"), _MAX_LOCKS):
-            with suppress(OSError):  # An empty file, such as a lock.
-                if not path.lstat().st_size and path.is_file():
-                    paths.append(str(path))
-        return paths
+        metrics = os.path.dirname(os.environ.get("GRAMPUS_METRICS", ""))
+        return [self._scratch, metrics, *paths, *self._locks]
+
+    def find_file(self) -> str:
+        """Returns a file that stayed writable because it was empty, and no longer is."""
+        for path in self._locks:
+            with suppress(OSError):
+                if os.path.getsize(path):
+                    return os.fsencode(path).decode(errors="replace")
+        return ""
 
     def protect_with_mounts(self) -> list[str]:
-        """Returns which of /tmp and the home it has made read-only."""
+        """Returns which of /tmp and the home folder it has made read-only."""
         writable = [x for x in dict.fromkeys(("/tmp", self._home)) if os.access(x, os.W_OK)]
         for path in self._open:
             if _is_below(path, self._unshared):
@@ -97,10 +110,12 @@ class LocalDisks:
             return True
         if landlock.abi_version() < 2:
             return False
-        shared = {each.point for each in list_mounts()}.difference(self._unshared)
-        writing = landlock.WRITE_FILE | landlock.MAKE_FILE
-        rules = [(path, writing) for path in (*shared, *self._open)]
-        landlock.enforce([("/", landlock.MOVE), *rules], writing | landlock.MOVE)
+        handled = landlock.WRITE_FILE | landlock.MAKE_FILE | landlock.MAKE_DIR | landlock.MOVE
+        wanted = {each.point: handled for each in list_mounts()}
+        wanted |= dict.fromkeys(self._unshared, landlock.MOVE) | dict.fromkeys(self._open, handled)
+        if self.has_own_memory:
+            wanted[SHARED_MEMORY] = handled & ~landlock.MAKE_DIR
+        landlock.enforce(landlock.find_rules("/", handled, wanted), handled)
         self._move_temporary_files()
         return True
 
@@ -110,14 +125,23 @@ class LocalDisks:
         os.environ["TMPDIR"] = f"/proc/{os.getpid()}/cwd/tmp"
 
 
-def _create_declared_paths() -> list[str]:
+def _list_locks() -> list[str]:
+    """Returns the empty files in /tmp."""
+    found = []
+    for path in islice(Path("/tmp").glob("*"), _MAX_LOCKS):
+        with suppress(OSError):
+            if not path.lstat().st_size and path.is_file():
+                found.append(str(path))
+    return found
+
+
+def read_local_paths() -> list[str]:
+    """Raises TaskFailure."""
     listed = os.environ.get(LOCAL_PATHS_VARIABLE, "").split(":")
     paths = [os.path.expanduser(each) for each in listed if each]
     for path in paths:
         if not os.path.isabs(path):
             raise TaskFailure(f"env.{LOCAL_PATHS_VARIABLE} has {path!r}: use absolute paths")
-        if not os.path.exists(path):
-            os.makedirs(path, exist_ok=True)
     return paths
 
 

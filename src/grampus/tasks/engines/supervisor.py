@@ -33,6 +33,7 @@ from grampus.tasks.engines.folder import HelperFolder
 from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import tls_context, write_key
 from grampus.tasks.engines.link import Hello, Order, Status, Welcome
+from grampus.tasks.engines.local_disks import read_local_paths
 from grampus.tasks.engines.member import Member, Started, free_port, load_engine
 from grampus.tasks.engines.roll_call import RollCall, States, ask_servers
 from grampus.tasks.failure import TaskFailure
@@ -100,6 +101,7 @@ class Supervisor:
             (shutil.rmtree if entry.is_dir() else os.unlink)(entry)
 
     def _lead(self, cleanup: ExitStack) -> None:
+        read_local_paths()  # A mistake fails with one node too.
         member = replace(self._member, head_port=free_port(self._member.place.host))
         variables = self._engine.configure(member)
         daemons = Daemons(self._engine.programs(member), variables, member.cwd)
@@ -150,10 +152,11 @@ class Supervisor:
             warn(f"{self._name(rank)} {why}, so the others take over its work")
 
     def _warn_if_unguarded(self, port: HelperPort) -> None:
-        if ranks := [rank for rank, status in port.statuses.items() if not status.is_guarded]:
+        statuses = port.statuses.copy()
+        if ranks := [rank for rank, status in statuses.items() if not status.is_guarded]:
             warn(
                 f"{self._name(min(ranks))} has neither user namespaces nor Landlock, so rows that"
-                " its executors write to a local path would be lost unnoticed. If you only write"
+                " its executors write to a local path would be silently lost. If you only write"
                 f" to buckets or shared disks, set env.{LOCAL_PATHS_VARIABLE} to /"
             )
 
@@ -164,7 +167,8 @@ class Supervisor:
                 warn(
                     f"executors of {self._name(rank)} wrote {status.stray_file}, which the other"
                     " members can't see, so rows may be missing. Write results to a relative path,"
-                    f" scratch files with `tempfile`, and list caches in env.{LOCAL_PATHS_VARIABLE}"
+                    " let executors create their scratch files with `tempfile`, and list caches in"
+                    f" env.{LOCAL_PATHS_VARIABLE}"
                 )
 
     def _describe_unshared(self, port: HelperPort) -> str:
@@ -205,7 +209,7 @@ class Supervisor:
             order = _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
             self._pause(0)
             if order.step == "stop":
-                _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
+                _exchange(peer, replace(status, stray_file=folder.find_stray_file(is_last=True)))
                 return
             folder.check()
             if order.step == "work" or programs[0].starts_early:

@@ -11,6 +11,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 
+from grampus.domain.training.engines import CACHE_VARIABLES
+
 #: Names and patterns that are passed by default, by subject.
 DEFAULTS = {
     "Account": "PATH HOME USER LOGNAME SHELL LANG LANGUAGE LC_* TZ TMPDIR VIRTUAL_ENV",
@@ -24,8 +26,7 @@ DEFAULTS = {
     " OMPI_MCA_* RDMAV_*",
     "Libraries": "LD_LIBRARY_PATH LIBRARY_PATH CPATH PKG_CONFIG_PATH JAVA_HOME",
     "Threads": "OMP_* *_NUM_THREADS *_MAX_THREADS",
-    "Caches": "XDG_CACHE_HOME HF_HOME HF_HUB_* HF_*_CACHE HF_*_OFFLINE HF_ENDPOINT"
-    " TRANSFORMERS_CACHE TRANSFORMERS_OFFLINE TORCH_HOME",
+    "Caches": CACHE_VARIABLES,
     "Regions": "AWS_REGION AWS_DEFAULT_REGION",
 }
 _DEFAULTS = " ".join(DEFAULTS.values()).split()

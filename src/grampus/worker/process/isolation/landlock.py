@@ -8,12 +8,18 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
 
-from grampus.system.landlock import CONNECT, EXECUTE, READ_DIR, READ_FILE, TRUNCATE, enforce
+from grampus.system.landlock import (
+    CONNECT,
+    EXECUTE,
+    READ_DIR,
+    READ_FILE,
+    TRUNCATE,
+    enforce,
+    find_rules,
+)
 from grampus.system.syscalls import drop_capabilities
-from grampus.worker.process.isolation.walls import Walls, is_within
+from grampus.worker.process.isolation.walls import Walls
 
 _READING = EXECUTE | READ_FILE | READ_DIR
 #: The rights that each version of the ABI has added. Version 1 breaks renames between folders.
@@ -29,7 +35,7 @@ def restrict(walls: Walls, abi: int) -> None:
     wanted = _wanted_rights(walls, handled)
     # Abstract sockets stay shared, as the network does: ranks of one job connect through them.
     scopes = _SIGNAL_SCOPE if abi >= _SIGNAL_VERSION else 0
-    enforce(_find_rules("/", handled, wanted), handled, scopes)
+    enforce(find_rules("/", handled, wanted), handled, scopes)
     drop_capabilities()
 
 
@@ -51,18 +57,3 @@ def list_split_folders(walls: Walls) -> list[str]:
 def _wanted_rights(walls: Walls, handled: int) -> dict[str, int]:
     groups = ((walls.read_only, _READING), (walls.writable, handled), (walls.closed, 0))
     return {os.path.realpath(path): rights for paths, rights in groups for path in paths}
-
-
-def _find_rules(path: str, inherited: int, wanted: Mapping[str, int]) -> Iterator[tuple[str, int]]:
-    rights = granted = wanted.get(path, inherited)
-    below = {each: its for each, its in wanted.items() if each != path and is_within(each, path)}
-    for its in below.values():
-        granted &= its
-    if granted:
-        yield path, granted
-    names = {each[len(path) :].lstrip("/").partition("/")[0] for each in below}
-    if granted != rights:
-        with suppress(OSError):
-            names.update(os.listdir(path))
-    for name in names:
-        yield from _find_rules(os.path.join(path, name), rights, below)
