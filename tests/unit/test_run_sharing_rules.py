@@ -315,3 +315,25 @@ def test_a_connection_is_not_passed_on_with_its_transaction():
         module.DATABASES = {"main": connection}
         watched.add({"shop": module})
         assert "shop.DATABASES holds a database connection" in watched.compare().reason
+        module.DATABASES = connection.cursor()
+        assert "holds a database connection" in watched.compare().reason
+
+
+@pytest.mark.parametrize(
+    ("value", "step", "reason"),
+    [
+        ("csv.reader(['a'])", "", "holds an iterator"),
+        ("(lambda: ((yield) or (yield)))(); next(X)", "next(X)", "it changed"),
+        ("queue.Queue()", "X._calls = 1", ""),
+        ("queue.SimpleQueue()", "X.put(1)", "it changed"),
+        ("threading.local()", "X.user = 'a'", "it changed"),
+        ("queue.SimpleQueue(), threading.local(), threading.Lock(), sys.__stderr__", "", ""),
+    ],
+)
+def test_globals_that_cannot_be_pickled(value, step, reason):
+    module, watched = types.ModuleType("shop"), ProjectGlobals()
+    exec(f"import csv, queue, sys, threading; X = {value}", vars(module))
+    watched.add({"shop": module})
+    exec(step, vars(module))
+    found = watched.compare().reason
+    assert reason in found if reason else not found

@@ -8,8 +8,11 @@ from __future__ import annotations
 
 import functools
 import gc
+import io
 import sys
 import time
+from _queue import SimpleQueue
+from _thread import _local
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextvars import ContextVar
@@ -245,6 +248,10 @@ def _walk(top: object, modules: Collection[str]) -> _State:
         elif str(kind.__module__).startswith("grampus."):
             data.append(id(value))
             parts = [vars(value).get("__wrapped__")] if kind.__dictoffset__ else []
+        elif kind is SimpleQueue:
+            parts = gc.get_referents(value)
+        elif kind is _local:
+            parts = [vars(value)]
         elif kind is GeneratorType:
             data.append(value.gi_frame and value.gi_frame.f_lasti)
             parts = gc.get_referents(value)
@@ -253,12 +260,20 @@ def _walk(top: object, modules: Collection[str]) -> _State:
             data += id(value), summary
             if summary is None:
                 data += _public_data(value)
-                if hasattr(kind, "commit") and hasattr(kind, "rollback"):
-                    hazard = "a database connection, whose session the next step would inherit"
+                hazard = hazard or _describe_opaque(kind)
         todo += parts
         if len(todo) > MAX_OBJECTS:
             raise TooLargeError
     return _State(data, caches, hazard, issubclass(type(top), type))
+
+
+def _describe_opaque(kind: type) -> str:
+    """Names an object that can't be pickled, if its protocol shows that using it changes it."""
+    if hasattr(kind, "rollback") or hasattr(kind, "fetchone"):
+        return "a database connection, whose session the next step would inherit"
+    if hasattr(kind, "__next__") and not issubclass(kind, io.IOBase):
+        return "an iterator that can't be checked for changes"
+    return ""
 
 
 def _public_data(value: object) -> Iterator[object]:
@@ -266,7 +281,7 @@ def _public_data(value: object) -> Iterator[object]:
     kind: Any = type(value)
     attributes = object.__getattribute__(value, "__dict__") if kind.__dictoffset__ else {}
     for name, part in list(attributes.items()):
-        is_public = not name.startswith("_") and name not in cached_attributes(kind)
+        is_public = not str(name).startswith("_") and name not in cached_attributes(kind)
         if is_public and type(part) in (*_SCALARS, *_CONTAINERS):
             yield name, fingerprint(part)
 
