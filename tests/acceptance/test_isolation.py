@@ -603,7 +603,7 @@ def test_airflow_and_its_lasting_home(teams):
             [],
         )
     run = client.wait(client.start("hr_dag"), 3 * PATIENCE)
-    assert "Airflow's home with another team" in client.run(run).warnings[-1].text
+    assert "Airflow's home with another team" in other_warnings_of(teams, run)[-1]
 
 
 def test_a_restart_and_a_killed_warden(teams):

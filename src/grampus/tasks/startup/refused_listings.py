@@ -51,8 +51,8 @@ def _install_hook(listed: str) -> None:
         with suppress(OSError, TypeError, ValueError):  # Such as for a file descriptor.
             if (folder := os.path.realpath(os.fsdecode(arguments[0] or "."))) in folders:
                 warn(
-                    f"it can't list {folder} on this worker, because a closed folder is"
-                    " below it, so a pattern such as *.csv finds nothing there. Keep shared files"
+                    f"it can't list {folder} on this worker, because it contains a restricted"
+                    " folder, so a pattern such as *.csv finds nothing there. Keep shared files"
                     " in a subfolder"
                 )
 

@@ -19,7 +19,7 @@ from grampus.worker.teams.view import TeamView
 
 _MAX_NAMED = 5
 #: A node's folders belong in these, and shared data doesn't.
-_SYSTEM_FOLDERS = ("/var", "/etc", "/run", "/tmp", "/dev")
+_SYSTEM_FOLDERS = ("/var", "/opt", "/usr", "/etc", "/run", "/tmp", "/dev")
 
 
 def find_surprises(

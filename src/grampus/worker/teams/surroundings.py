@@ -141,7 +141,7 @@ class Surroundings:
             return []  # The attempt will fail with this error.
         folder = self._misleading[0]
         return [
-            f"this worker doesn't let it list {folder}, because a closed folder is below it. If it"
+            f"this worker doesn't let it list {folder}, which contains a restricted folder. If it"
             f" uses a pattern such as {folder}/*, that finds nothing. `grampus cluster isolation`"
             " shows an admin which folder to move"
         ]
