@@ -81,6 +81,18 @@ def invert(number: int):
 def cached():
     invert.options(batch=2, max_failed=1).map([1, 2, 0, 4])
 """
+KEPT = """
+import time
+from grampus import task, workflow
+
+@task(cache=True)
+def stamp(number: int):
+    return time.monotonic()
+
+@workflow
+def kept():
+    stamp.options(batch=2).map([1, 2])
+"""
 SHOWN = ["0", "None", "datetime.date(2026, 1, 2)", "('x',)", "xxxx", "xxxxx", "xxxxxx"]
 
 
@@ -144,6 +156,17 @@ def test_a_batch_with_a_failed_element_is_not_cached(client):
     assert client.result(run.id, "invert") == [1, 0.5, None, 0.25]
     logged = "".join(piece.text for piece in client.logs(run.id, "invert.1"))
     assert "element 2 failed" in logged
+
+
+def test_a_cached_batch_does_not_depend_on_unused_files(client, tmp_path):
+    (file := tmp_path / "kept_flows.py").write_text(KEPT)
+    (tmp_path / "notes").mkdir()
+    results = []
+    for name in ("a.py", "b.py"):
+        (tmp_path / name).touch()
+        (tmp_path / "notes" / name).touch()
+        results.append(client.result(client.wait(client.start(file).id, timeout=120).id, "stamp"))
+    assert results[0] == results[1]
 
 
 def test_elements_that_affect_each_other_are_reported(client):

@@ -233,6 +233,7 @@ def each(n):
         ("n < 2 and os.system(f'echo {n} >> t.txt; cat t.txt')", "read t.txt"),
         ("n < 2 and os.system(f'seq {n} -1 0 > t.txt; cat t.txt')", ""),
         ("QUEUE.put(n)", "batched.QUEUE"),
+        ("os.system('rm -f p; mkfifo p; echo a > p & cat p; wait')", ""),
         ("QUEUE.empty()", ""),
         ("next(NUMBERS)", "batched.NUMBERS"),
         ("in_c(b'w'); in_c(b'r')", ""),

@@ -33,6 +33,10 @@ class FileEvents:
             self._libc = ctypes.PyDLL(None)
             self._fd = self._libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
 
+    @property
+    def is_open(self) -> bool:
+        return self._fd >= 0
+
     def watch(self, folder: str) -> None:
         """Adds the entries of a folder, but not what is in its subfolders."""
         if self._fd >= 0 and len(self._folders) < MAX_FOLDERS:

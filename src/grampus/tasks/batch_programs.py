@@ -31,7 +31,7 @@ class ProgramFiles:
         #: The kernel reports appending like overwriting. So for each file that elements change and
         #: then read, this says whether it has always kept its content and grown.
         self._has_grown: dict[str, bool] = {}
-        #: The last bytes of each file, or None if they can't be read.
+        #: The last bytes of each file, or None if they aren't known.
         self._ends: dict[str, bytes | None] = {}
         self._read_unchanged = ""
         for folder in folders:
@@ -45,7 +45,8 @@ class ProgramFiles:
         written, reread = set[str](), set[str]()
         for path, kind in self._events.take():
             if kind & file_events.IS_FOLDER:
-                for file in self._watch_tree(path) if kind & _REPLACES else ():
+                is_added = kind & _REPLACES and not path.endswith("__pycache__")
+                for file in self._watch_tree(path) if is_added else ():
                     written.add(file)
                     self._sizes.pop(file, None)
             elif not kind & _READS:
@@ -63,7 +64,8 @@ class ProgramFiles:
     def finish(self) -> str:
         """Returns the path of a file that passed from one element to another, or ""."""
         self._events.unwatch_all()
-        _spare.append(self._events)
+        if self._events.is_open:
+            _spare.append(self._events)
         grown = (path for path, has_grown in self._has_grown.items() if has_grown)
         return self._read_unchanged or next(grown, "")
 
@@ -73,7 +75,7 @@ class ProgramFiles:
             return
         self._sizes[path] = size = os.path.getsize(path)
         if self._has_grown.get(path, True):
-            self._ends[path] = _read_end(path, size)
+            self._ends[path] = _read_end(path, size) if is_reread or before else None
             if is_reread and before:
                 is_kept = end is None or _read_end(path, before) in (end, None)
                 self._has_grown[path] = size > before and is_kept
@@ -81,10 +83,16 @@ class ProgramFiles:
     def _watch_tree(self, top: str) -> list[str]:
         """Returns its files."""
         files: list[str] = []
-        for folder, _, names in islice(os.walk(top), file_events.MAX_FOLDERS):
-            if "__pycache__" not in folder:
-                self._events.watch(folder)
-                files += (f"{folder}/{name}" for name in names)
+        folders = [top]
+        for folder in islice(folders, file_events.MAX_FOLDERS):
+            self._events.watch(folder)
+            # Not `os.walk`, whose listings the cache would take for the task's.
+            with suppress(OSError), os.scandir(folder) as entries:
+                for entry in entries:
+                    if not entry.is_dir(follow_symlinks=False):
+                        files.append(entry.path)
+                    elif entry.name != "__pycache__":
+                        folders.append(entry.path)
         return files
 
 

@@ -15,10 +15,10 @@ HINT = "/dev/null/grampus/"
 #: Where an environment has its copy of the project, from which workspace members are imported.
 INSTALLED_PROJECT = "/project"
 #: The modules that list folders and open source files to import them, or to show a line. A batch
-#: lists its folder to see what its elements add.
+#: lists its folders to watch them.
 _IMPORTERS = frozenset({
     "importlib._bootstrap_external", "_frozen_importlib_external", "importlib.metadata",
-    "importlib_metadata", "tokenize", "grampus.tasks.batch_files",
+    "importlib_metadata", "tokenize", "grampus.tasks.batch_programs",
 })  # fmt: skip
 _sent: set[tuple[str, str]] = set()
 
@@ -46,7 +46,7 @@ def watch_imports(folder: str) -> None:
     def on_event(event: str, arguments: tuple[object, ...]) -> None:
         if event == "pickle.find_class":  # An input can bring a function that no code names.
             hint("unpickled", str(arguments[1]).partition(".")[0])
-        if event != "open" and event != "os.listdir":
+        if event not in ("open", "os.listdir", "os.scandir"):
             return
         path = arguments[0]
         if isinstance(path, str) and path.startswith(folders):
