@@ -20,7 +20,6 @@ from grampus.domain.training.engines import (
     DASHBOARD_VARIABLE,
     DROPPED_OUT_EXIT,
     ENGINE_SECRET,
-    LOCAL_PATHS_VARIABLE,
     MEMBER_VARIABLE,
     NOT_STARTED_EXIT,
 )
@@ -42,10 +41,6 @@ from grampus.tasks.host import Host
 _STOP_TIMEOUT_S, _REJOIN_PAUSE_S = 30.0, 0.5
 #: For `notebook/sql_magic.py`, which can't decode a `Member`.
 _NAME_VARIABLE = "_GRAMPUS_ENGINE_NAME"
-_LOCAL_DISKS_NOTE = (
-    "grampus: if an executor couldn't write a file, use a relative path: helpers' own disks are"
-    f" read-only. List folders for caches in env.{LOCAL_PATHS_VARIABLE}."
-)
 
 
 def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
@@ -84,8 +79,6 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
         finally:
             if code and started.unshared:
                 host.warn(started.unshared)
-            if code and member.place.nodes > 1:
-                print(_LOCAL_DISKS_NOTE, file=sys.stderr, flush=True)
     _exit_like(code)
 
 

@@ -78,6 +78,7 @@ class HelperFolder:
                 self._shared[kernel.copy] = _SSHFS_OPTIONS
             self._shared[kernel.packages] = _PACKAGE_OPTIONS
         self._disks = LocalDisks(member.place.scratch, welcome.disks)
+        self.has_own_disks = bool(self._disks.unshared)
         self._new_entries: list[NewEntries] = []
         self._memory: NewEntries | None = None
         #: False if nobody would notice a result that executors write to this machine's disks.

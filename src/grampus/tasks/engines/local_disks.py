@@ -65,8 +65,8 @@ class LocalDisks:
             if mark not in of_member_0 and not _is_below(point, self._open)
         ]
         self.has_own_memory = SHARED_MEMORY in unshared
-        self._unshared = [each for each in unshared if not _is_below(each, _KERNEL_FOLDERS)]
-        if not _is_below("/tmp", self._unshared) or _is_below("/tmp", self._open):
+        self.unshared = [each for each in unshared if not _is_below(each, _KERNEL_FOLDERS)]
+        if not _is_below("/tmp", self.unshared) or _is_below("/tmp", self._open):
             self._locks = []
 
     def _list_open(self) -> list[str]:
@@ -93,10 +93,10 @@ class LocalDisks:
         """Returns which of /tmp and the home folder it has made read-only."""
         writable = [x for x in dict.fromkeys(("/tmp", self._home)) if os.access(x, os.W_OK)]
         for path in self._open:
-            if _is_below(path, self._unshared):
+            if _is_below(path, self.unshared):
                 with suppress(FileNotFoundError):
                     bind(path, path)
-        for point in self._unshared:
+        for point in self.unshared:
             with suppress(OSError):  # A mount on one of its parents hides it.
                 remount_read_only(point)
         os.chdir(self._scratch)
@@ -106,13 +106,13 @@ class LocalDisks:
 
     def protect_with_landlock(self) -> bool:
         """Returns False if the kernel can't."""
-        if not self._unshared:
+        if not self.unshared:
             return True
         if landlock.abi_version() < 2:
             return False
         handled = landlock.WRITE_FILE | landlock.MAKE_FILE | landlock.MAKE_DIR | landlock.MOVE
         wanted = {each.point: handled for each in list_mounts()}
-        wanted |= dict.fromkeys(self._unshared, landlock.MOVE) | dict.fromkeys(self._open, handled)
+        wanted |= dict.fromkeys(self.unshared, landlock.MOVE) | dict.fromkeys(self._open, handled)
         if self.has_own_memory:
             wanted[SHARED_MEMORY] = handled & ~landlock.MAKE_DIR
         landlock.enforce(landlock.find_rules("/", handled, wanted), handled)

@@ -193,6 +193,11 @@ class Supervisor:
 
     def _work(self, peer: ssl.SSLSocket, welcome: Welcome, cleanup: ExitStack) -> None:
         folder = HelperFolder(self._member, welcome, partial(self._connect, "folder"), cleanup)
+        if folder.is_guarded and folder.has_own_disks:
+            _note(
+                "executors can't write to this worker's own disks. Use relative paths for results,"
+                f" and list folders for caches in env.{LOCAL_PATHS_VARIABLE}"
+            )
         member = replace(self._member, head_port=welcome.head_port, cwd=folder.cwd)
         if welcome.kernel:
             sys.path[:0] = welcome.kernel.imports
