@@ -89,7 +89,7 @@ from grampus import task, workflow
 def stamp(number: int):
     return time.monotonic()
 
-@workflow
+@workflow(include=["**/*.txt"])
 def kept():
     stamp.options(batch=2).map([1, 2])
 """
@@ -162,7 +162,7 @@ def test_a_cached_batch_does_not_depend_on_unused_files(client, tmp_path):
     (file := tmp_path / "kept_flows.py").write_text(KEPT)
     (tmp_path / "notes").mkdir()
     results = []
-    for name in ("a.py", "b.py"):
+    for name in ("a.txt", "b.txt"):
         (tmp_path / name).touch()
         (tmp_path / "notes" / name).touch()
         results.append(client.result(client.wait(client.start(file).id, timeout=120).id, "stamp"))

@@ -4,6 +4,8 @@ import os
 import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from unittest.mock import Mock
 
 import pytest
 
@@ -13,7 +15,7 @@ from grampus.domain.workbench import InterpreterSetup, own_workflow
 from grampus.domain.workflow import Resources, Shell, Task
 from grampus.errors import InvalidInput
 from grampus.sdk.loading import note_workflow
-from grampus.tasks.engines import daemons, link
+from grampus.tasks.engines import attempt, daemons, link
 from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
 from grampus.tasks.engines.member import LOOPBACK, Member, Place, Program, listen, require_package
@@ -114,6 +116,8 @@ def test_a_helper_works_once_the_head_is_ready_and_is_given_up_when_it_leaves(tm
                 link.send(helper, link.Status())
                 assert link.receive(helper, link.Order).step == step
     assert port.lost == {1: "has ended"}
+    port._serve_status(returning := Mock(), 1)
+    assert not returning.mock_calls
 
 
 @pytest.mark.parametrize(
@@ -148,3 +152,11 @@ def test_a_scheduled_notebook_has_the_cluster_of_its_kernel():
     for task in (scheduled, *own_workflow("default", setup).tasks):
         assert (task.engine, task.nodes, task.resources.cpu, task.slots) == ("ray", 3, 2000, 1)
     assert not list(check_resources(scheduled))
+
+
+def test_a_mistyped_dashboard_setting_is_refused(monkeypatch):
+    monkeypatch.setenv("ENGINE_DASHBOARD", "of")
+    host = Mock()
+    host.spec.task = Task("job", Shell("true"), engine="dask", resources=Resources(10**9, 1000))
+    with ExitStack() as stack, pytest.raises(TaskFailure, match="write on or off"):
+        attempt._describe_member(host, stack)
