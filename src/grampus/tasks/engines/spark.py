@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import glob
+import json
 import os
 import shlex
 import shutil
@@ -15,11 +16,19 @@ from pathlib import Path
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, require_package
 from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find_spark
 
-#: The variable with the task's working directory, for `spark_python.py`.
+#: The variable with the task's working directory, for `spark_python.py` and the plugin.
 CWD_VARIABLE = "_GRAMPUS_SPARK_CWD"
 #: The heaps get these parts of the memory that the daemons leave. Python needs the rest.
 _EXECUTOR_SHARE, _DRIVER_SHARE, _DAEMONS_MIB, _LEAST_HEAP_MIB = 0.5, 0.2, 1536, 480
 _PAGE_LOCK = "org.apache.spark.ui.JWSFilter"
+_PLUGIN = Path(__file__).with_name("GrampusPlugin.class")
+#: In cluster mode, `spark-submit` succeeds as soon as the job has started.
+_REFUSE_CLUSTER_MODE = """\
+case " $* " in *" --deploy-mode"[\\ =]"cluster "* | *"spark.submit.deployMode=cluster "*)
+    echo "grampus: the task has to run Spark's driver itself: use --deploy-mode client" >&2
+    exit 2
+esac
+"""
 _LOGGING = """\
 rootLogger.level = {level}
 rootLogger.appenderRef.console.ref = console
@@ -43,11 +52,15 @@ def configure(member: Member) -> dict[str, str]:
     for file in Path(member.cwd, os.environ.get("SPARK_CONF_DIR") or home / "conf").glob("*"):
         if file.is_file():
             shutil.copyfile(file, folder / file.name)
+    shutil.copyfile(_PLUGIN, folder / _PLUGIN.name)  # This folder is on Spark's class path.
     file = folder / "spark-defaults.conf"
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
-    file.write_bytes(_lines(_defaults(member)) + users + b"\n" + _lines(_fixed(member)))
-    (folder / "daemon.conf").write_bytes(_lines(_fixed(member) | _daemon_settings()))
+    defaults = _defaults(member) | _gpu_settings(member, "driver", "executor")
+    file.write_bytes(_lines(defaults) + users + b"\n" + _lines(_fixed(member)))
+    for_daemons = _fixed(member) | _daemon_settings() | _gpu_settings(member, "worker")
+    (folder / "daemon.conf").write_bytes(_lines(for_daemons))
+    _write_scripts(member, home)
     return {
         "SPARK_HOME": str(home),
         "JAVA_HOME": str(java.resolve().parents[1]),
@@ -59,14 +72,36 @@ def configure(member: Member) -> dict[str, str]:
         "PYSPARK_PYTHON": "grampus-python",
         "PYSPARK_DRIVER_PYTHON": sys.executable,
         CWD_VARIABLE: member.cwd,
-    } | _add_python(Path(place.scratch, "bin"), home)
+        "PATH": f"{place.scratch}/bin:{home}/bin:{os.environ.get('PATH', os.defpath)}",
+    }
 
 
-def _add_python(folder: Path, home: Path) -> dict[str, str]:
+def _write_scripts(member: Member, home: Path) -> None:
+    python, submit = shlex.quote(sys.executable), shlex.quote(f"{home}/bin/spark-submit")
+    # An address is a position in CUDA_VISIBLE_DEVICES.
+    gpus = {"name": "gpu", "addresses": [str(each) for each in range(member.place.gpus)]}
+    scripts = {
+        "grampus-python": f'exec {python} "$@"',
+        "grampus-gpus": f"echo {shlex.quote(json.dumps(gpus))}",
+        # Without this option, a `--properties-file` would hide the cluster.
+        "spark-submit": f'{_REFUSE_CLUSTER_MODE}exec {submit} --load-spark-defaults "$@"',
+    }
+    folder = Path(member.place.scratch, "bin")
     folder.mkdir()
-    (folder / "grampus-python").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n')
-    (folder / "grampus-python").chmod(0o700)
-    return {"PATH": f"{folder}:{home}/bin:{os.environ.get('PATH', os.defpath)}"}
+    for name, script in scripts.items():
+        (folder / name).write_text(f"#!/bin/sh\n{script}\n")
+        (folder / name).chmod(0o700)
+
+
+def _gpu_settings(member: Member, *roles: str) -> dict[str, object]:
+    place = member.place
+    settings: dict[str, object] = {}
+    for role in roles if place.gpus else ():
+        settings[f"spark.{role}.resource.gpu.amount"] = place.gpus
+        if role != "executor":  # It gets its addresses from the worker.
+            script = f"{place.scratch}/bin/grampus-gpus"
+            settings[f"spark.{role}.resource.gpu.discoveryScript"] = script
+    return settings
 
 
 def _heap(member: Member, share: float) -> str:
@@ -83,6 +118,7 @@ def _defaults(member: Member) -> dict[str, object]:
         "spark.executor.defaultJavaOptions": "-XX:-UsePerfData -Djava.io.tmpdir=.",
         "spark.cores.max": place.cpus * place.nodes,
         "spark.scheduler.minRegisteredResourcesRatio": 1,
+        "spark.plugins.defaultList": _PLUGIN.stem,
         "spark.python.daemon.module": "grampus.tasks.engines.spark_python",
         "spark.ui.enabled": str(bool(member.dashboard_port)).lower(),
         "spark.ui.port": member.dashboard_port,
@@ -101,6 +137,13 @@ def _fixed(member: Member) -> dict[str, object]:
         "spark.network.crypto.saslFallback": "false",
         "spark.network.crypto.authEngineVersion": 2,
         "spark.master.rest.enabled": "false",
+        "spark.submit.deployMode": "client",
+        # The plugin compares each session with these.
+        "spark.grampus.master": f"spark://{member.head}",
+        "spark.grampus.nodes": member.place.nodes,
+        "spark.grampus.cpu": member.place.cpus,
+        "spark.grampus.gpu": member.place.gpus,
+        "spark.grampus.memory": f"{member.place.memory >> 20}m",
     }
 
 
