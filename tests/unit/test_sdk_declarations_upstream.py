@@ -166,6 +166,12 @@ OLD = '  old: {shell: "true", after: {failed: load}}\n'
 ENRICH = '  enrich: {shell: "true", optional: true}\n'
 REFUSED = [
     (
+        '  ok: {approve: Ready, optional: true}\n  keep: {shell: "true", after: {failed: ok}}\n'
+        '  tell: {shell: "true", after: {either: [ok, keep]}}',
+        "tell.after: keep runs only if ok fails, but a no skips an optional approval: give the task"
+        " that handles it `after: {ended: ok}` and `when: \"{{ tasks.ok.state == 'SKIPPED' }}\"`",
+    ),
+    (
         OLD + '  publish: {shell: "true", after: {either: [load, old]}}',
         "publish.after: old runs only if load fails, and then publish cannot run: make load"
         " optional",

@@ -245,7 +245,14 @@ def _impossible(rules: FlowRules, found: Impossible) -> Problem:
     direct = rules.needs[found.task].issuperset(found.cause)
     groups = [edge.group for edge in rules.edges[found.task] if edge.kind == "either"]
     need = rules.tasks[broken_need(rules, found.task, found.cause)].name
-    if found.task == found.handler:
+    first = rules.tasks[found.cause[0]]
+    if first.optional and isinstance(first.action, Approve):
+        text = (
+            f"{handler} {failure}, but a no skips an optional approval: give the task that handles"
+            f" it `after: {{ended: {first.name}}}` and"
+            f" `when: \"{{{{ tasks.{first.name}.state == 'SKIPPED' }}}}\"`"
+        )
+    elif found.task == found.handler:
         text = f"can never run: it {failure}, and it needs {need}, which does not succeed then"
     elif direct:
         text = f"{handler} {failure}, and then {task} cannot run: "
