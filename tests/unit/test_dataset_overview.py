@@ -9,6 +9,7 @@ from grampus.ledger.dataset_overview.graph import read_graph
 from grampus.ledger.dataset_overview.troubles import Trouble
 from grampus.ledger.deadlines.commands import PassDeadline, PassRunDeadline, PlanDeadline
 from tests.unit.datasets_site import Site, change, reader, writer
+from tests.unit.writers_site import WritersSite, writes
 
 FAILED = AttemptState.FAILED
 
@@ -151,3 +152,34 @@ def test_the_first_version_with_datasets_has_states_too():
     site.publish("w", writer())
     site.end(site.start("w", 1), state=FAILED)
     assert states(site) == {"shop": "failed"}
+
+
+@pytest.mark.parametrize("atomic", [False, True])
+@pytest.mark.parametrize(
+    ("partition", "expected"),
+    [
+        ("day={{ tick.date }}", "failed"),
+        ("day={{ tick.date | trailing('2d') }}", "current"),
+        ("month={{ tick.date | floor('mo') }}", "current"),
+        ("shop={{ run.version }}", "current"),
+    ],
+)
+def test_an_earlier_failure_counts_while_its_partition_is_missing(partition, expected, atomic):
+    site = WritersSite()
+    load = writes(f"a/{partition}", after=("fetch",))
+    site.publish("w", Task("fetch", Shell("true")), load, atomic=atomic)
+
+    def run_day(day, state=AttemptState.SUCCEEDED):
+        site.now += 86_400_000
+        run = site.start("w", day * 86_400_000)
+        site.end(run, state=state)
+        site.lead()
+        if state != FAILED:
+            site.finish(run)
+
+    run_day(0)
+    run_day(1, FAILED)
+    run_day(2)
+    assert states(site) == {"a": expected}
+    run_day(1)
+    assert states(site) == {"a": "current"}

@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple
 from grampus.domain.run import TaskState
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.dataset_overview.definitions import Definitions
+from grampus.ledger.dataset_overview.unwritten import find_unwritten
 from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished, read_drafts
 from grampus.ledger.runs.failing import NewestDate, read_failing, read_recorded, search_runs
@@ -59,6 +60,12 @@ def read_troubles(queries: RunQueries, definitions: Definitions) -> dict[str, li
                 found[name].insert(0, trouble._replace(state="rejected"))
             else:
                 found[name].append(trouble)
+    for writer, workflow in definitions.workflows.items():
+        for name, run in find_unwritten(queries, workflow).items():
+            if any(each.state in ("rejected", "failed") for each in found.get(name, ())):
+                continue
+            if is_unpublished(db, run) or name in _find_unfinished(queries, definitions, run):
+                found[name].insert(0, Trouble("failed", writer, run))
     return found
 
 
