@@ -2272,6 +2272,7 @@ export interface components {
             partition: string;
             schedule: string;
             tick: string | null;
+            tz: string;
         };
         PartitionStrip: {
             loader: components["schemas"]["PartitionLoader"] | null;

@@ -44,3 +44,19 @@ const LENGTHS = { hour: 16, day: 10, month: 7 }
 
 export const textOf = (unit: Unit, time: number): string =>
   new Date(time).toISOString().slice(0, LENGTHS[unit]).replace("T", " ")
+
+/** Returns a test for the hours that a zone's clocks skip in spring. */
+export function findSkippedHours(timeZone: string): (time: number) => boolean {
+  let clock: Intl.DateTimeFormat
+  try {
+    // Swedish has the format of ISO 8601.
+    clock = new Intl.DateTimeFormat("sv", { timeZone, dateStyle: "short", timeStyle: "medium" })
+  } catch {
+    return () => false // The browser doesn't know this zone.
+  }
+  const offsetAt = (time: number) => readLocal(clock.format(time).replace(" ", "T")) - time
+  return (time) =>
+    [time - DAY_MS, time + DAY_MS]
+      .map(offsetAt)
+      .every((offset) => Math.abs(offsetAt(time - offset) - offset) > 0)
+}

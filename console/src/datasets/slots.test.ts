@@ -31,6 +31,7 @@ test("a table of weekdays isn't missing its weekends", () => {
 test("a tick that loads the day before fills the gaps of the day before", () => {
   const table = tableOf(["day=2026-03-01", "day=2026-03-03"], {
     schedule: "load",
+    tz: "Asia/Tokyo",
     partition: "day=2026-03-03",
     tick: "2026-03-04T02:00:00+09:00",
     last: "2026-03-06T02:00:00+09:00",
@@ -41,3 +42,14 @@ test("a tick that loads the day before fills the gaps of the day before", () => 
 
 test("bars cover each slot once", () =>
   expect(toBars([3, 12], 4).join(" ")).toBe("3,5 6,8 9,11 12,12"))
+
+test.each([
+  ["Europe/Berlin", "2026-03-29", 0],
+  ["America/New_York", "2026-03-08", 0],
+  ["Europe/Berlin", "2026-10-25", 1],
+  ["UTC", "2026-03-29", 1],
+  ["Unknown/Zone", "2026-03-29", 1],
+])("in %s, %s without its hour 2 has %i gaps", (tz, day, gaps) => {
+  const loader = { schedule: "load", tz, partition: "", tick: null, last: null }
+  expect(findGaps(tableOf([`${day}/hour=1`, `${day}/hour=3`], loader).slots)).toHaveLength(gaps)
+})

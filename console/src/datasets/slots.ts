@@ -2,7 +2,16 @@
 
 import type { PartitionStrip } from "../api/types"
 import type { Range } from "../calendar/days"
-import { numberOf, type Period, readLocal, readPeriod, textOf, timeOf, type Unit } from "./periods"
+import {
+  findSkippedHours,
+  numberOf,
+  type Period,
+  readLocal,
+  readPeriod,
+  textOf,
+  timeOf,
+  type Unit,
+} from "./periods"
 
 /** A period with all of its partitions, or a single partition that has no date. */
 export interface Slot {
@@ -83,8 +92,12 @@ export function toSlots({ sizes, outdated, loader }: PartitionStrip): Slots {
   if (last - first > MAX_SLOTS) return byName()
 
   const isExpected = findRhythm(unit, numbers, newest - first + 1)
+  // With a lag, the names could also be in UTC, which skips nothing.
+  const isSkipped = unit === "hour" && lag === 0 && loader ? findSkippedHours(loader.tz) : null
   const slots: Slot[] = []
   for (let number = first; number <= last; number++) {
+    const beginsGap = !present.has(number) && present.has(number - 1)
+    if (beginsGap && isSkipped?.(timeOf(unit, number))) continue
     if (isExpected(number)) slots.push(present.get(number) ?? gap(number))
   }
   const undated = all.flatMap(({ period, slot }) => (period ? [] : slot))

@@ -50,6 +50,7 @@ class PartitionLoader(Answer):
     """The schedule that writes the partitions. Its ticks are in its own time zone."""
 
     schedule: str
+    tz: str
     partition: str = Field(description="One that it has written, or empty.")
     tick: str | None = Field(description="The tick that wrote that partition.")
     last: str | None = Field(description="The newest tick whose run has ended.")
