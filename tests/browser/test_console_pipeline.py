@@ -51,6 +51,9 @@ tasks:
 |---|---|
 | <img src=x onerror=ran()> | **7** |
 
+3. Europe
+    - Oslo
+
 ![The trend](./chart.svg)
 ![Elsewhere](/icon.svg) [Click](javascript:ran)
 """.replace("\n", "\r\n"),
@@ -123,6 +126,7 @@ def test_a_successful_run_opens_on_its_report(pipeline, tabs):
     report = page.get_by_role("region", name="Report")
     expect(report.get_by_role("heading")).to_have_text("Revenue")
     expect(report.locator("td")).to_have_text(["<img src=x onerror=ran()>", "7"])
+    expect(report.locator("ol[start='3'] ul li")).to_have_text("Oslo")
     expect(report.locator("img")).to_have_js_property("naturalWidth", 200)
     expect(report.get_by_role("link")).to_have_count(0)
     expect(page.locator(".graph-dataset")).to_contain_text("customers")

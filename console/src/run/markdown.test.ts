@@ -1,5 +1,6 @@
 import { expect, test } from "vitest"
-import { plainText, toBlocks, toInline } from "./markdown"
+import { toBlocks } from "./markdown"
+import { plainText, toInline } from "./markdown_spans"
 
 test("blocks of a note", () =>
   expect(
@@ -27,8 +28,8 @@ test("blocks of a note", () =>
   ).toEqual([
     { kind: "heading", text: "Title", level: 1 },
     { kind: "paragraph", text: "First line\nsecond line" },
-    { kind: "list", isOrdered: false, items: ["one goes on", "two"] },
-    { kind: "list", isOrdered: true, items: ["first"] },
+    { kind: "list", start: null, items: ["one\ngoes on", "two"] },
+    { kind: "list", start: 1, items: ["first"] },
     { kind: "quote", text: "said" },
     { kind: "table", text: "| a | b |\n|---|---|" },
     { kind: "code", text: "# no title\n\nx = 1" },
@@ -55,3 +56,25 @@ test.each(["[a](javascript:alert(1))", "<img src=x onerror=ran()>", "[a](//b.exa
 test("a list shows a description without its markup", () => {
   expect(plainText("Writes **daily** to `out_dir`")).toBe("Writes daily to out_dir")
 })
+
+test.each([
+  ["- a\n    - b\n\t- c\n- d", { items: ["a\n  - b\n  - c", "d"] }],
+  ["3. a\n\n   ```\n    b\n   ```\n\n4. c", { start: 3, items: ["a\n\n```\n b\n```", "c"] }],
+  ["Title\n=====\n<!-- hidden -->", { kind: "heading", text: "Title", level: 1 }],
+  ["\n    ## Indented\n  ", { kind: "heading", text: "Indented", level: 2 }],
+  ["<!-- -->\n      a\n\n    1 2\n", { kind: "code", text: "  a\n\n1 2" }],
+  ["a | b\n--|--:\n1 | 2", { kind: "table" }],
+])("%j is one block", (source, block) => expect(toBlocks(source)).toMatchObject([block]))
+
+test.each([
+  ["![a](plot(1).png)", { kind: "picture", href: "plot(1).png" }],
+  ["![a](<my plot.png>)", { kind: "picture", href: "my plot.png" }],
+  ["https://a.example/_b_", { kind: "link", href: "https://a.example/_b_" }],
+  ["***a***", { kind: "strong", text: "*a*" }],
+  ["_a b_", { kind: "emphasis", text: "a b" }],
+  ["~~a~~", { kind: "struck" }],
+  ["<br>", { kind: "break" }],
+  ["\\*", { text: "*" }],
+  ["&lt;", { kind: "text", text: "<" }],
+  ["a_b_c, _id_2, __init__, *.csv and *.tsv", { kind: "text" }],
+])("%j is one span", (source, span) => expect(toInline(source)).toMatchObject([span]))

@@ -1,106 +1,125 @@
-/**
- * The part of Markdown that notes use most, as blocks and spans. All text stays text: markup in it
- * has no effect, and links lead only to web pages and to files that a task has kept.
- */
+/** The blocks of the Markdown that notes and reports use most. `markdown_spans` reads their text. */
 
-export type Span =
-  | { kind: "text" | "code" | "strong" | "emphasis"; text: string }
-  | { kind: "link" | "picture" | "file"; text: string; href: string }
+import { isSeparator } from "./tables"
 
 export type Block =
   | { kind: "paragraph" | "quote" | "rule"; text: string }
   | { kind: "heading"; text: string; level: number }
   /** Their lines stay as they are written. */
   | { kind: "code" | "table"; text: string }
-  | { kind: "list"; isOrdered: boolean; items: string[] }
+  /** Each item is Markdown again, like a quote. `start` is null for bullets. */
+  | { kind: "list"; start: number | null; items: string[] }
 
-const FENCE = /^\s*(```+|~~~+)/
-const HEADING = /^#{1,6}\s(.*)$/s
+const FENCE = /^\s*(`{3,}(?=[^`]*$)|~{3,})/
+const HEADING = /^ {0,3}(#{1,6})\s(.*)$/
+const UNDERLINE = /^(=+|-{2,})\s*$/
 const RULE = /^(-{3,}|\*{3,}|_{3,})\s*$/
-const ITEM = /^\s*(?:[-*+]|(\d+)[.)])\s+(.*)$/
-const QUOTE = /^\s*>\s?(.*)$/
+const ITEM = /^\s*(?:[-*+]|(\d{1,9})[.)])\s+/
+const QUOTE = /^\s*>\s?/
 const TABLE = /^\s*\|.*\|\s*$/
+const COMMENT = /^\s*<!--((?!-->).)*-->\s*$/
+const CODE_INDENT = 4
 
-/** Returns the kind of a line, and its text without the signs that say so. */
-function readLine(line: string): { kind: Block["kind"]; text: string; isOrdered?: boolean } {
-  const heading = HEADING.exec(line)
-  if (heading) return { kind: "heading", text: (heading[1] ?? "").replace(/\s#+\s*$/, "").trim() }
-  if (RULE.test(line)) return { kind: "rule", text: "" }
-  if (TABLE.test(line)) return { kind: "table", text: line }
-  const item = ITEM.exec(line)
-  if (item) return { kind: "list", text: item[2] ?? "", isOrdered: item[1] !== undefined }
-  const quote = QUOTE.exec(line)
-  if (quote) return { kind: "quote", text: quote[1] ?? "" }
-  return { kind: "paragraph", text: line.trim() }
+const isBlank = (line: string) => line.trim() === ""
+const indentOf = (line: string) => line.length - line.trimStart().length
+const outdent = (line: string, most: number) => line.slice(Math.min(most, indentOf(line)))
+
+/** The lines that are left to read. */
+class Lines {
+  private readonly lines: string[]
+  private at = 0
+
+  /** Drops the margin of a text that was indented with the code around it. */
+  constructor(source: string) {
+    const lines = source
+      .split(/\r\n|[\r\n\u2028\u2029]/)
+      .map((line) => line.replace(/^\t+/, (tabs) => " ".repeat(CODE_INDENT * tabs.length)))
+    const margin = lines
+      .filter((line) => !isBlank(line))
+      .reduce((least, line) => Math.min(least, indentOf(line)), source.length)
+    this.lines = lines.map((line) => outdent(line, margin))
+  }
+
+  hasMore = () => this.at < this.lines.length
+  peek = (ahead = 0) => this.lines[this.at + ahead] ?? ""
+  take = () => this.lines[this.at++] ?? ""
+
+  takeWhile(belongs: (line: string) => boolean): string[] {
+    const taken: string[] = []
+    while (this.hasMore() && belongs(this.peek())) taken.push(this.take())
+    return taken
+  }
 }
 
+const isAtTable = (lines: Lines) =>
+  TABLE.test(lines.peek()) || (lines.peek().includes("|") && isSeparator(lines.peek(1)))
+
+const isAtProse = (lines: Lines) =>
+  !isBlank(lines.peek()) &&
+  !isAtTable(lines) &&
+  ![FENCE, HEADING, UNDERLINE, RULE, ITEM, QUOTE, COMMENT].some((sign) => sign.test(lines.peek()))
+
 export function toBlocks(source: string): Block[] {
+  const lines = new Lines(source)
   const blocks: Block[] = []
-  let fence: string | null = null
-  // An empty line ends a block.
-  let open: Block | undefined
-  const begin = (block: Block) => {
-    blocks.push(block)
-    open = block
-  }
-  for (const line of source.split(/\r\n|[\r\n\u2028\u2029]/)) {
-    if (fence !== null) {
-      if (line.trim().startsWith(fence)) {
-        fence = null
-        open = undefined
-      } else if (open?.kind === "code") open.text += (open.text && "\n") + line
-      continue
-    }
-    const found = FENCE.exec(line)
-    if (found) {
-      fence = found[1] ?? ""
-      begin({ kind: "code", text: "" })
-      continue
-    }
-    if (line.trim() === "") {
-      open = undefined
-      continue
-    }
-    const { kind, text, isOrdered = false } = readLine(line)
-    if (kind === "list") {
-      if (open?.kind === "list" && open.isOrdered === isOrdered) open.items.push(text)
-      else begin({ kind, isOrdered, items: [text] })
-    } else if (kind === "paragraph" && open?.kind === "list") {
-      open.items[open.items.length - 1] += ` ${text}`
-    } else if (kind === "heading") {
-      begin({ kind, text, level: line.search(/[^#]/) })
-    } else if (open?.kind === kind) {
-      open.text += `\n${text}`
-    } else begin({ kind, text })
+  while (lines.hasMore()) {
+    if (isBlank(lines.peek()) || COMMENT.test(lines.peek())) lines.take()
+    else blocks.push(readBlock(lines))
   }
   return blocks
 }
 
-// Each alternative ends at the first sign that can close it, so that no text takes long.
-const SPAN =
-  /`([^`\n]+)`|\*\*([^*\n]+)\*\*|\*([^*\s][^*\n]*)\*|(!?)\[([^[\]\n]*)\]\(([^\s()]+)(?: "[^"\n]*")?\)/g
-
-export function toInline(text: string): Span[] {
-  const spans: Span[] = []
-  let last = 0
-  for (const found of text.matchAll(SPAN)) {
-    if (found.index > last) spans.push({ kind: "text", text: text.slice(last, found.index) })
-    const [whole, code, strong, emphasis, bang, label = "", href = ""] = found
-    if (code) spans.push({ kind: "code", text: code })
-    else if (strong) spans.push({ kind: "strong", text: strong })
-    else if (emphasis) spans.push({ kind: "emphasis", text: emphasis })
-    else if (bang) spans.push({ kind: "picture", text: label, href })
-    else if (/^https?:\/\//.test(href)) spans.push({ kind: "link", text: label || href, href })
-    else if (/^[/#]|:/.test(href)) spans.push({ kind: "text", text: whole })
-    else spans.push({ kind: "file", text: label, href })
-    last = found.index + whole.length
+function readBlock(lines: Lines): Block {
+  const first = lines.peek()
+  const fence = FENCE.exec(first)?.[1]
+  if (fence) {
+    lines.take()
+    const code = lines.takeWhile((line) => !line.trim().startsWith(fence))
+    lines.take()
+    return { kind: "code", text: code.map((line) => outdent(line, indentOf(first))).join("\n") }
   }
-  if (last < text.length) spans.push({ kind: "text", text: text.slice(last) })
-  return spans
+  const [, hashes, title = ""] = HEADING.exec(first) ?? []
+  if (hashes) {
+    lines.take()
+    return { kind: "heading", text: title.replace(/\s#+\s*$/, "").trim(), level: hashes.length }
+  }
+  if (RULE.test(first)) return { kind: "rule", text: lines.take() }
+  if (ITEM.test(first)) return readList(lines)
+  if (QUOTE.test(first)) {
+    const quoted = lines.takeWhile((line) => QUOTE.test(line))
+    return { kind: "quote", text: quoted.map((line) => line.replace(QUOTE, "")).join("\n") }
+  }
+  if (isAtTable(lines)) {
+    return { kind: "table", text: lines.takeWhile((line) => line.includes("|")).join("\n") }
+  }
+  if (indentOf(first) >= CODE_INDENT) {
+    const code = lines.takeWhile((line) => isBlank(line) || indentOf(line) >= CODE_INDENT)
+    const text = code.map((line) => outdent(line, CODE_INDENT)).join("\n")
+    return { kind: "code", text: text.trimEnd() }
+  }
+  const prose = [lines.take(), ...lines.takeWhile(() => isAtProse(lines))]
+  const text = prose.map((line) => line.trimStart()).join("\n")
+  if (!UNDERLINE.test(lines.peek())) return { kind: "paragraph", text }
+  return { kind: "heading", text, level: lines.take().startsWith("=") ? 1 : 2 }
 }
 
-/** A line without its markup, for places that show only text. */
-export const plainText = (line: string): string =>
-  toInline(line)
-    .map(({ text }) => text)
-    .join("")
+function readList(lines: Lines): Block {
+  const items: string[] = []
+  let marker = ITEM.exec(lines.peek())
+  const number = marker?.[1]
+  while (marker && Boolean(marker[1]) === Boolean(number)) {
+    const width = marker[0].length
+    const first = lines.take()
+    const indent = indentOf(first)
+    const rest = lines.takeWhile(
+      (line) =>
+        isBlank(line) ||
+        indentOf(line) > indent + 1 ||
+        (!isBlank(lines.peek(-1)) && isAtProse(lines)),
+    )
+    const item = [first.slice(width), ...rest.map((line) => outdent(line, width))]
+    items.push(item.join("\n").trimEnd())
+    marker = ITEM.exec(lines.peek())
+  }
+  return { kind: "list", start: number ? Number(number) : null, items }
+}

@@ -1,24 +1,33 @@
 import { createContext, memo, useContext } from "react"
-import { type Block, type Span, toBlocks, toInline } from "./markdown"
+import { type Block, toBlocks } from "./markdown"
+import { type Span, toInline } from "./markdown_spans"
 import { TableView } from "./table_view"
 import { readMarkdownTable } from "./tables"
 
 /** Returns the address of a file beside the text. Pictures never come from anywhere else. */
 export const FilesBeside = createContext<(path: string) => string | undefined>(() => undefined)
 const EMBEDDED = /^data:image\/(png|jpeg|gif|webp);base64,/
+/** Lists and quotes that lie deeper stay as they are written. */
+const MAX_DEPTH = 8
+const STYLES = { strong: "strong", emphasis: "em", struck: "del" } as const
 
 /** Markdown as elements of the page. Nothing of it is ever parsed as HTML. */
 export const MarkdownText = memo(function MarkdownText({ source }: { source: string }) {
   return (
     <div className="notebook-markdown">
-      {toBlocks(source).map((block, index) => (
-        <BlockElement key={index} block={block} />
-      ))}
+      <Blocks source={source} depth={0} />
     </div>
   )
 })
 
-function BlockElement({ block }: { block: Block }) {
+function Blocks({ source, depth }: { source: string; depth: number }) {
+  if (depth > MAX_DEPTH) return <pre>{source}</pre>
+  return toBlocks(source).map((block, index) => (
+    <BlockElement key={index} block={block} depth={depth} />
+  ))
+}
+
+function BlockElement({ block, depth }: { block: Block; depth: number }) {
   switch (block.kind) {
     case "heading":
       return (
@@ -41,16 +50,16 @@ function BlockElement({ block }: { block: Block }) {
     case "quote":
       return (
         <blockquote>
-          <Inline text={block.text} />
+          <Blocks source={block.text} depth={depth + 1} />
         </blockquote>
       )
     case "list": {
       const items = block.items.map((item, index) => (
         <li key={index}>
-          <Inline text={item} />
+          <Blocks source={item} depth={depth + 1} />
         </li>
       ))
-      return block.isOrdered ? <ol>{items}</ol> : <ul>{items}</ul>
+      return block.start === null ? <ul>{items}</ul> : <ol start={block.start}>{items}</ol>
     }
     default:
       return (
@@ -84,9 +93,17 @@ function SpanElement({ span }: { span: Span }) {
     case "code":
       return <code>{span.text}</code>
     case "strong":
-      return <strong>{span.text}</strong>
     case "emphasis":
-      return <em>{span.text}</em>
+    case "struck": {
+      const Style = STYLES[span.kind]
+      return (
+        <Style>
+          <Inline text={span.text} />
+        </Style>
+      )
+    }
+    case "break":
+      return <br />
     case "link":
       return (
         <a href={span.href} target="_blank" rel="noopener noreferrer">

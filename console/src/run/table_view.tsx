@@ -18,10 +18,10 @@ export function TableView({ table, show = (text) => text }: TableViewProps) {
         <tbody>
           {table.slice(0, MAX_ROWS).map((row, index) => (
             <tr key={index}>
-              {row.map(({ text, isHead, columns, rows }, place) => {
+              {row.map(({ text, isHead, columns, rows, align }, place) => {
                 const Cell = isHead ? "th" : "td"
                 return (
-                  <Cell key={place} colSpan={columns} rowSpan={rows}>
+                  <Cell key={place} colSpan={columns} rowSpan={rows} style={{ textAlign: align }}>
                     {show(text)}
                   </Cell>
                 )

@@ -29,3 +29,10 @@ test("a Markdown table needs its separator", () => {
   ])
   expect(readMarkdownTable("| a |\n| b |")).toBeNull()
 })
+
+test("the separator aligns the columns, with or without outer bars", () =>
+  expect(readMarkdownTable("a | b | c\n--|:-:|--:")?.[0]).toMatchObject([
+    { text: "a", align: "left" },
+    { text: "b", align: "center" },
+    { text: "c", align: "right" },
+  ]))
