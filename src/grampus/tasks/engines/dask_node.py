@@ -6,20 +6,43 @@ from __future__ import annotations
 import argparse
 import asyncio
 import importlib
+from collections.abc import Iterable
+from typing import Any
 
 from grampus.tasks.engines.dask import READY
 from grampus.tasks.engines.member import LOOPBACK
+
+#: A resource that only member 0's workers have.
+_FIRST_DISK = "member-0"
+#: The tasks that create the folder of a shuffle on disk, for bags and for data frames.
+_SHUFFLE_FOLDERS = ("partd", "zpartd")
+
+
+def keep_disk_shuffles_together(scheduler: Any, *, tasks: Iterable[Any], **ignored: Any) -> None:
+    """Such a shuffle assumes one disk, and silently drops the rows that are on another. A bag
+    chooses it by itself if it is grouped before there is a client."""
+    for key in tasks:
+        task = scheduler.tasks.get(key)
+        if task is not None and task.prefix.name in _SHUFFLE_FOLDERS:
+            for each in (task, *task.dependents):
+                each.resource_restrictions = {**(each.resource_restrictions or {}), _FIRST_DISK: 1}
+                each.loose_restrictions = False
 
 
 async def serve(options: argparse.Namespace) -> None:
     distributed = importlib.import_module("distributed")
     host = f"[{options.host}]" if ":" in options.host else options.host
     scheduler = None
+    resources = dict(importlib.import_module("dask.config").get("distributed.worker.resources"))
     if options.scheduler_port:
+        resources[_FIRST_DISK] = options.threads
+        plugin = distributed.SchedulerPlugin()
+        plugin.update_graph = keep_disk_shuffles_together
         scheduler = await distributed.Scheduler(
             host=host,
             port=options.scheduler_port,
             protocol="tls",
+            plugins=[plugin],
             dashboard=bool(options.dashboard),
             dashboard_address=f"{LOOPBACK}:{options.dashboard}",
         )
@@ -29,6 +52,7 @@ async def serve(options: argparse.Namespace) -> None:
             protocol="tls",
             nthreads=(options.threads + number) // options.processes,
             memory_limit=options.memory // options.processes,
+            resources=resources,
             dashboard=False,
             dashboard_address=f"{LOOPBACK}:0",
         )
