@@ -33,7 +33,7 @@ def copy(folder):
 def spread():
     from distributed import Client
 
-    client = Client()
+    client = Client(n_workers=1)
     copies = [client.submit(copy, os.getcwd(), workers=x, pure=False) for x in client.nthreads()]
     return len(client.gather(copies))
 

@@ -68,7 +68,8 @@ def with_checkout(task: Task, sent: SentFiles) -> Task:
         # But only that copy has the modules that the build creates.
         exports += f'[ -e "$VIRTUAL_ENV/{BUILT_MODULES}" ] || '
         is_src_layout = (sent.folder / "src").is_dir() and "src/__init__.py" not in sent.sizes
-        exports += f'export PYTHONPATH="$PWD{"/src" if is_src_layout else ""}"; '
+        rest = "${PYTHONPATH:+:$PYTHONPATH}" if task.engine else ""  # An engine adds to it.
+        exports += f'export PYTHONPATH="$PWD{"/src" if is_src_layout else ""}{rest}"; '
     return replace(task, action=replace(task.action, command=exports + task.action.command))
 
 

@@ -26,6 +26,7 @@ from grampus.domain.training.engines import (
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import Notebook, Shell
 from grampus.system.kept_release import import_root
+from grampus.tasks.engines.adapting import command_variables
 from grampus.tasks.engines.member import (
     LOOPBACK,
     PLACE_VARIABLE,
@@ -73,6 +74,7 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
             # A command replaces its process, and this one still has to stop the cluster.
             if (child := os.fork()) == 0:
                 kept = stack.pop_all()  # noqa: F841 (Dropping it would restore the variables.)
+                os.environ.update(command_variables(member.engine))
                 return run()
             signal.signal(signal.SIGTERM, signal.SIG_IGN)  # The command gets its own.
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])

@@ -6,8 +6,9 @@ import importlib
 import os
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 
+from grampus.tasks.engines.adapting import adapt_calls
 from grampus.tasks.engines.member import Member, Program, require_package
 
 READY = "grampus: the Dask workers have registered"
@@ -64,7 +65,7 @@ def client(variables: Mapping[str, str]) -> Iterator[None]:
     for name, text in variables.items():
         key = name.removeprefix("DASK_").lower().replace("__", ".").replace("_", "-")
         settings[key] = config.interpret_value(text)
-    with ExitStack() as stack:
+    with adapt_calls("dask") as stack:
         stack.enter_context(config.set(settings))
         stack.callback(_close_clients, variables["DASK_SCHEDULER_ADDRESS"])
         yield
