@@ -3,16 +3,28 @@
 from __future__ import annotations
 
 import os
+import socket
 import sys
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from importlib.util import find_spec
 
 from grampus.system.portable import IS_LINUX
+from grampus.tasks.engines.adapting import adapt_calls
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, free_port, require_package
+from grampus.tasks.engines.ray_calls import FOLDER_VARIABLE
 
 #: The object store's part of the executors' memory, as in Ray's own default.
 _STORE_SHARE = 0.3
+#: The executors' output reaches the log through the driver. Ray waits as long when a script ends.
+_LAST_OUTPUT_S = 0.5
+_AGENT_PORTS = (
+    "dashboard-agent-listen",
+    "dashboard-agent-grpc",
+    "metrics-export",
+    "runtime-env-agent",
+)
 
 
 def configure(member: Member) -> dict[str, str]:
@@ -22,6 +34,11 @@ def configure(member: Member) -> dict[str, str]:
         # Otherwise a call to a helper that was cut off hangs for minutes.
         "RAY_grpc_client_keepalive_time_ms": "20000",
         "RAY_grpc_client_keepalive_timeout_ms": "40000",
+        # The cluster can't grow, so a call that fits no node would wait forever.
+        "RAY_enable_infeasible_task_early_exit": "true",
+        "RAY_enable_autoscaler_v2": "1",  # Only this one reports such calls.
+        # Under `uv run`, executors would work in temporary copies of the task's folder.
+        "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0",
         # No Prometheus has the token, and two clusters can't share the default ports.
         "AUTOSCALER_METRIC_PORT": "0",
         "DASHBOARD_METRIC_PORT": "0",
@@ -35,6 +52,7 @@ def configure(member: Member) -> dict[str, str]:
         "RAY_AUTH_MODE": "token",
         "RAY_AUTH_TOKEN": member.secret,
         "RAY_TMPDIR": _short_scratch(member),
+        FOLDER_VARIABLE: os.path.realpath(member.cwd),
     }
 
 
@@ -47,7 +65,7 @@ def programs(member: Member) -> list[Program]:
     place = member.place
     store = int(_STORE_SHARE * place.executor_memory)
     argv = [
-        *(sys.executable, "-P", "-m", "ray.scripts.scripts", "start", "--block"),
+        *(sys.executable, "-P", "-m", "grampus.tasks.engines.ray_node", "start", "--block"),
         f"--node-ip-address={place.host}",
         f"--num-cpus={place.cpus}",
         f"--num-gpus={place.gpus}",
@@ -56,7 +74,9 @@ def programs(member: Member) -> list[Program]:
         f"--temp-dir={_short_scratch(member)}/ray",
         f"--object-spilling-directory={place.scratch}/spilled",
         # The defaults are fixed numbers, which two clusters on one machine can't share.
-        *("--min-worker-port=0", "--max-worker-port=0", "--dashboard-agent-listen-port=0"),
+        *("--min-worker-port=0", "--max-worker-port=0"),
+        # A node gives its agents only 15 s to report ports that they choose themselves.
+        *(f"--{name}-port={_reserve_port(place.host)}" for name in _AGENT_PORTS),
     ]
     if place.rank:
         return [_node(*argv, f"--address={member.head}")]
@@ -73,15 +93,30 @@ def programs(member: Member) -> list[Program]:
     ]
 
 
+def _reserve_port(host: str) -> int:
+    """While the supervisor runs, Linux gives it only to a server that asks for its number."""
+    if not IS_LINUX:
+        return 0
+    holder = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
+    holder.bind(("", 0))
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    port: int = holder.getsockname()[1]
+    holder.detach()
+    return port
+
+
 def _node(*argv: str) -> Program:
-    """On a busy machine, a node gives up waiting for its own agents."""
+    """On a busy machine, a node gives up waiting for its own processes."""
     return Program("Ray's node", list(argv), ready="Ray runtime started", restarts=2)
 
 
 @contextmanager
 def client(variables: Mapping[str, str]) -> Iterator[None]:
     try:
-        yield
+        with adapt_calls("ray"):
+            yield
     finally:
         if ray := sys.modules.get("ray"):
+            if ray.is_initialized():
+                time.sleep(_LAST_OUTPUT_S)
             ray.shutdown()

@@ -1,0 +1,29 @@
+"""Runs `ray start`, which tells its raylet all ports of the agents but one. The raylet would wait
+15 s for that port and then abort, which happens on a busy machine, or if `nvidia-smi` is slow."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from grampus.tasks.engines.adapting import Patches
+
+_FLAG = "--dashboard-agent-listen-port="
+
+
+def _start_process(
+    start: Callable[..., Any], command: list[str], *args: Any, **options: Any
+) -> Any:
+    if command[0].endswith("/raylet"):
+        command = [*command, *(each for each in sys.argv if each.startswith(_FLAG))]
+    return start(command, *args, **options)
+
+
+if __name__ == "__main__":
+    with suppress(ImportError, AttributeError):  # The function is private, and may move.
+        services = importlib.import_module("ray._private.services")
+        Patches().wrap(services, "start_ray_process", _start_process)
+    importlib.import_module("ray.scripts.scripts").main()

@@ -1,0 +1,75 @@
+"""Ray and Dask with scripts that were written for one machine, with large data, and with GPUs."""
+
+import sys
+from unittest.mock import patch
+
+import pytest
+
+from tests.engines.machines import WORKERS, engine_site, finish, log_of
+from tests.fake_gpus import FakeGpus
+
+pytestmark = [pytest.mark.peers, pytest.mark.engines, pytest.mark.raft, pytest.mark.timeout(900)]
+each_engine = pytest.mark.parametrize("engine", ["dask", "ray"])
+PRINTED = {
+    "dask": ["grouped: 8000", "shuffled: 8000", "ranks: [0, 1]", "ignores n_workers"],
+    "ray": ["written: ['part-0', 'part-1']", "no node fits", "ignores num_cpus"],
+}
+
+
+@pytest.fixture(scope="module")
+def site():
+    with engine_site() as site:
+        yield site
+
+
+@pytest.fixture
+def client(site):
+    with site.client(60) as client:
+        yield client
+
+
+@each_engine
+def test_a_script_for_one_machine_uses_the_cluster(site, client, engine):
+    command = f"{sys.executable} scripts/laptop_{engine}.py"
+    files = {"files": ["part-*"]} if engine == "ray" else {}
+    run = site.start(client, engine, shell=command, **files)
+    assert finish(client, run) == []
+    for line in PRINTED[engine]:
+        assert line in log_of(client, run)
+
+
+def test_work_that_leaves_dask_idle_gives_a_warning(site, client):
+    command = f"{sys.executable} -c 'import distributed, ray_dask; ray_dask.avoid_cluster()'"
+    run = site.start(client, "dask", shell=command, nodes=1)
+    no_client, second_cluster = sorted(finish(client, run))
+    assert "call distributed.Client() first" in no_client
+    assert "LocalCluster starts a second cluster" in second_cluster
+
+
+@pytest.mark.parametrize(("engine", "memory"), [("dask", 1), ("ray", 2)])
+def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine, memory):
+    call = {"call": "ray_dask:sort", "args": {"gigabytes": 3 * memory}}
+    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": f"{memory}G"})
+    assert (finish(client, run), client.result(run, "job")) == ([], [3_000_000 * memory, 0])
+
+
+@pytest.fixture(scope="module")
+def gpus(site):
+    """Gives each worker two, and returns their UUIDs."""
+    found = []
+    for number, name in enumerate(WORKERS):
+        fake = FakeGpus(site.folder / f"gpus-{name}", first=2 * number)
+        site.kill(name)
+        with patch.dict(site.env, fake.env, GRAMPUS_GPUS="all"):
+            site.start_worker(name)
+        found.append(fake.uuids)
+    return found
+
+
+@each_engine
+def test_executors_get_the_gpu_of_their_member(site, client, gpus, engine):
+    options = {"resources": {"cpu": 1, "memory": "3G", "gpu": 1}, "files": ["mark-*"]}
+    run = site.start(client, engine, python="ray_dask:list_gpus", **options)
+    finish(client, run)
+    for seen, offered in zip(sorted(client.result(run, "job")), gpus, strict=True):
+        assert seen in offered
