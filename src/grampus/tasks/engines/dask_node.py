@@ -16,6 +16,7 @@ from grampus.tasks.engines.member import LOOPBACK
 _FIRST_DISK = "member-0"
 #: The tasks that create the folder of a shuffle on disk, for bags and for data frames.
 _SHUFFLE_FOLDERS = ("partd", "zpartd")
+_MAX_BUFFER_BYTES = 1 << 30
 
 
 def keep_disk_shuffles_together(scheduler: Any, *, tasks: Iterable[Any], **ignored: Any) -> None:
@@ -33,7 +34,11 @@ async def serve(options: argparse.Namespace) -> None:
     distributed = importlib.import_module("distributed")
     host = f"[{options.host}]" if ":" in options.host else options.host
     scheduler = None
-    resources = dict(importlib.import_module("dask.config").get("distributed.worker.resources"))
+    config, memory = importlib.import_module("dask.config"), options.memory // options.processes
+    # A shuffle's buffers can't spill, and by default take 1.1 GiB in a process of any size.
+    buffer = {"buffer": min(memory // 20, _MAX_BUFFER_BYTES)}
+    config.update_defaults({"distributed": {"p2p": {"comm": buffer, "storage": buffer}}})
+    resources = dict(config.get("distributed.worker.resources"))
     if options.scheduler_port:
         resources[_FIRST_DISK] = options.threads
         plugin = distributed.SchedulerPlugin()
@@ -51,7 +56,7 @@ async def serve(options: argparse.Namespace) -> None:
             host=host,
             protocol="tls",
             nthreads=(options.threads + number) // options.processes,
-            memory_limit=options.memory // options.processes,
+            memory_limit=memory,
             resources=resources,
             dashboard=False,
             dashboard_address=f"{LOOPBACK}:0",
