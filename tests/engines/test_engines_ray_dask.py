@@ -31,8 +31,8 @@ def client(site):
 @each_engine
 def test_a_script_for_one_machine_uses_the_cluster(site, client, engine):
     command = f"{sys.executable} scripts/laptop_{engine}.py"
-    files = {"files": ["part-*"]} if engine == "ray" else {}
-    run = site.start(client, engine, shell=command, **files)
+    for_ray = {"files": ["part-*"], "env": {"RAY_enable_autoscaler_v2": "1"}}
+    run = site.start(client, engine, shell=command, **(for_ray if engine == "ray" else {}))
     assert finish(client, run) == []
     for line in PRINTED[engine]:
         assert line in log_of(client, run)

@@ -34,9 +34,9 @@ def configure(member: Member) -> dict[str, str]:
         # Otherwise a call to a helper that was cut off hangs for minutes.
         "RAY_grpc_client_keepalive_time_ms": "20000",
         "RAY_grpc_client_keepalive_timeout_ms": "40000",
-        # The cluster can't grow, so a call that fits no node would wait forever.
+        # Fails calls that fit no node, but only with RAY_enable_autoscaler_v2. That one is off,
+        # because it also asks for other nodes whenever calls wait for their turn.
         "RAY_enable_infeasible_task_early_exit": "true",
-        "RAY_enable_autoscaler_v2": "1",  # Only this one reports such calls.
         # Under `uv run`, executors would work in temporary copies of the task's folder.
         "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0",
         # No Prometheus has the token, and two clusters can't share the default ports.
