@@ -27,8 +27,9 @@ HERE = Path(__file__).parent
 EXAMPLES = HERE.parent / "examples"
 SIZE = {"width": 1280, "height": 640}
 #: Days for which `nightly` runs, how many of them at the same time, and those with a mistake.
-DAYS, TOGETHER = 100, 5
-BAD_DAYS = (23, 24, 61, DAYS)
+DAYS, TOGETHER = 40, 5
+REPAIRED_DAY = 31
+BAD_DAYS = (23, REPAIRED_DAY, DAYS)
 #: `load` refuses a shop that is named twice.
 MISTAKE = {"shops": ["paris", "lyon", "paris"]}
 #: Chromium contacts no other machine with these options.
@@ -56,14 +57,17 @@ def start_runs(client: Client, folder: str) -> None:
     """Returns while `flights` runs and everything else has ended."""
     for file in ("first.py", "nightly.yaml", "flights/flights.py"):
         client.apply(EXAMPLES / file)
-    first = date(2026, 1, 1)
+    first = date.today() - timedelta(DAYS + 1)
     for begin in range(1, DAYS + 1, TOGETHER):
         runs = []
         for day in range(begin, begin + TOGETHER):
-            params = {"day": str(first + timedelta(day)), "folder": f"{folder}/{day}"}
+            tick, params = str(first + timedelta(day)), {"folder": f"{folder}/{day}"}
             if day in BAD_DAYS:
                 params |= MISTAKE
-            runs += [client.start("first"), client.start("nightly", params)]
+            runs += [client.start("first"), client.start("nightly", params, tick=tick)]
+            if day == REPAIRED_DAY:
+                client.wait(runs[-1], timeout=300)
+                runs.append(client.start("nightly", {"folder": f"{folder}/repair"}, tick=tick))
         for run in runs:
             client.wait(run, timeout=300)
     flights = client.start("flights", {"out": folder})
