@@ -46,11 +46,11 @@ def test_work_that_leaves_dask_idle_gives_a_warning(site, client):
     assert "LocalCluster starts a second cluster" in second_cluster
 
 
-@pytest.mark.parametrize(("engine", "memory"), [("dask", 2), ("ray", 2)])
-def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine, memory):
-    call = {"call": "ray_dask:sort", "args": {"gigabytes": 3 * memory}}
-    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": f"{memory}G"})
-    assert (finish(client, run), client.result(run, "job")) == ([], [3_000_000 * memory, 0])
+@each_engine
+def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine):
+    call = {"call": "ray_dask:sort", "args": {"gigabytes": 6}}
+    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": "2G"})
+    assert (finish(client, run), client.result(run, "job")) == ([], [6_000_000, 0])
 
 
 @pytest.fixture(scope="module")

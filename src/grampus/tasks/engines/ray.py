@@ -17,6 +17,7 @@ from grampus.tasks.engines.ray_calls import FOLDER_VARIABLE
 
 #: The object store's part of the executors' memory, as in Ray's own default.
 _STORE_SHARE = 0.3
+_MAX_BATCH_BYTES = 1 << 30
 #: The executors' output reaches the log through the driver. Ray waits as long when a script ends.
 _LAST_OUTPUT_S = 0.5
 _AGENT_PORTS = (
@@ -29,6 +30,7 @@ _AGENT_PORTS = (
 
 def configure(member: Member) -> dict[str, str]:
     require_package("ray", (2, 61), "ray[default]")
+    batch = min(member.place.executor_memory // member.place.cpus // 16, _MAX_BATCH_BYTES)
     defaults = {
         "RAY_USAGE_STATS_ENABLED": "0",
         # Otherwise a call to a helper that was cut off hangs for minutes.
@@ -37,6 +39,8 @@ def configure(member: Member) -> dict[str, str]:
         # Fails calls that fit no node, but only with RAY_enable_autoscaler_v2. That one is off,
         # because it also asks for other nodes whenever calls wait for their turn.
         "RAY_enable_infeasible_task_early_exit": "true",
+        # By default, each step of a shuffle asks for 2 GiB, and waits forever on smaller nodes.
+        "RAY_DATA_SHUFFLE_INPUT_BATCH_BYTES": str(batch),
         # Under `uv run`, executors would work in temporary copies of the task's folder.
         "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0",
         # No Prometheus has the token, and two clusters can't share the default ports.
