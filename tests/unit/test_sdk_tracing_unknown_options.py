@@ -119,18 +119,3 @@ def test_a_wrong_guess_in_a_file_gets_the_choices(tmp_path, code: str, message: 
     (tmp_path / "guess.py").write_text(f"from grampus import http, shell, task, workflow\n{code}")
     with pytest.raises(InvalidInput, match=message):
         load_file(tmp_path / "guess.py")
-
-
-def test_one_try_shows_the_unknown_options_of_all_decorators(tmp_path, capsys) -> None:
-    (tmp_path / "guess.py").write_text(
-        "from grampus import cron, task, workflow\n"
-        "@task(retries=1)\ndef a(): ...\n"
-        "TRIES = print('ran')\n"
-        "@task(retry=TRIES)\ndef b(): ...\n"
-        "@task(pip=[])\nasync def c(): ...\n"
-        "@workflow(schedule=cron('0 2 * * *', zone='UTC'))\ndef w(): a()\n"
-    )
-    with pytest.raises(InvalidInput, match=r"(?s)`retries`.*`pip`.*`zone`") as caught:
-        load_file(tmp_path / "guess.py")
-    assert [problem.line for problem in caught.value.problems] == [2, 7, 9]
-    assert capsys.readouterr() == ("", "")

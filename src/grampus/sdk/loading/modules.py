@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import importlib
 import sys
@@ -19,7 +18,6 @@ from grampus.sdk.loading.packages import (
     is_installed,
     missing_module_advice,
 )
-from grampus.sdk.tracing.known_options import UnknownOptions
 from grampus.sdk.tracing.trace import display_path
 from grampus.system.text_files import python_fault
 
@@ -111,28 +109,9 @@ def run_file(path: Path, location: ModuleLocation) -> tuple[ModuleType | None, l
         exec(code, module.__dict__)
     except SystemExit:
         return None, [Problem("ends the process while it is imported (SystemExit)", file)]
-    except UnknownOptions as error:
-        errors = [error, *_try_other_decorators(data, path, module)]
-        problems = (_failure(each, path, location) for each in errors)
-        return None, list({(each.line, each.message): each for each in problems}.values())
     except Exception as error:
         return None, [_failure(error, path, location)]
     return module, []
-
-
-def _try_other_decorators(data: bytes, path: Path, module: ModuleType) -> Iterator[UnknownOptions]:
-    """Evaluates the decorators of the functions that a failed import hasn't defined, so that one
-    try shows all unknown options. None of the file's other statements run."""
-    for node in ast.parse(data).body:
-        if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            continue
-        for decorator in node.decorator_list if node.name not in vars(module) else ():
-            try:
-                eval(compile(ast.Expression(decorator), str(path), "eval"), vars(module))
-            except UnknownOptions as error:
-                yield error
-            except (Exception, SystemExit):
-                continue  # It may need a statement that hasn't run.
 
 
 def _encoding_fault(error: Exception, path: Path) -> Problem | None:
