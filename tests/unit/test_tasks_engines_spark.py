@@ -12,7 +12,7 @@ from grampus.tasks.engines.member import Member, Place
 @pytest.fixture
 def configure(tmp_path, monkeypatch):
     (submit := tmp_path / "home/bin/spark-submit").parent.mkdir(parents=True)
-    submit.write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
+    submit.write_text('#!/bin/sh\n. "$SPARK_CONF_DIR/spark-env.sh"\nprintf "%s\\n" "$@"\n')
     submit.chmod(0o700)
     monkeypatch.delenv("SPARK_CONF_DIR", raising=False)
     monkeypatch.setattr(spark, "require_package", lambda *_: None)
@@ -54,10 +54,18 @@ def test_a_properties_file_adds_to_the_settings_of_the_cluster(configure):
 
 @pytest.mark.parametrize(
     "options",
-    ["--deploy-mode cluster", "--deploy-mode=cluster", "--conf spark.submit.deployMode=cluster"],
+    [
+        "--deploy-mode cluster",
+        "--deploy-mode=cluster",
+        "--conf spark.submit.deployMode=cluster",
+        "--properties-file own",
+        "--properties-file=own",
+    ],
 )
-def test_cluster_mode_is_refused(configure, options):
-    command = ["spark-submit", *options.split(), "job.jar"]
+def test_cluster_mode_is_refused(configure, options, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "own").write_text("spark.submit.deployMode  cluster")
+    command = ["home/bin/spark-submit", *options.split(), "job.jar"]
     done = subprocess.run(command, env=configure(), capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (2, "")
     assert "use --deploy-mode client" in done.stderr

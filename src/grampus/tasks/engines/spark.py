@@ -22,12 +22,24 @@ CWD_VARIABLE = "_GRAMPUS_SPARK_CWD"
 _EXECUTOR_SHARE, _DRIVER_SHARE, _DAEMONS_MIB, _LEAST_HEAP_MIB = 0.5, 0.2, 1536, 480
 _PAGE_LOCK = "org.apache.spark.ui.JWSFilter"
 _PLUGIN = Path(__file__).with_name("GrampusPlugin.class")
-#: In cluster mode, `spark-submit` succeeds as soon as the job has started.
-_REFUSE_CLUSTER_MODE = """\
-case " $* " in *" --deploy-mode"[\\ =]"cluster "* | *"spark.submit.deployMode=cluster "*)
-    echo "grampus: the task has to run Spark's driver itself: use --deploy-mode client" >&2
+#: In cluster mode, `spark-submit` succeeds as soon as the job has started. Spark's scripts run this
+#: with their own arguments.
+_REFUSE_CLUSTER_MODE = r"""
+(
+    for word in "$@"; do
+        case "${before-}=$word" in
+            *--deploy-mode=cluster | *=spark.submit.deployMode=cluster) exit 1 ;;
+            *-properties-file=*)
+                grep -qs '^ *spark.submit.deployMode[[:space:]=:]*cluster' \
+                    -- "${word#--*=}" && exit 1
+        esac
+        before=$word
+    done
+) || {
+    echo "grampus: the task has to run Spark's driver itself: use --deploy-mode client, and" \
+        "remove spark.submit.deployMode" >&2
     exit 2
-esac
+}
 """
 _LOGGING = """\
 rootLogger.level = {level}
@@ -53,6 +65,8 @@ def configure(member: Member) -> dict[str, str]:
         if file.is_file():
             shutil.copyfile(file, folder / file.name)
     shutil.copyfile(_PLUGIN, folder / _PLUGIN.name)  # This folder is on Spark's class path.
+    with (folder / "spark-env.sh").open("a") as script:
+        script.write(_REFUSE_CLUSTER_MODE)
     file = folder / "spark-defaults.conf"
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
@@ -84,7 +98,7 @@ def _write_scripts(member: Member, home: Path) -> None:
         "grampus-python": f'exec {python} "$@"',
         "grampus-gpus": f"echo {shlex.quote(json.dumps(gpus))}",
         # Without this option, a `--properties-file` would hide the cluster.
-        "spark-submit": f'{_REFUSE_CLUSTER_MODE}exec {submit} --load-spark-defaults "$@"',
+        "spark-submit": f'exec {submit} --load-spark-defaults "$@"',
     }
     folder = Path(member.place.scratch, "bin")
     folder.mkdir()
