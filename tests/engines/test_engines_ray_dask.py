@@ -40,7 +40,7 @@ def test_a_script_for_one_machine_uses_the_cluster(site, client, engine):
 
 def test_work_that_leaves_dask_idle_gives_a_warning(site, client):
     command = f"{sys.executable} -c 'import distributed, ray_dask; ray_dask.avoid_cluster()'"
-    run = site.start(client, "dask", shell=command, nodes=1)
+    run = site.start(client, "dask", shell=command)
     no_client, second_cluster = sorted(finish(client, run))
     assert "call distributed.Client() first" in no_client
     assert "LocalCluster starts a second cluster" in second_cluster

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -47,3 +48,13 @@ def test_a_command_is_adapted_and_keeps_its_own_sitecustomize(ray, monkeypatch, 
     command = [sys.executable, "-c", "from ray import init; init(num_cpus=4)"]
     printed = subprocess.check_output(command, env=os.environ | command_variables("ray"), text=True)
     assert printed.split() == ["customized", "{}"]
+
+
+@pytest.mark.parametrize(("mark", "warns"), [("missing", True), (".", False), ("", False)])
+def test_dask_warns_only_about_nodes_that_no_process_uses(monkeypatch, capsys, mark, warns):
+    monkeypatch.setitem(sys.modules, "dask.callbacks", callbacks := Mock())
+    monkeypatch.setenv("_GRAMPUS_DASK_CLIENT", mark)
+    callbacks.Callback.return_value.unregister.side_effect = KeyError
+    with adapt_calls("dask"):
+        callbacks.Callback.call_args.kwargs["start"]({})
+    assert ("cluster is idle" in capsys.readouterr().err) == warns

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 
 from grampus.tasks.engines.adapting import adapt_calls
+from grampus.tasks.engines.dask_calls import CLIENT_MARK_VARIABLE
 from grampus.tasks.engines.member import Member, Program, require_package
 
 READY = "grampus: the Dask workers have registered"
@@ -30,6 +31,7 @@ def configure(member: Member) -> dict[str, str]:
         **{f"DASK_DISTRIBUTED__{name}": text for name, text in settings.items()},
         "DASK_SCHEDULER_ADDRESS": f"tls://{member.head}",
         "DASK_TEMPORARY_DIRECTORY": member.place.scratch,
+        CLIENT_MARK_VARIABLE: f"{member.place.scratch}/client" if member.place.nodes > 1 else "",
         level: os.environ.get(level, "warning"),
     }
 
@@ -64,7 +66,8 @@ def client(variables: Mapping[str, str]) -> Iterator[None]:
     settings = {}
     for name, text in variables.items():
         key = name.removeprefix("DASK_").lower().replace("__", ".").replace("_", "-")
-        settings[key] = config.interpret_value(text)
+        if name.startswith("DASK_"):
+            settings[key] = config.interpret_value(text)
     with adapt_calls("dask") as stack:
         stack.enter_context(config.set(settings))
         stack.callback(_close_clients, variables["DASK_SCHEDULER_ADDRESS"])

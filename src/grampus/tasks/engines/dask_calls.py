@@ -7,6 +7,7 @@ import os
 import sys
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -14,6 +15,8 @@ from grampus.domain.tracking.metric_lines import WITHDRAWN_FIELD
 from grampus.tasks.engines.adapting import Patches, drop_arguments
 from grampus.tasks.run_warnings import append_warning, warn
 
+#: Only a cluster of several nodes sets it.
+CLIENT_MARK_VARIABLE = "_GRAMPUS_DASK_CLIENT"
 #: `Client` passes these to the cluster that it would start.
 _CLUSTER_ARGUMENTS = (
     *("n_workers", "threads_per_worker", "processes", "memory_limit"),
@@ -38,19 +41,21 @@ def adapt(patches: Patches) -> None:
 class _Calls:
     def __init__(self, patches: Patches) -> None:
         self._patches = patches
-        self._has_client = self._has_warned = False
+        self._has_warned = False
+        #: It exists once any process of the task has made a client.
+        self._mark = Path(os.environ.get(CLIENT_MARK_VARIABLE) or os.devnull)
 
     def watch_local_schedulers(self, callbacks: ModuleType) -> None:
         callback = callbacks.Callback(start=self._note_local_work)
         callback.register()
-        self._patches.callback(callback.unregister)
+        self._patches.callback(_unregister, callback)
 
     def wrap_constructors(self, distributed: ModuleType) -> None:
         self._patches.wrap(distributed.Client, "__init__", self._connect)
         self._patches.wrap(distributed.LocalCluster, "__init__", _start_second_cluster)
 
     def _note_local_work(self, graph: object) -> None:
-        if not (self._has_client or self._has_warned):
+        if not (self._has_warned or self._mark.exists()):
             self._has_warned = True
             warn(_NO_CLIENT)
 
@@ -68,15 +73,20 @@ class _Calls:
         if is_own:
             drop_arguments("Client()", options, _CLUSTER_ARGUMENTS)
         init(client, address, *args, **options)
-        self._has_client = True
-        if self._has_warned:  # That work was only a preparation.
+        if not self._mark.exists():  # Any work until now was only a preparation.
             stream = os.environ.get("GRAMPUS_METRICS", os.devnull)
             with suppress(OSError):
+                self._mark.touch()
                 append_warning(stream, _NO_CLIENT, WITHDRAWN_FIELD)
         if is_own and not client.asynchronous:
             from grampus.tasks.engines.dask_import_path import share_import_path
 
             share_import_path(client)
+
+
+def _unregister(callback: Any) -> None:
+    with suppress(KeyError):  # Dask loses its callbacks if two threads compute at once.
+        callback.unregister()
 
 
 def _start_second_cluster(init: Callable[..., None], /, *args: Any, **options: Any) -> None:

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import importlib
 import os
+import site
 import sys
+import sysconfig
 from typing import Any
 
 _WorkerPlugin: Any = importlib.import_module("distributed").WorkerPlugin
 
 
 def share_import_path(client: Any) -> None:
-    if added := client.run_on_scheduler(_add_folders, list(map(os.path.abspath, sys.path))):
+    """Leaves out the client's installed packages, which may be other versions."""
+    installed = (*site.getsitepackages(), sysconfig.get_path("stdlib"))
+    folders = [x for x in map(os.path.abspath, sys.path) if not x.startswith(installed)]
+    if added := client.run_on_scheduler(_add_folders, folders):
         client.register_plugin(ImportPath(added))
 
 
