@@ -234,6 +234,7 @@ def each(n):
         ("n < 2 and os.system(f'seq {n} -1 0 > t.txt; cat t.txt')", ""),
         ("QUEUE.put(n)", "batched.QUEUE"),
         ("os.system('rm -f p; mkfifo p; echo a > p & cat p; wait')", ""),
+        ("n < 2 and os.system(f'mkdir -p s; seq {n} -1 0 > s/f; cat s/f')", ""),
         ("QUEUE.empty()", ""),
         ("next(NUMBERS)", "batched.NUMBERS"),
         ("in_c(b'w'); in_c(b'r')", ""),

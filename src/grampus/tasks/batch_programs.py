@@ -31,7 +31,7 @@ class ProgramFiles:
         #: The kernel reports appending like overwriting. So for each file that elements change and
         #: then read, this says whether it has always kept its content and grown.
         self._has_grown: dict[str, bool] = {}
-        #: The last bytes of each file, or None if they aren't known.
+        #: The last bytes of each file, or None if they can't be read.
         self._ends: dict[str, bytes | None] = {}
         self._read_unchanged = ""
         for folder in folders:
@@ -75,7 +75,7 @@ class ProgramFiles:
             return
         self._sizes[path] = size = os.path.getsize(path)
         if self._has_grown.get(path, True):
-            self._ends[path] = _read_end(path, size) if is_reread or before else None
+            self._ends[path] = _read_end(path, size)
             if is_reread and before:
                 is_kept = end is None or _read_end(path, before) in (end, None)
                 self._has_grown[path] = size > before and is_kept
