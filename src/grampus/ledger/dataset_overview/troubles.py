@@ -61,7 +61,7 @@ def read_troubles(queries: RunQueries, definitions: Definitions) -> dict[str, li
             else:
                 found[name].append(trouble)
     for writer, workflow in definitions.workflows.items():
-        for name, run in find_unwritten(queries, workflow).items():
+        for name, run in find_unwritten(queries, workflow):
             if any(each.state in ("rejected", "failed") for each in found.get(name, ())):
                 continue
             if is_unpublished(db, run) or name in _find_unfinished(queries, definitions, run):

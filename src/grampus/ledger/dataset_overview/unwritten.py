@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 
 import msgspec
@@ -29,25 +30,23 @@ AND {no_trial(PARTITION_VERSION)} ORDER BY seq DESC LIMIT {MAX_RUNS}
 _WAS_WRITTEN = "SELECT 1 FROM dataset_partition WHERE name = ? AND line = '' AND part = ? LIMIT 1"
 
 
-def find_unwritten(queries: RunQueries, workflow: Workflow) -> dict[str, str]:
-    """Returns the datasets that lack a partition, each with the last run that failed to write it.
+def find_unwritten(queries: RunQueries, workflow: Workflow) -> Iterator[tuple[str, str]]:
+    """Yields each dataset that lacks a partition with a run that failed to write it, newest first.
     Only the names that follow from a run's tick and params are known."""
-    db, found = queries.database, dict[str, str]()
+    db = queries.database
     uses = [
         use
         for task in workflow.tasks
         for use in uses_of(task)
         if use.writes_partitions and not takes_all(use.partitions)
     ]
+    spend(MAX_RUNS * ITEM * bool(uses))
     for run, tick, params in db.query(_UNREPAIRED, (workflow.name,)) if uses else ():
         window = read_window(queries, run, workflow, tick)
         scope = {"tick": window.scope(), "params": msgspec.json.decode(params), "tasks": {}}
         for use in uses:
-            if use.dataset in found:
-                continue
             with suppress(SelectorError):
-                spend(10 * ITEM)
                 parts = render_uses([use], scope)[use.dataset]
+                spend((10 + len(parts)) * ITEM)
                 if not all(db.one(_WAS_WRITTEN, (use.dataset, part)) for part in parts):
-                    found[use.dataset] = run
-    return found
+                    yield use.dataset, run
