@@ -70,6 +70,8 @@ test.each([
   ["![a](plot(1).png)", { kind: "picture", href: "plot(1).png" }],
   ["![a](<my plot.png>)", { kind: "picture", href: "my plot.png" }],
   ["https://a.example/_b_", { kind: "link", href: "https://a.example/_b_" }],
+  ["https://a.example/café", { kind: "link" }],
+  ["https://a.example/a_(b)", { kind: "link" }],
   ["***a***", { kind: "strong", text: "*a*" }],
   ["_a b_", { kind: "emphasis", text: "a b" }],
   ["~~a~~", { kind: "struck" }],
