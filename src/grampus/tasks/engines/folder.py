@@ -109,7 +109,7 @@ class HelperFolder:
             raise TaskFailure("it has lost member 0's folder, because its mount point was deleted")
 
     def find_stray_file(self, *, is_last: bool = False) -> str:
-        places: list[LocalDisks | NewEntries] = [self._disks, *self._new_entries]
+        places: list[LocalDisks | NewEntries] = [*self._new_entries, self._disks]
         if is_last and self._memory:  # Until then, libraries pass arrays through its folders.
             places.append(self._memory)
         return next(filter(None, (each.find_file() for each in places)), "")

@@ -72,10 +72,19 @@ class LocalDisks:
     def _list_open(self) -> list[str]:
         names = (x for each in CACHE_VARIABLES.split() for x in fnmatch.filter(os.environ, each))
         caches = [os.path.expanduser(os.environ[name]) for name in names]
-        paths = [f"{self._home}/.cache", *filter(os.path.isabs, caches), *read_local_paths()]
+        paths = [f"{self._home}/.cache", *filter(os.path.isabs, caches)]
         for path in paths:
             with suppress(OSError):  # Then executors couldn't create it either.
                 os.makedirs(path)
+        for path in read_local_paths():
+            try:
+                os.makedirs(path)
+            except FileExistsError:
+                pass
+            except OSError as error:
+                text = f"{path} from env.{LOCAL_PATHS_VARIABLE} can't be created: {error.strerror}"
+                raise TaskFailure(text) from None
+            paths.append(path)
         with suppress(OSError):  # Libraries keep their caches and settings in hidden folders.
             paths += map(str, Path(self._home).glob(".*"))
         metrics = os.path.dirname(os.environ.get("GRAMPUS_METRICS", ""))
@@ -130,7 +139,7 @@ def _list_locks() -> list[str]:
     found = []
     for path in islice(Path("/tmp").glob("*"), _MAX_LOCKS):
         with suppress(OSError):
-            if not path.lstat().st_size and path.is_file():
+            if not path.lstat().st_size and path.is_file() and os.access(path, os.W_OK):
                 found.append(str(path))
     return found
 

@@ -1,5 +1,5 @@
-"""Runs `ray start`, which tells its raylet all ports of the agents but one. The raylet would wait
-15 s for that port and then abort, which happens on a busy machine, or if `nvidia-smi` is slow."""
+"""Runs `ray start`, which passes all but one of the agents' ports to its raylet. The raylet would
+wait 15 s for that one and then abort, as happens on a busy machine, or if `nvidia-smi` is slow."""
 
 from __future__ import annotations
 
