@@ -1,11 +1,12 @@
 """Ray and Dask with scripts that were written for one machine, with large data, and with GPUs."""
 
 import sys
+from contextlib import chdir
 from unittest.mock import patch
 
 import pytest
 
-from tests.engines.machines import WORKERS, engine_site, finish, log_of
+from tests.engines.machines import ENV, WORKERS, engine_site, finish, log_of
 from tests.fake_gpus import FakeGpus
 
 pytestmark = [pytest.mark.peers, pytest.mark.engines, pytest.mark.raft, pytest.mark.timeout(900)]
@@ -28,29 +29,37 @@ def client(site):
         yield client
 
 
+def submit(site, engine, *arguments):
+    flags = f"-d --name etl_script --engine {engine} --nodes 2 --cpu 1 --memory 3G".split()
+    flags += [f"--env={name}={text}" for name, text in (ENV | {"ENGINE": engine}).items()]
+    with chdir(site.folder / "project"):
+        done = site.cli("submit", *flags, *arguments)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
 @each_engine
 def test_a_script_for_one_machine_uses_the_cluster(site, client, engine):
-    command = f"{sys.executable} scripts/laptop_{engine}.py"
-    for_ray = {"files": ["part-*"], "env": {"RAY_enable_autoscaler_v2": "1"}}
-    run = site.start(client, engine, shell=command, **(for_ray if engine == "ray" else {}))
+    command = [sys.executable, f"scripts/laptop_{engine}.py"]
+    run = submit(site, engine, "--env=RAY_enable_autoscaler_v2=1", "--", *command)
     assert finish(client, run) == []
     for line in PRINTED[engine]:
         assert line in log_of(client, run)
 
 
 def test_work_that_leaves_dask_idle_gives_a_warning(site, client):
-    command = f"{sys.executable} -c 'import distributed, ray_dask; ray_dask.avoid_cluster()'"
-    run = site.start(client, "dask", shell=command)
+    code = "import distributed, ray_dask; ray_dask.avoid_cluster()"
+    run = submit(site, "dask", "--", sys.executable, "-c", code)
     no_client, second_cluster = sorted(finish(client, run))
     assert "call distributed.Client() first" in no_client
     assert "LocalCluster starts a second cluster" in second_cluster
 
 
-@each_engine
-def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine):
-    call = {"call": "ray_dask:sort", "args": {"gigabytes": 6}}
-    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": "2G"})
-    assert (finish(client, run), client.result(run, "job")) == ([], [6_000_000, 0])
+@pytest.mark.parametrize(("engine", "memory"), [("dask", 2), ("ray", 3)])
+def test_a_sort_of_three_times_the_memory_succeeds(site, client, engine, memory):
+    call = {"call": "ray_dask:sort", "args": {"gigabytes": 3 * memory}}
+    run = site.start(client, engine, python=call, resources={"cpu": 1, "memory": f"{memory}G"})
+    assert (finish(client, run), client.result(run, "job")) == ([], [3_000_000 * memory, 0])
 
 
 @pytest.fixture(scope="module")
@@ -71,5 +80,5 @@ def test_executors_get_the_gpu_of_their_member(site, client, gpus, engine):
     options = {"resources": {"cpu": 1, "memory": "3G", "gpu": 1}, "files": ["mark-*"]}
     run = site.start(client, engine, python="ray_dask:list_gpus", **options)
     finish(client, run)
-    for seen, offered in zip(sorted(client.result(run, "job")), gpus, strict=True):
-        assert seen in offered
+    for (uuid, visible), offered in zip(sorted(client.result(run, "job")), gpus, strict=True):
+        assert offered[int(visible)] == uuid

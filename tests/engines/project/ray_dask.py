@@ -40,7 +40,7 @@ def sort(gigabytes):
 
 def own_gpu():
     rank()
-    return os.environ["CUDA_VISIBLE_DEVICES"]
+    return [os.environ["GRAMPUS_GPUS"], os.environ["CUDA_VISIBLE_DEVICES"]]
 
 
 def list_gpus():
