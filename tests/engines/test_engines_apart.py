@@ -292,3 +292,8 @@ def test_without_mounts_a_write_fails_with_the_remedy(tmp_path):
         assert "allow user namespaces" in str(client.wait(run, timeout=300).warnings)
         assert "Permission denied" in client.task(run, "job").reason
         assert "inputs: [1, 1]" in log_of(client, run)
+
+
+def test_a_file_in_a_java_executors_own_folder_is_named(site, client):
+    (warning,) = finish(client, site.start(client, "spark", "write_from_java"))
+    assert "an executor wrote rows.txt" in warning

@@ -1,6 +1,7 @@
 """The settings and scripts that a member writes for Spark."""
 
 import json
+import os
 import subprocess
 
 import pytest
@@ -69,3 +70,15 @@ def test_cluster_mode_is_refused(configure, options, tmp_path, monkeypatch):
     done = subprocess.run(command, env=configure(), capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (2, "")
     assert "use --deploy-mode client" in done.stderr
+
+
+def test_only_what_an_executor_has_written_is_a_leftover(tmp_path):
+    (folder := tmp_path / "app/0/out").mkdir(parents=True)
+    for name in ("stdout", "job.jar", "out/unpacked"):
+        (folder.parent / name).write_text("a")
+    (folder.parent / "job.jar").chmod(0o755)
+    os.utime(folder / "unpacked", (1, 1))
+    (folder / "rows").touch()
+    assert spark.find_leftover(str(tmp_path), 2) == ""
+    (folder / "rows").write_text("a")
+    assert spark.find_leftover(str(tmp_path), 2) == "out/rows"

@@ -204,3 +204,7 @@ def gather_with_jax():
         num_processes=2, process_id=own, cluster_detection_method="deactivate"
     )
     return process_allgather(jax.numpy.array(own + 1)).tolist()
+
+
+def write_from_java():
+    connect().range(4)._jdf.toJavaRDD().pipe("tee rows.txt").count()

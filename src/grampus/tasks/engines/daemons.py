@@ -125,6 +125,9 @@ class Daemons:
             program = self._programs[len(self._started)]
             self._started.append(Daemon(program, self._variables, self._cwd))
 
+    def find_leftover(self) -> str:
+        return next(filter(None, (each.find_leftover() for each in self._programs)), "")
+
     def kill(self) -> None:
         for each in reversed(self._started):
             each.kill()

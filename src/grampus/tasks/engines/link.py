@@ -51,6 +51,8 @@ class Status(Struct, frozen=True):
     stray_file: str = ""
     #: See `HelperFolder.is_guarded`.
     is_guarded: bool = True
+    #: In the last status: see `Program.find_leftover`.
+    leftover: str = ""
 
 
 class Order(Struct, frozen=True):

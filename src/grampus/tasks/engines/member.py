@@ -6,7 +6,7 @@ import importlib
 import re
 import socket
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from importlib import metadata
 from typing import NamedTuple, Protocol, cast
@@ -131,6 +131,8 @@ class Program(NamedTuple):
     grace: float = 0
     #: True if it waits for the head by itself, so that a helper can start it at once.
     starts_early: bool = False
+    #: Returns a file that its executors have written to a folder that ends with them, or "".
+    find_leftover: Callable[[], str] = str
 
 
 class Engine(Protocol):

@@ -9,11 +9,14 @@ import os
 import shlex
 import shutil
 import sys
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, require_package
+from grampus.tasks.engines.spark_leftovers import find_leftover
 from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find_spark
 
 #: The variable with the task's working directory, for `spark_python.py` and the plugin.
@@ -129,7 +132,7 @@ def _defaults(member: Member) -> dict[str, object]:
         "spark.executor.memory": _heap(member, _EXECUTOR_SHARE),
         # Otherwise Java unpacks its libraries into /tmp, where a killed process leaves them.
         "spark.driver.defaultJavaOptions": f'-XX:-UsePerfData "-Djava.io.tmpdir={place.scratch}"',
-        "spark.executor.defaultJavaOptions": "-XX:-UsePerfData -Djava.io.tmpdir=.",
+        "spark.executor.defaultJavaOptions": "-XX:-UsePerfData -Djava.io.tmpdir=..",
         "spark.cores.max": place.cpus * place.nodes,
         "spark.scheduler.minRegisteredResourcesRatio": 1,
         "spark.plugins.defaultList": _PLUGIN.stem,
@@ -207,6 +210,7 @@ def programs(member: Member) -> list[Program]:
         ],
         ready="Successfully registered with master",
         log_files=f"{glob.escape(work)}/*/*/std*",
+        find_leftover=partial(find_leftover, work, time.time()),
     )
     return [worker] if place.rank else [master, worker]
 

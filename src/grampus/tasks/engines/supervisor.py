@@ -108,6 +108,7 @@ class Supervisor:
         port = HelperPort(member)
         cleanup.callback(daemons.kill)
         cleanup.callback(self._warn_of_stray_files, port)
+        cleanup.callback(_warn_of_leftovers, daemons, port)
         cleanup.callback(port.dismiss)
         if member.place.nodes > 1:
             port.open()
@@ -214,6 +215,7 @@ class Supervisor:
             order = _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
             self._pause(0)
             if order.step == "stop":
+                status = replace(status, leftover=daemons.find_leftover())
                 _exchange(peer, replace(status, stray_file=folder.find_stray_file(is_last=True)))
                 return
             folder.check()
@@ -254,6 +256,15 @@ class Supervisor:
 
     def _name(self, rank: int) -> str:
         return f"member {rank} at {self._member.place.host_of(rank)}"
+
+
+def _warn_of_leftovers(daemons: Daemons, port: HelperPort) -> None:
+    names = (daemons.find_leftover(), *(each.leftover for each in port.statuses.copy().values()))
+    if name := next(filter(None, names), ""):
+        warn(
+            f"an executor wrote {name} to its own working directory, which isn't kept. To write to"
+            " the task's folder from Java, Scala or `pipe`, pass an absolute path from the driver"
+        )
 
 
 def _exchange(peer: ssl.SSLSocket, status: Status) -> Order:

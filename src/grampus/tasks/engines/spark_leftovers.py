@@ -1,0 +1,29 @@
+"""Finds files that Java executors have written to their own working directories.
+
+Spark fetches its JARs into those directories, so they can't be the task's folder.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+_MAX_ENTRIES = 20_000
+
+
+def find_leftover(work: str, since: float) -> str:
+    """`work` has a folder for each application and executor. Spark makes the files that it fetches
+    executable, and those from an archive keep their older times."""
+    for folder in Path(work).glob("*/*"):
+        for path in islice(folder.rglob("*"), _MAX_ENTRIES):
+            name = os.fsencode(path.relative_to(folder)).decode(errors="replace")
+            if name.startswith(("stdout", "stderr", "fetchFileTemp", ".")) or "__pycache__" in name:
+                continue
+            with suppress(OSError):
+                status = path.lstat()
+                if not status.st_mode & stat.S_IXUSR and status.st_size and status.st_mtime > since:
+                    return name
+    return ""
