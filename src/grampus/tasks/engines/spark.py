@@ -9,7 +9,6 @@ import os
 import shlex
 import shutil
 import sys
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -210,7 +209,7 @@ def programs(member: Member) -> list[Program]:
         ],
         ready="Successfully registered with master",
         log_files=f"{glob.escape(work)}/*/*/std*",
-        find_leftover=partial(find_leftover, work, time.time()),
+        find_leftover=partial(find_leftover, work, os.path.getmtime(folder)),
     )
     return [worker] if place.rank else [master, worker]
 
