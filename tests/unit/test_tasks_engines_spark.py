@@ -74,7 +74,7 @@ def test_cluster_mode_is_refused(configure, options, tmp_path, monkeypatch):
 
 def test_only_what_an_executor_has_written_is_a_leftover(tmp_path):
     (folder := tmp_path / "app/0/out").mkdir(parents=True)
-    for name in ("stdout", "job.jar", "out/unpacked"):
+    for name in ("stdout", "resource-executor-1.json", "job.jar", "out/unpacked"):
         (folder.parent / name).write_text("a")
     (folder.parent / "job.jar").chmod(0o755)
     os.utime(folder / "unpacked", (1, 1))

@@ -11,6 +11,7 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
+_SPARK_PREFIXES = ("stdout", "stderr", "fetchFileTemp", "resource-executor-", ".")
 _MAX_ENTRIES = 20_000
 
 
@@ -20,7 +21,7 @@ def find_leftover(work: str, since: float) -> str:
     for folder in Path(work).glob("*/*"):
         for path in islice(folder.rglob("*"), _MAX_ENTRIES):
             name = os.fsencode(path.relative_to(folder)).decode(errors="replace")
-            if name.startswith(("stdout", "stderr", "fetchFileTemp", ".")) or "__pycache__" in name:
+            if name.startswith(_SPARK_PREFIXES) or "__pycache__" in name:
                 continue
             with suppress(OSError):
                 status = path.lstat()
