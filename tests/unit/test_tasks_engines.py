@@ -1,6 +1,7 @@
 """The parts of an engine's cluster that need no engine."""
 
 import os
+import select
 import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +21,7 @@ from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
 from grampus.tasks.engines.member import LOOPBACK, Member, Place, Program, listen, require_package
 from grampus.tasks.engines.roll_call import RollCall
+from grampus.tasks.engines.sftp_packets import PacketCounter
 from grampus.tasks.failure import TaskFailure
 from tests.waiting import PATIENCE, until
 
@@ -160,3 +162,32 @@ def test_a_mistyped_dashboard_setting_is_refused(monkeypatch):
     host.spec.task = Task("job", Shell("true"), engine="dask", resources=Resources(10**9, 1000))
     with ExitStack() as stack, pytest.raises(TaskFailure, match="write on or off"):
         attempt._describe_member(host, stack)
+
+
+def packet(size):
+    return size.to_bytes(4) + b"x" * size
+
+
+@pytest.mark.parametrize("step", [1, 2, 3, 5, 7, 1000])
+def test_packets_are_counted_wherever_the_stream_is_cut(step):
+    data, counter = memoryview(b"".join(map(packet, [5, 0, 300, 1, 9]))), PacketCounter()
+    for start in range(0, len(data), step):
+        counter.add(data[start : start + step])
+    assert counter.count == 5
+
+
+def test_a_server_that_reads_ahead_gets_only_a_small_backlog():
+    (client, remote), (local, server) = socket.socketpair(), socket.socketpair()
+    request, count, received, answered = packet(8000), 500, 0, 0
+    with remote, local, ThreadPoolExecutor(3) as pool, client, server:
+        client.settimeout(PATIENCE)
+        pool.submit(link.relay, remote, local, is_to_server=True)
+        pool.submit(client.sendall, request * count)
+        while answered < count:
+            assert select.select([server], [], [], PATIENCE)[0]
+            while select.select([server], [], [], 0.02)[0]:
+                received += len(server.recv(1 << 20))
+            backlog = received // len(request) - answered
+            assert backlog < 140
+            server.sendall(packet(1) * backlog)
+            answered += backlog

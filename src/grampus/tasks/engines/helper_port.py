@@ -108,4 +108,4 @@ class HelperPort:
                     [self._sftp_server], stdin=theirs.fileno(), stdout=theirs.fileno()
                 )
                 self._file_servers.setdefault(rank, []).append(server)
-            link.relay(peer, ours)
+            link.relay(peer, ours, is_to_server=True)

@@ -12,11 +12,15 @@ import msgspec
 from msgspec import Struct
 
 from grampus.tasks.engines.member import KernelFolders
+from grampus.tasks.engines.sftp_packets import PacketCounter
 
 #: After this silence, each end gives the other up. The engines take longer, so a helper has lost
 #: the folder before its work is repeated.
 SILENCE_S = 20.0
 _BUFFER_BYTES, _RECORD_BYTES = 1 << 19, 1 << 14
+#: sshfs doesn't wait for its writes, and sftp-server reads faster than it works. Once it has a
+#: backlog of megabytes, it spends nearly all its time moving that around.
+_MAX_UNANSWERED = 64
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 T = TypeVar("T")
 Purpose = Literal["status", "folder"]
@@ -92,17 +96,21 @@ def stream_pair() -> tuple[socket.socket, socket.socket]:
     return pair
 
 
-def relay(remote: ssl.SSLSocket, local: socket.socket) -> None:
+def relay(remote: ssl.SSLSocket, local: socket.socket, *, is_to_server: bool = False) -> None:
     """Copies in both directions until either end closes. Two threads can't share a TLS socket."""
-    directions, poll = (_Direction(remote, local), _Direction(local, remote)), select.poll()
+    inward = _Direction(remote, local, is_counted=is_to_server)
+    outward = _Direction(local, remote, is_counted=is_to_server)
+    poll = select.poll()
     remote.setblocking(False)
     local.setblocking(False)
     with suppress(OSError):
         while True:
             events = {remote: 0, local: 0}
-            for each in directions:
-                end, event = each.advance()
-                events[end] |= event
+            end, event = outward.advance()
+            events[end] |= event
+            unanswered = inward.packets.count - outward.packets.count
+            end, event = inward.advance(may_read=unanswered < _MAX_UNANSWERED)
+            events[end] |= event
             for end, mask in events.items():
                 poll.register(end, mask)
             if any(event & (select.POLLHUP | select.POLLERR) for _, event in poll.poll(1000)):
@@ -110,15 +118,20 @@ def relay(remote: ssl.SSLSocket, local: socket.socket) -> None:
 
 
 class _Direction:
-    def __init__(self, source: socket.socket, target: socket.socket) -> None:
+    def __init__(self, source: socket.socket, target: socket.socket, *, is_counted: bool) -> None:
+        self.packets, self._is_counted = PacketCounter(), is_counted
         self._source, self._target = source, target
         self._buffer = memoryview(bytearray(_BUFFER_BYTES + _RECORD_BYTES))
         self._unsent = self._buffer[:0]
 
-    def advance(self) -> tuple[socket.socket, int]:
+    def advance(self, *, may_read: bool = True) -> tuple[socket.socket, int]:
         """Returns what it has to wait for."""
         if not self._unsent:
+            if not may_read:
+                return self._source, 0
             self._unsent = self._buffer[: self._fill()]
+            if self._is_counted:
+                self.packets.add(self._unsent)
         if self._unsent:
             self._send()
         return (self._target, select.POLLOUT) if self._unsent else (self._source, select.POLLIN)
