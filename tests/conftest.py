@@ -15,7 +15,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from grampus.system import garbage_collector
-from tests import certificate_cache, ledger_copies
+from tests import certificate_cache, ledger_copies, own_mounts
 from tests.forks import Forks
 from tests.requirements import REQUIREMENTS, requirements_of
 
@@ -82,6 +82,8 @@ def pytest_configure(config: pytest.Config) -> None:
     if config.option.tier == "quick":
         # A test that needs a marker then fails here as it would in a fresh clone.
         sys.modules.update(dict.fromkeys(filter(find_spec, _EXTRAS)))
+    if hasattr(config, "workerinput"):
+        own_mounts.enter()
     ledger_copies.install()
     certificate_cache.install()
     if not config.option.no_forks:

@@ -181,7 +181,7 @@ def test_a_change_in_one_environment_reaches_no_other(user):
 def test_a_warm_task_that_writes_beside_its_module_warns_and_stops_sharing_it(user):
     user.publish("warm", TASKS["bundle"])
     until(lambda: "/bundles/" in user.run("warm", "pwd"))
-    user.run("warm", CHANGES["cp -p"])
+    assert "/bundles/" in user.run("warm", f"pwd; {CHANGES['cp -p']}")
     assert "beside its module changed while it ran (pair/a.txt)" in user.last.warnings[0].text
     assert user.run("warm", SHOW) == ORIGINAL
     assert "/bundles/" not in user.run("warm", "pwd")
