@@ -212,6 +212,29 @@ def test_a_flipped_bit_does_not_reach_the_next_run(user, reused):
         assert read_damage(user.ground.data) != noted
 
 
+#: Tasks that use more than their own copy of the bundle.
+BUNDLE_USERS = {
+    "large_seed": f'shell: "cd pair && {RUN}", writes: {{seeded: pair}}',
+    "large_wheel": f'shell: "{IN_ENVIRONMENT}", requires: [{WHEEL}, --constraint unused<99]',
+    "large_cache": f'shell: "cd pair && {RUN}", cache: true',
+}
+
+
+@pytest.mark.parametrize("name", BUNDLE_USERS)
+def test_a_large_bundle_is_read_before_it_is_used(user, name):
+    # The last task leaves a clean copy, which the next run takes without reading the bundle.
+    user.publish(name, f't: {{{BUNDLE_USERS[name]}}}, last: {{shell: "true", after: [t]}}')
+    # Each change makes the next run build the environment again, or miss the cache.
+    user.run(name, "echo 1 >> b.txt")
+    (marker,) = user.ground.data.glob(f"worker/bundles/*-*/{name}.txt")
+    with failing_disk(file := marker.parent / "pair/a.txt") as flip_bits:
+        user.run(name, "echo 2 >> b.txt")
+        flip_bits()
+        shown = user.run(name, f"{SHOW}; cat {user.ground.data}/damage.json")
+    assert shown.startswith(ORIGINAL)
+    assert str(file) in shown, "the damage is found before the task starts"
+
+
 def test_a_damaged_input_fails_the_task_if_there_is_no_other_copy(user):
     reader = 't: {python: {call: "flow:distinct", args: {text: "{{ tasks.m.output }}"}}}'
     user.publish("damaged", f'm: {{python: "flow:large"}}, {reader}')

@@ -124,13 +124,18 @@ class CountedNode:
         (files := self.ground.folder / "project/files").mkdir(parents=True)
         for n in range(1000):
             (files / f"{n}.txt").write_text(f"{n:8}" * 1000)
-        self.publish("project", {"t": {"shell": "test -f files/0.txt"}}, include=["files"])
+        yield "project_bytes_read", self.bytes_read({"shell": "test -f files/0.txt"})
+        writer = {"shell": "touch out/a", "writes": {"marks": "out"}}
+        yield "project_bytes_read_with_dataset", self.bytes_read(writer)
+
+    def bytes_read(self, task):
+        self.publish("project", {"t": task}, include=["files"])
         process, reads = psutil.Process(self.node.pid), []
-        for _ in range(4):  # The first run unpacks them.
+        for _ in range(4):  # The first run unpacks the files.
             before = process.io_counters().read_chars
             self.run("project")
             reads.append(process.io_counters().read_chars - before)
-        yield "project_bytes_read", min(reads)
+        return min(reads)
 
     def count_stored(self):
         self.publish("columns", chain(3, call("add_column")))

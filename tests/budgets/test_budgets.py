@@ -35,9 +35,9 @@ def test_counts_stay_within_their_budgets(tmp_path_factory, pytestconfig):
             lowest[name] = min(found, lowest.get(name, found))
         if not (problems := list(find_problems(lowest, budgets))):
             break
-    print(f"\n{'':28}{'count':>12}{'budget':>12}")
+    print(f"\n{'':32}{'count':>12}{'budget':>12}")
     for name, found in lowest.items():
-        print(f"{name:28}{found:12,}{budgets[name]['budget']:12,}")
+        print(f"{name:32}{found:12,}{budgets[name]['budget']:12,}")
     if pytestconfig.getoption("rewrite"):
         record(lowest)
     else:

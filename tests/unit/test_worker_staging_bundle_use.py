@@ -22,12 +22,14 @@ SHELL = Task("t", Shell("true"))
         (Task("t", Python("m:f"), reuse=True), {}, False),
         (Task("t", Python("m:f"), reuse="run"), {}, False),
         (Task("t", Python("m:f")), {}, True),
-        (Task("t", Shell("true"), requires=("./own.whl",)), {}, True),
-        (SHELL, {"cache": Mock()}, True),
-        (SHELL, {"datasets": (Mock(),)}, True),
+        (Task("t", Python("m:f"), requires=("pandas",)), {}, True),
+        (Task("t", Python("m:f"), stall=1000), {}, False),
+        (Task("t", Python("m:f")), {"cache": Mock()}, False),
+        (Task("t", Python("m:f")), {"datasets": (Mock(),)}, False),
+        (Task("t", Shell("true"), requires=("pandas",)), {}, False),
     ],
 )
-def test_only_attempts_that_use_the_bundle_itself_read_it(task, sent, is_read):
+def test_only_attempts_that_may_share_their_module_begin_by_reading_the_bundle(task, sent, is_read):
     invocation = SimpleNamespace(
         spec=msgspec.json.encode(task), **{"cache": None, "datasets": (), **sent}
     )

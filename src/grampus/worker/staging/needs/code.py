@@ -171,6 +171,8 @@ class Environment(Need):
             return
         staged, invocation = self.staged, self.invocation
         task, bundle = plan(invocation.spec).task, Path(staged.source) if staged.source else None
+        if task.requires:  # An environment may be built from the bundle.
+            await read_bundle(self)
         with deadline.paused():
             taken = await self.stores.shared.take(
                 staged.n, invocation, task, bundle, self._fetch_part, staged.since.data
@@ -228,6 +230,7 @@ class CachedResult(Need):
             found = await self._look_up()
             if isinstance(found, Hit):
                 return found
+            await read_bundle(self)  # The cache's record names the files that are there.
             self.staged.miss = found
         return None
 
@@ -278,6 +281,17 @@ async def unpack(need: Need, bundle: str, since: Since) -> CheckedTree:
     return ready or await stores.bundles.unpack(bundle, fetch, since)
 
 
+async def read_bundle(need: Need) -> None:
+    """Checks the bytes of the attempt's bundle, if `since_for_bundle` has let `Code` skip that."""
+    staged = need.staged
+    if staged.unpacked is None or staged.unpacked.was_read(staged.since):
+        return
+    bundle = need.invocation.dated_bundle
+    assert bundle is not None
+    staged.unpacked = await unpack(need, bundle, staged.since)
+    need.stores.bundles.release(bundle)  # `Code` holds it already.
+
+
 async def _fetch_dates(need: Need) -> FileDates | None:
     if (given := need.invocation.file_dates) is None:
         return None
@@ -294,15 +308,18 @@ async def _fetch_dates(need: Need) -> FileDates | None:
 
 def since_for_bundle(invocation: Invocation, since: Since) -> Since:
     """Returns which checks of the bundle count. A large one isn't read for an attempt that only
-    uses its copy: if that is made from a damaged bundle, it fails its own check."""
-    return since if _uses_bundle(invocation) else since._replace(large_bundle=EVER.large_bundle)
+    uses its copy: if that is made from a damaged bundle, it fails its own check. A later need that
+    uses the bundle after all calls `read_bundle`."""
+    if _may_share_module(invocation):
+        return since
+    return since._replace(large_bundle=EVER.large_bundle)
 
 
-def _uses_bundle(invocation: Invocation) -> bool:
+def _may_share_module(invocation: Invocation) -> bool:
     try:
         made = plan(invocation.spec)
     except TaskFailure:
         return False  # The attempt will fail with this error.
-    may_fork = isinstance(made.task.action, Python) and not (made.is_shared or made.shares_run)
-    # Environments are built from the bundle, and the cache and datasets read deployed files there.
-    return bool(may_fork or made.task.requires or invocation.cache or invocation.datasets)
+    if not isinstance(made.task.action, Python) or made.is_shared or made.shares_run:
+        return False
+    return not (invocation.cache or invocation.datasets or made.is_booked)

@@ -6,6 +6,7 @@ They may be on a network disk, which must not hold up the event loop. So none is
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -16,6 +17,7 @@ from grampus.protocol import Invocation
 from grampus.tasks.launch import plan
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import Launched
+from grampus.worker.datasets.work_paths import folders_of
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.airflow_homes import has_home
 from grampus.worker.staging.booked.checkpoint_sync import (
@@ -23,7 +25,7 @@ from grampus.worker.staging.booked.checkpoint_sync import (
     describe_suspects,
     sync_checkpoints,
 )
-from grampus.worker.staging.needs.code import unpack
+from grampus.worker.staging.needs.code import read_bundle, unpack
 from grampus.worker.staging.needs.need import Deadline, Need
 
 _OPENING = "opening the folder of its checkpoints"
@@ -85,6 +87,8 @@ class Datasets(Need):
             deadline.postpone()
             self.say(what)
 
+        if self._has_deployed_files():
+            await read_bundle(self)
         held, fetch = stores.tracking.held_folder(staged.stem), partial(self.fetch, deadline)
         await stores.datasets.lend(staged, staged.source or None, held, fetch, on_progress)
         if staged.checkpoints and (writes := write_folders(plan(self.invocation.spec).task)):
@@ -95,6 +99,14 @@ class Datasets(Need):
             if await asyncio.to_thread(unsaved_writes.begin, *folders, staged.stem):
                 assert staged.datasets is not None
                 staged.datasets.warnings[unsaved_writes.describe_gap(writes.values())] = None
+
+    def _has_deployed_files(self) -> bool:
+        """Deployed files in a dataset's folder are copied from the bundle."""
+        if self.staged.unpacked is None:
+            return False
+        deployed = self.staged.unpacked.contents.folders
+        folders = folders_of(plan(self.invocation.spec).task).values()
+        return any(os.path.normpath(f"/{folder}").rstrip("/") in deployed for folder in folders)
 
     def warnings(self) -> Sequence[str]:
         return () if self.staged.datasets is None else tuple(self.staged.datasets.warnings)
