@@ -65,6 +65,7 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
             _exit_like(code)
         announce(member, started)
         stack.enter_context(added_variables(started.variables))
+        stack.enter_context(added_variables(command_variables(member.engine)))
         code = 1
         try:
             if not is_command:
@@ -74,7 +75,6 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
             # A command replaces its process, and this one still has to stop the cluster.
             if (child := os.fork()) == 0:
                 kept = stack.pop_all()  # noqa: F841 (Dropping it would restore the variables.)
-                os.environ.update(command_variables(member.engine))
                 return run()
             signal.signal(signal.SIGTERM, signal.SIG_IGN)  # The command gets its own.
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])

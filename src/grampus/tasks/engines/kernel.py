@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from grampus.domain.training.engines import COPY_VARIABLE, MEMBER_VARIABLE
 from grampus.tasks.engines import attempt
+from grampus.tasks.engines.adapting import command_variables
 from grampus.tasks.engines.member import KernelFolders, Member, load_engine
 from grampus.tasks.failure import TaskFailure
 
@@ -58,6 +59,7 @@ class KernelCluster:
             stack.callback(attempt.stop_supervisor, supervisor)
             started = attempt.wait_for_start(supervisor, member)
             stack.enter_context(attempt.added_variables(started.variables))
+            stack.enter_context(attempt.added_variables(command_variables(member.engine)))
             stack.enter_context(load_engine(member.engine).client(started.variables))
             if member.engine == "spark":
                 builder = importlib.import_module("pyspark.sql").SparkSession.builder
