@@ -38,6 +38,8 @@ async def serve(options: argparse.Namespace) -> None:
     # A shuffle's buffers can't spill, and by default take 1.1 GiB in a process of any size.
     buffer = {"buffer": min(memory // 20, _MAX_BUFFER_BYTES)}
     config.update_defaults({"distributed": {"p2p": {"comm": buffer, "storage": buffer}}})
+    # Daemonic workers can't use `multiprocessing`. The supervisor ends all of them anyway.
+    config.update_defaults({"distributed": {"worker": {"daemon": False}}})
     resources = dict(config.get("distributed.worker.resources"))
     if options.scheduler_port:
         resources[_FIRST_DISK] = options.threads
