@@ -47,6 +47,27 @@ def test_a_script_for_one_machine_uses_the_cluster(site, client, engine):
         assert line in log_of(client, run)
 
 
+@each_engine
+def test_a_script_that_a_function_starts_in_a_subfolder_writes_there(site, client, engine):
+    run = site.start(client, engine, python="ray_dask:run_in_subfolder", files=["moved"])
+    assert (finish(client, run), client.result(run, "job")) == ([], ["part-0", "part-1"])
+
+
+def test_a_submitted_ray_job_keeps_the_checkpoints_of_all_nodes(site, client):
+    code = "import ray_dask; ray_dask.tune_on_each_node()"
+    command = [sys.executable, "-m", "ray.scripts.scripts", "job", "submit", "--working-dir=."]
+    command += ["--", sys.executable, "-c", code]
+    run = submit(site, "ray", "--env=ENGINE_DASHBOARD=on", "--files=ray_results", "--", *command)
+    assert finish(client, run) == []
+    assert "checkpoints: ['0', '1']" in log_of(client, run)
+
+
+def test_trials_that_fail_for_a_local_storage_path_give_a_warning(site, client):
+    call = {"call": "ray_dask:tune_on_each_node", "args": {"storage_path": "/tmp/trials"}}
+    (warning,) = finish(client, site.start(client, "ray", python=call))
+    assert "can't reach /tmp/trials" in warning
+
+
 def test_work_that_leaves_dask_idle_gives_a_warning(site, client):
     code = "import distributed, ray_dask; ray_dask.avoid_cluster()"
     run = submit(site, "dask", "--", sys.executable, "-c", code)

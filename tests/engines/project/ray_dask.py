@@ -2,6 +2,9 @@
 
 import os
 import shutil
+import subprocess
+import sys
+import tempfile
 from pathlib import Path
 
 from jobs import ENGINE, connect, rank
@@ -56,3 +59,55 @@ def avoid_cluster():
 
     dask.delayed(abs)(-1).compute()
     distributed.LocalCluster(n_workers=0, dashboard_address=None).close()
+
+
+def run_in_subfolder():
+    """Returns the files that a script's executors have written next to it."""
+    Path("moved").mkdir()
+    script = f"import sys; sys.path[0] = {os.getcwd()!r}; import ray_dask; ray_dask.touch_files()"
+    subprocess.run([sys.executable, "-c", script], cwd="moved", check=True)
+    return sorted(os.listdir("moved"))
+
+
+def touch_file():
+    Path(f"part-{os.environ['GRAMPUS_RANK']}").touch()
+
+
+def touch_in_child():
+    import multiprocessing
+
+    child = multiprocessing.get_context("spawn").Process(target=touch_file)
+    child.start()
+    child.join()
+
+
+def touch_files():
+    if ENGINE == "dask":
+        from distributed import Client
+
+        Client(n_workers=4).run(touch_in_child)
+        return
+    import ray
+
+    ray.init(num_cpus=4, runtime_env={"working_dir": "."})
+    hosts = [{f"node:{node['NodeManagerAddress']}": 0.1} for node in ray.nodes()]
+    ray.get([ray.remote(touch_file).options(resources=each).remote() for each in hosts])
+
+
+def save_checkpoint(config):
+    from ray import tune
+
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "rank").write_text(os.environ["GRAMPUS_RANK"])
+        tune.report({"score": 1}, checkpoint=tune.Checkpoint.from_directory(folder))
+
+
+def tune_on_each_node(storage_path=None):
+    from ray import tune
+
+    hosts = [node["NodeManagerAddress"] for node in connect().nodes()]
+    trial = tune.with_resources(save_checkpoint, lambda config: {f"node:{config['host']}": 1})
+    space, config = {"host": tune.grid_search(hosts)}, tune.RunConfig(storage_path=storage_path)
+    results = tune.Tuner(trial, param_space=space, run_config=config).fit()
+    folders = [each.checkpoint.path for each in results if not each.error]
+    print("checkpoints:", sorted(Path(each, "rank").read_text() for each in folders))

@@ -10,7 +10,7 @@ import importlib
 import os
 import sys
 from collections.abc import Callable, Iterable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import wraps
 from pathlib import Path
 from types import ModuleType
@@ -20,6 +20,9 @@ import msgspec
 
 from grampus.system.kept_release import import_root
 from grampus.tasks.after_import import AfterImport
+
+#: The task's folder, in which executors start. Its path may differ on a helper that can't mount it.
+FOLDER_VARIABLE = "_GRAMPUS_ENGINE_FOLDER"
 
 
 class Patches(ExitStack):
@@ -40,8 +43,11 @@ class Patches(ExitStack):
         def wrapped(*args: Any, **options: Any) -> Any:
             return wrapper(original, *args, **options)
 
-        setattr(owner, name, wrapped)
-        self.callback(setattr, owner, name, original)
+        self.replace(owner, name, wrapped)
+
+    def replace(self, owner: object, name: str, new: object) -> None:
+        self.callback(setattr, owner, name, getattr(owner, name))
+        setattr(owner, name, new)
 
 
 def adapt_calls(engine: str) -> Patches:
@@ -51,7 +57,7 @@ def adapt_calls(engine: str) -> Patches:
 
 
 def command_variables(engine: str) -> dict[str, str]:
-    """Returns the variables that make a command's Python call `adapt_calls`."""
+    """Returns the variables that make the Python of a child process call `adapt_calls`."""
     if engine == "spark":
         return {}
     path = (f"{import_root()}/grampus/tasks/engines/child", os.environ.get("PYTHONPATH"))
@@ -60,6 +66,19 @@ def command_variables(engine: str) -> dict[str, str]:
         "PYTHONPATH": os.pathsep.join(filter(None, path)),
         "_GRAMPUS_ENGINE_CALLS": os.pathsep.join((sys.implementation.cache_tag, engine, *folders)),
     }
+
+
+def find_subfolder(path: str) -> str:
+    """Returns the path relative to the task's folder, or "" if it is outside."""
+    with suppress(KeyError, OSError, ValueError):
+        return str(Path(path).resolve().relative_to(os.environ[FOLDER_VARIABLE]))
+    return ""
+
+
+def enter_subfolder(subfolder: str) -> None:
+    """Runs in an executor, so that relative paths mean the same as in the code that connected."""
+    with suppress(FileNotFoundError):  # A helper without the shared folder can't write anyway.
+        os.chdir(os.path.join(os.environ[FOLDER_VARIABLE], subfolder))
 
 
 def drop_arguments(call: str, options: dict[str, Any], names: Iterable[str]) -> None:

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 
-from grampus.tasks.engines.adapting import adapt_calls
+from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls
 from grampus.tasks.engines.dask_calls import CLIENT_MARK_VARIABLE
 from grampus.tasks.engines.member import Member, Program, require_package
 
@@ -32,6 +32,7 @@ def configure(member: Member) -> dict[str, str]:
         "DASK_SCHEDULER_ADDRESS": f"tls://{member.head}",
         "DASK_TEMPORARY_DIRECTORY": member.place.scratch,
         CLIENT_MARK_VARIABLE: f"{member.place.scratch}/client" if member.place.nodes > 1 else "",
+        FOLDER_VARIABLE: os.path.realpath(member.cwd),
         level: os.environ.get(level, "warning"),
     }
 

@@ -79,9 +79,10 @@ class _Calls:
                 self._mark.touch()
                 append_warning(stream, _NO_CLIENT, WITHDRAWN_FIELD)
         if is_own and not client.asynchronous:
-            from grampus.tasks.engines.dask_import_path import share_import_path
+            from grampus.tasks.engines.dask_import_path import share_import_path, share_subfolder
 
             share_import_path(client)
+            share_subfolder(client)
 
 
 def _unregister(callback: Any) -> None:

@@ -1,4 +1,5 @@
-"""Lets Dask's scheduler and workers import what a client can, such as a script's neighbors."""
+"""Lets Dask's scheduler and workers import what a client can, such as a script's neighbors, and
+lets the workers work in its directory."""
 
 from __future__ import annotations
 
@@ -8,6 +9,8 @@ import site
 import sys
 import sysconfig
 from typing import Any
+
+from grampus.tasks.engines.adapting import enter_subfolder, find_subfolder
 
 _WorkerPlugin: Any = importlib.import_module("distributed").WorkerPlugin
 
@@ -35,3 +38,24 @@ class ImportPath(_WorkerPlugin):  # type: ignore[misc]
 
     def setup(self, worker: object) -> None:
         _add_folders(self._folders)
+
+
+def share_subfolder(client: Any) -> None:
+    """On one machine, workers start in the client's working directory."""
+    subfolder = find_subfolder(".") or "."
+    if subfolder != "." or client.run_on_scheduler(_have_workers_moved):
+        client.register_plugin(Subfolder(subfolder))
+
+
+def _have_workers_moved(dask_scheduler: Any) -> bool:
+    return Subfolder.name in dask_scheduler.worker_plugins
+
+
+class Subfolder(_WorkerPlugin):  # type: ignore[misc]
+    name = "grampus-subfolder"
+
+    def __init__(self, subfolder: str) -> None:
+        self._subfolder = subfolder
+
+    def setup(self, worker: object) -> None:
+        enter_subfolder(self._subfolder)

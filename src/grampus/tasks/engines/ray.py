@@ -8,12 +8,13 @@ import sys
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import cache
 from importlib.util import find_spec
 
 from grampus.system.portable import IS_LINUX
-from grampus.tasks.engines.adapting import adapt_calls
+from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, free_port, require_package
-from grampus.tasks.engines.ray_calls import FOLDER_VARIABLE
+from grampus.tasks.engines.ray_calls import JOBS_VARIABLE, RESULTS_VARIABLE
 
 #: The object store's part of the executors' memory, as in Ray's own default.
 _STORE_SHARE = 0.3
@@ -50,14 +51,23 @@ def configure(member: Member) -> dict[str, str]:
     }
     if member.place.host == LOOPBACK:  # Otherwise Ray replaces it with the machine's address.
         defaults["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"
+    folder = os.path.realpath(member.cwd)
     return {
         **{name: os.environ.get(name, text) for name, text in defaults.items()},
         "RAY_ADDRESS": member.head,
         "RAY_AUTH_MODE": "token",
         "RAY_AUTH_TOKEN": member.secret,
         "RAY_TMPDIR": _short_scratch(member),
-        FOLDER_VARIABLE: os.path.realpath(member.cwd),
+        FOLDER_VARIABLE: folder,
+        JOBS_VARIABLE: f"http://{LOOPBACK}:{_api_port()}" if member.dashboard_port else "",
+        RESULTS_VARIABLE: f"{folder}/ray_results" if member.place.nodes > 1 else "",
     }
+
+
+@cache
+def _api_port() -> int:
+    """Returns the port of Ray's own dashboard, behind `ray_page.py`."""
+    return free_port(LOOPBACK)
 
 
 def _short_scratch(member: Member) -> str:
@@ -89,7 +99,7 @@ def programs(member: Member) -> list[Program]:
         argv.append(f"--ray-client-server-port={free_port(place.host)}")
     if not member.dashboard_port:
         return [_node(*argv, "--include-dashboard=false")]
-    port = free_port(LOOPBACK)
+    port = _api_port()
     page = ["grampus.tasks.engines.ray_page", str(member.dashboard_port), str(port)]
     return [
         _node(*argv, f"--dashboard-host={LOOPBACK}", f"--dashboard-port={port}"),

@@ -4,12 +4,13 @@ wait 15 s for that one and then abort, as happens on a busy machine, or if `nvid
 from __future__ import annotations
 
 import importlib
+import os
 import sys
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from grampus.tasks.engines.adapting import Patches
+from grampus.tasks.engines.adapting import Patches, command_variables
 
 _FLAG = "--dashboard-agent-listen-port="
 
@@ -26,4 +27,5 @@ if __name__ == "__main__":
     with suppress(ImportError, AttributeError):  # The function is private, and may move.
         services = importlib.import_module("ray._private.services")
         Patches().wrap(services, "start_ray_process", _start_process)
+    os.environ.update(command_variables("ray"))  # Submitted jobs and trials are drivers too.
     importlib.import_module("ray.scripts.scripts").main()
