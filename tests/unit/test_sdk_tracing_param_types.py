@@ -10,12 +10,15 @@ from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, NewType, Optional, TypedDict, Union
 
+import msgspec
 import pytest
+from pydantic import BaseModel, Field, PositiveInt
 
 from grampus import sleep, workflow
 from grampus.domain.workflow import Param, Schema
 from grampus.errors import InvalidInput
 from grampus.sdk.loading.definition import check_params
+from grampus.sdk.loading.load import load
 from grampus.sdk.tracing.param_types import schema_of
 
 if TYPE_CHECKING:
@@ -119,6 +122,40 @@ def test_annotations_may_be_text_and_name_what_is_there_for_type_checkers_only()
         Param("rows", "int", 10),
         Param("odd", "json", 3),
     )
+
+
+class Limits(BaseModel):
+    rows: PositiveInt = 10
+
+
+def test_constraints_that_nothing_checks_get_a_warning() -> None:
+    @workflow
+    def flow(
+        rows: Annotated[int, Field(ge=0, le=1000)],
+        ids: list[PositiveInt] | None,
+        code: Annotated[str, msgspec.Meta(pattern="^[A-Z]+$")],
+        described: Annotated[int, Field(description="Rows of a page"), "a remark"],
+        checked: Limits,
+    ) -> None:
+        sleep(1)
+
+    found = flow.trace()
+    assert found.problems == ()
+    assert [note.field for note in found.notes] == ["params.rows", "params.ids", "params.code"]
+    assert "pydantic model" in found.notes[0].message
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+def test_a_new_project_refuses_such_constraints(tmp_path: Path, dynamic: bool) -> None:
+    (tmp_path / "grampus.yaml").write_text("project: shop\nworkflows: [limited.py]\nchecks: 2\n")
+    (tmp_path / "limited.py").write_text(
+        "from pydantic import PositiveInt\n"
+        "from grampus import sleep, workflow\n"
+        f"@workflow(dynamic={dynamic})\n"
+        "def limited(rows: PositiveInt = 10): sleep(1)\n"
+    )
+    with pytest.raises(InvalidInput, match="only the type of `rows` is checked"):
+        load(tmp_path / "limited.py")
 
 
 def test_without_an_annotation_the_default_says_the_type() -> None:

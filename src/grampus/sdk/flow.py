@@ -37,7 +37,13 @@ from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
 from grampus.sdk.tracing.known_options import checks_options
-from grampus.sdk.tracing.param_types import has_model, param_of, schema_of, untyped_params
+from grampus.sdk.tracing.param_types import (
+    has_constraints,
+    has_model,
+    param_of,
+    schema_of,
+    untyped_params,
+)
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
@@ -586,6 +592,8 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
             default, required = None, True
         if name in hints:
             schema = schema_of(resolved(hints[name], function.__globals__))
+            if has_constraints(hints[name], function.__globals__):
+                _report_constraints(reader, name, Path(function.__code__.co_filename).parent)
         else:
             schema = Schema("str") if required else _inferred(parameter.default)
         if fault := json_fault(default):
@@ -595,6 +603,22 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
             default, required = None, True
         params.append(param_of(name, schema, default, required))
     return params
+
+
+def _report_constraints(reader: FieldReader, name: str, folder: Path) -> None:
+    """Reports a param whose constraints have no effect. `folder`: that of the workflow's file."""
+    from grampus.sdk.notices import WarningNote, has_new_checks
+
+    field = f"params.{name}"
+    text = (
+        f"only the type of `{name}` is checked, not its constraints. To enforce them, make it a"
+        " field of a pydantic model, and take that model as the param"
+    )
+    if has_new_checks(folder):
+        reader.add_problem(field, text)
+    else:
+        file, line = reader.places.get("", (None, None))
+        reader.notes.append(WarningNote(text, file, line, field=field))
 
 
 def _inferred(default: object) -> Schema:

@@ -54,6 +54,18 @@ _CLASSES: dict[Any, ParamType] = {
     uuid.UUID: "str",
 }
 _VALUES: dict[type, ParamType] = {bool: "bool", int: "int", float: "float", str: "str"}
+#: The attributes with which an object in `Annotated` restricts a value.
+_CONSTRAINTS = (
+    "gt",
+    "ge",
+    "lt",
+    "le",
+    "multiple_of",
+    "min_length",
+    "max_length",
+    "pattern",
+    "func",
+)
 
 
 def param_of(name: str, found: Schema, default: Any, required: bool) -> Param:
@@ -98,6 +110,27 @@ def has_model(hint: Any) -> bool:
     """Returns True if an annotation mentions a dataclass or a pydantic model."""
     kind, inner = parts(hint)
     return is_model(kind) or any(map(has_model, inner))
+
+
+def has_constraints(hint: object, names: dict[str, Any]) -> bool:
+    """Returns True if an annotation restricts values with `Annotated`. Schemas can't do that.
+
+    `names`: the globals of its function."""
+    holder = types.SimpleNamespace(__annotations__={"hint": hint})
+    try:
+        return _is_constrained(typing.get_type_hints(holder, names, include_extras=True)["hint"])
+    except Exception:  # An annotation may contain anything, also names that do not exist.
+        return False
+
+
+def _is_constrained(hint: Any) -> bool:
+    kind, inner = parts(hint)
+    if kind is not typing.Annotated:
+        return any(map(_is_constrained, inner))
+    extras = [rule for extra in inner[1:] for rule in (extra, *getattr(extra, "metadata", ()))]
+    if any(getattr(extra, name, None) is not None for extra in extras for name in _CONSTRAINTS):
+        return True
+    return _is_constrained(inner[0])
 
 
 def _model(kind: Any, within: tuple[type, ...]) -> Schema:
