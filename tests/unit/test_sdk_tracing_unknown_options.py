@@ -109,6 +109,8 @@ def test_the_advice_knows_every_option_of_a_call() -> None:
         ("task(pip=[], memory=1)", r"py:2: .*`requires`.*`resources`.*Allowed: "),
         ("task(max_parallel=2)", r"TASK.options\(max_parallel="),
         ("from grampus import artifact", "'artifact' from 'grampus'. It has: .*files"),
+        ("from grampus import NotFound", "write `from grampus.errors import NotFound`"),
+        ("import grampus; grampus.Refused", "write `from grampus.errors import Refused`"),
         ("import grampus; grampus.flow", "'flow'. It has: .*workflow"),
         ("@workflow(on_failure=[print])\ndef w(): shell('true')", "use `notify`"),
         ("@workflow\ndef w(): shell('true', xxx=1, yyy=2)", "(?s)`xxx`.*retry.*`yyy`"),

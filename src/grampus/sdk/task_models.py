@@ -109,7 +109,10 @@ def update(
 
 
 def show(model: str) -> ModelVersion:
-    """Returns a version: its metrics, signature, origin and aliases."""
+    """Returns a version: its metrics, signature, origin and aliases.
+
+    Raises `grampus.errors.NotFound` if the model, version or alias doesn't exist yet.
+    """
     with _registry() as registry:
         return registry.show(model)
 

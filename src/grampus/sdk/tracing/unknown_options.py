@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Callable, Iterable
 from typing import Any
 
 import grampus
+from grampus import errors
 from grampus.sdk.tracing.known_options import UnknownOptions
 
 #: What to write in place of methods that tasks and workflows have in other tools.
@@ -34,7 +36,12 @@ def unknown_name(error: BaseException) -> str:
         return str(error)
     is_import = type(error) is ImportError and error.name == "grampus"
     if is_import or (isinstance(error, AttributeError) and error.obj is grampus):
-        return f"{str(error).partition(' (')[0]}. It has: {', '.join(grampus.__all__)}"
+        text = str(error).partition(" (")[0]
+        for name in re.findall(r"'(\w+)'", text):
+            found = getattr(errors, name, None)
+            if isinstance(found, type) and issubclass(found, errors.GrampusError):
+                return f"{text}: write `from grampus.errors import {name}`"
+        return f"{text}. It has: {', '.join(grampus.__all__)}"
     return ""
 
 
