@@ -25,6 +25,14 @@ def find_leftover(work: str, since: float) -> str:
                 continue
             with suppress(OSError):
                 status = path.lstat()
-                if not status.st_mode & stat.S_IXUSR and status.st_size and status.st_mtime > since:
+                if status.st_mode & stat.S_IXUSR or _is_unpacked(status, since):
+                    continue
+                if status.st_size:
                     return name
     return ""
+
+
+def _is_unpacked(status: os.stat_result, since: float) -> bool:
+    """An archive may be newer than the cluster, but most have their times in whole seconds."""
+    is_rounded = status.st_mtime.is_integer() and status.st_mtime != status.st_ctime
+    return is_rounded or status.st_mtime <= since
