@@ -22,6 +22,7 @@ from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find
 CWD_VARIABLE = "_GRAMPUS_SPARK_CWD"
 #: The heaps get these parts of the memory that the daemons leave. Python needs the rest.
 _EXECUTOR_SHARE, _DRIVER_SHARE, _DAEMONS_MIB, _LEAST_HEAP_MIB = 0.5, 0.2, 1536, 480
+_LOCAL_TIME = Path("/etc/localtime")
 _PAGE_LOCK = "org.apache.spark.ui.JWSFilter"
 _PLUGIN = Path(__file__).with_name("GrampusPlugin.class")
 #: In cluster mode, `spark-submit` succeeds as soon as the job has started. Spark's scripts run this
@@ -73,6 +74,8 @@ def configure(member: Member) -> dict[str, str]:
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
     defaults = _defaults(member) | _gpu_settings(member, "driver", "executor")
+    if zone := _find_time_zone():  # Python's executors convert timestamps to their own zone.
+        defaults["spark.executorEnv.TZ"] = zone
     file.write_bytes(_lines(defaults) + users + b"\n" + _lines(_fixed(member)))
     for_daemons = _fixed(member) | _daemon_settings() | _gpu_settings(member, "worker")
     (folder / "daemon.conf").write_bytes(_lines(for_daemons))
@@ -92,12 +95,23 @@ def configure(member: Member) -> dict[str, str]:
     }
 
 
+def _find_time_zone() -> str:
+    """Returns this machine's value for TZ, or "" if its zone has no name."""
+    if "TZ" in os.environ:
+        return os.environ["TZ"] or "UTC"
+    if not _LOCAL_TIME.exists():
+        return "UTC"
+    return str(_LOCAL_TIME.resolve()).partition("/zoneinfo/")[2]
+
+
 def _write_scripts(member: Member, home: Path) -> None:
     python, submit = shlex.quote(sys.executable), shlex.quote(f"{home}/bin/spark-submit")
     # An address is a position in CUDA_VISIBLE_DEVICES.
     gpus = {"name": "gpu", "addresses": [str(each) for each in range(member.place.gpus)]}
+    imports = shlex.quote(os.environ.get("PYTHONPATH", ""))
     scripts = {
-        "grampus-python": f'exec {python} "$@"',
+        # A session's `spark.executorEnv.PYTHONPATH` would hide the task's modules.
+        "grampus-python": f'PYTHONPATH="${{PYTHONPATH:+$PYTHONPATH:}}"{imports} exec {python} "$@"',
         "grampus-gpus": f"echo {shlex.quote(json.dumps(gpus))}",
         # Without this option, a `--properties-file` would hide the cluster.
         "spark-submit": f'exec {submit} --load-spark-defaults "$@"',
@@ -156,6 +170,8 @@ def _fixed(member: Member) -> dict[str, object]:
         "spark.submit.deployMode": "client",
         # The plugin compares each session with these.
         "spark.grampus.master": f"spark://{member.head}",
+        "spark.grampus.host": member.place.host_of(0),
+        "spark.grampus.claims": member.place.scratch,
         "spark.grampus.nodes": member.place.nodes,
         "spark.grampus.cpu": member.place.cpus,
         "spark.grampus.gpu": member.place.gpus,
