@@ -22,7 +22,8 @@ def site(monkeypatch):
 
     def start_with_gpus(site, name):
         gpus = FakeGpus(site.folder / f"gpus-{name}", 3, first=3 * WORKERS.index(name))
-        site.env |= gpus.env | {"GRAMPUS_GPUS": "1,2"}
+        zone = {"v": "Etc/GMT-1", "w": "Etc/GMT-9"}[name]
+        site.env |= gpus.env | {"GRAMPUS_GPUS": "1,2", "TZ": zone}
         start_worker(site, name)
 
     monkeypatch.setattr(EngineSite, "start_worker", start_with_gpus)
@@ -48,6 +49,20 @@ def test_each_session_works_or_says_why_not(site, tmp_path):
         "executors": [["0", ["0", "1"], "text"], ["1", ["0", "1"], "text"]],
         "local": 6,
     }
+
+
+def test_executors_follow_the_driver_and_no_session_waits_forever(site, tmp_path):
+    options = {"python": "spark_sessions:work_in_a_subfolder", "writes": {"etl_seen": "out"}}
+    with site.client(60) as client:
+        (warning,) = finish(client, run := site.start(client, "spark", **options))
+        client.datasets.get("etl_seen", out := tmp_path / "out")
+        seen, worker = client.result(run, "job"), client.task(run, "job").members[0].worker
+    parts = out.glob("sub/rows/part-*")
+    assert sum(len(each.read_text().splitlines()) for each in parts) == 80
+    assert seen["places"] == [["sub", {"v": "+0100", "w": "+0900"}[worker]]] * 2
+    assert "has no such service" in seen["shuffle"]
+    assert "call `spark.stop()` there first" in seen["second"]
+    assert "spark.driver.host is a loopback address" in warning
 
 
 def test_the_plugin_is_built_from_its_source(tmp_path):

@@ -2,6 +2,9 @@
 
 import json
 import os
+import subprocess
+import sys
+import time
 from pathlib import Path
 
 from pyspark import SparkConf, SparkContext, SparkFiles, TaskContext
@@ -30,6 +33,31 @@ def refusal(name, value):
 def describe_executor(rows):
     gpus = sorted(TaskContext.get().resources()["gpu"].addresses)
     yield os.environ["GRAMPUS_RANK"], gpus, Path(SparkFiles.get("shipped")).read_text()
+
+
+def open_second_session():
+    """Returns the errors of a program that this one starts while it has a session."""
+    command = [sys.executable, "-c", "import pyspark; pyspark.SparkContext().range(4).sum()"]
+    return subprocess.run(command, capture_output=True, text=True, timeout=120).stderr
+
+
+def describe_place(rows):
+    yield [Path("here").read_text(), time.strftime("%z")]
+
+
+def work_in_a_subfolder():
+    os.mkdir("out/sub")
+    os.chdir("out/sub")
+    Path("here").write_text("sub")
+    with session({"spark.executorEnv.PYTHONPATH": "/nowhere"}) as spark:
+        rows = spark.parallelize([(key, key) for key in range(80)], 2)
+        rows.saveAsNewAPIHadoopFile("rows", TEXT_FORMAT)
+        seen = {"places": rows.barrier().mapPartitions(describe_place).collect()}
+        seen["second"] = open_second_session()
+    seen["shuffle"] = refusal("spark.shuffle.service.enabled", "true")
+    alone = {"spark.scheduler.minRegisteredResourcesRatio": "0"}
+    session(alone | {"spark.driver.host": "localhost"}).stop()
+    return seen
 
 
 if __name__ == "__main__":

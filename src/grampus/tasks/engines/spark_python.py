@@ -1,4 +1,4 @@
-"""Starts PySpark's workers in the task's working directory.
+"""Starts PySpark's workers in the driver's working directory.
 
 They would run in their executor's own folder, where a file with a relative path is lost. Spark
 names the files that it ships relative to that folder, so those paths are made absolute.
@@ -10,6 +10,7 @@ import importlib
 import os
 import runpy
 import sys
+from contextlib import suppress
 from typing import Any
 
 
@@ -24,7 +25,10 @@ def main() -> None:
         set_up(*arguments)
         files._root_directory = os.path.abspath(files._root_directory)
         sys.path[:] = dict.fromkeys(map(os.path.abspath, sys.path))
-        os.chdir(os.environ["_GRAMPUS_SPARK_CWD"])
+        if "SPARK_EXECUTOR_DIRS" in os.environ:  # Otherwise the driver has started this process.
+            os.chdir(os.environ["_GRAMPUS_SPARK_CWD"])
+            with suppress(FileNotFoundError):  # A helper may lack the shared folder.
+                os.chdir(os.environ.get("_GRAMPUS_SPARK_SUBFOLDER") or ".")
 
     worker_util.setup_spark_files = set_up_and_enter
     runpy.run_module("pyspark.daemon", run_name="__main__")
