@@ -337,3 +337,46 @@ def test_globals_that_cannot_be_pickled(value, step, reason):
     exec(step, vars(module))
     found = watched.compare().reason
     assert reason in found if reason else not found
+
+
+CLASSES = """
+import functools, io, queue, random
+class Box:
+    def add(self): self.count = 1
+class Other(Box): pass
+class Table(dict): pass
+"""
+
+
+@pytest.mark.parametrize(
+    ("top", "step"),
+    [
+        ("X = lambda: 1", "X = lambda: 2"),
+        ("X = {'parse': int}", "X['parse'] = float"),
+        ("X = None", "X = float"),
+        ("X = io", "X = random"),
+        ("X = 1", "X = 1.0"),
+        ("X = [1]", "X = (1,)"),
+        ("X = Box()", "X = Other()"),
+        ("X = Box().add", "X()"),
+        ("X = functools.partial(Box().add)", "X()"),
+        ("X = random.Random(0).random", "X()"),
+        ("X = Table()", "X.name = 'a'"),
+        ("__seen = []", "__seen.append(1)"),
+        ("Box.mean_ = 0", "Box.mean_ = 1"),
+        ("X = io.BufferedReader(io.BytesIO(b'ab'))", "X.read(1)"),
+        ("X = io.TextIOWrapper(io.BytesIO(b'ab'))", "next(X)"),
+        ("X = queue.Queue()", "X.maxsize = 1"),
+        ("from random import choice, random as X", "choice('ab'), X()  # Harmless."),
+        ("X = None", "import json as X  # Harmless."),
+        ("X = functools.singledispatch(lambda a: a)", "X(1)  # Harmless."),
+        ("X = io.BufferedReader(io.BytesIO()); X.close()", "# Harmless."),
+        ("X = io.BufferedWriter(io.BytesIO())", "X.write(b'a')  # Harmless."),
+    ],
+)
+def test_replaced_and_indirect_state_is_found(top, step):
+    module, watched = types.ModuleType("shop"), ProjectGlobals()
+    exec(CLASSES + top, vars(module))
+    watched.add({"shop": module})
+    exec(step, vars(module))
+    assert bool(watched.compare().reason) == ("Harmless" not in step)

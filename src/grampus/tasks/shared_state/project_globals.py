@@ -18,8 +18,17 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
-from types import CellType, FunctionType, GeneratorType, ModuleType, NoneType, SimpleNamespace
-from typing import Any, NamedTuple
+from types import (
+    BuiltinMethodType,
+    CellType,
+    FunctionType,
+    GeneratorType,
+    MethodType,
+    ModuleType,
+    NoneType,
+    SimpleNamespace,
+)
+from typing import Any, NamedTuple, cast
 from weakref import WeakKeyDictionary
 
 from grampus.tasks.shared_state.fingerprints import (
@@ -48,7 +57,10 @@ class _State(NamedTuple):
     caches: list[object]
     #: What it holds that can't be kept for another step, or "".
     hazard: str
-    is_class: bool = False
+    #: Counters and positions of files. Correct code changes them too, so they cause no warning.
+    progress: tuple[object, ...] = ()
+    is_module: bool = False
+    class_name: str = ""
 
 
 _UNSET = _State([], [], "")
@@ -144,8 +156,8 @@ class ProjectGlobals:
         has_cached = False
         for name in before | self._states:
             old, new = before.get(name, _UNSET), self._states.get(name, _UNSET)
-            if old is _UNSET and new.is_class:
-                continue  # Libraries put generated classes there, so that `pickle` finds them.
+            if old is _UNSET and _may_appear(name, new):
+                continue
             if reason := _describe_change(f"the global {name}", old, new):
                 return Changes(reason, True)
             has_cached |= old.caches != new.caches
@@ -156,7 +168,7 @@ class ProjectGlobals:
         before, now = self._states, self._read(self._modules)
         for name in before | now:
             old, new = before.get(name, _UNSET), now.get(name, _UNSET)
-            if old.data != new.data and not (old is _UNSET and new.is_class):
+            if old.data != new.data and not (old is _UNSET and _may_appear(name, new)):
                 return name
         return ""
 
@@ -165,7 +177,7 @@ class ProjectGlobals:
             f"{module_name}.{name}": value
             for module_name, module in modules.items()
             for name, value in list(vars(module).items())
-            if not name.startswith("__") and value is not None and type(value) is not ModuleType
+            if value is not None and not (name.startswith("__") and name.endswith("__"))
         }
         distinct = {id(value): value for value in values.values()}
         states = {key: _state_of(value, self._modules) for key, value in distinct.items()}
@@ -184,12 +196,17 @@ def cached_values(cache: Any) -> list[object]:
     return list(takewhile(lambda part: part is not table, parts))
 
 
+def _may_appear(name: str, state: _State) -> bool:
+    """Imports add modules, and libraries add generated classes so that `pickle` finds them."""
+    return state.is_module or (bool(state.class_name) and state.class_name in name)
+
+
 def _describe_change(name: str, old: _State, new: _State) -> str:
     if new is _TOO_LARGE:
         return f"{name} is too large to check for changes"
     if new.hazard:
         return f"{name} holds {new.hazard}"
-    return f"it changed {name}" if old.data != new.data else ""
+    return f"it changed {name}" if (old.data, old.progress) != (new.data, new.progress) else ""
 
 
 def _is_constant(value: Any) -> bool:
@@ -212,12 +229,13 @@ def _state_of(top: object, modules: Collection[str]) -> _State:
 def _walk(top: object, modules: Collection[str]) -> _State:
     data: list[object] = []
     caches: list[object] = []
+    progress: list[object] = []
     hazard, seen = "", set[int]()
     todo: list[Any] = [top]
     for value in todo:
         kind = type(value)
         if kind in _SCALARS:
-            data.append(value)
+            data += kind, value
             continue
         if id(value) in seen:
             continue
@@ -226,21 +244,34 @@ def _walk(top: object, modules: Collection[str]) -> _State:
         if is_own and any("__del__" in vars(base) for base in kind.__mro__):
             hazard = "an object with `__del__`"
         parts: list[object] = []
-        if kind is _lru_cache_wrapper:
+        if kind is ModuleType:
+            data.append(id(value))
+        elif kind is _lru_cache_wrapper:
+            data.append(id(value))
             if getattr(value, "__module__", None) in modules:
                 caches.append(value.cache_info().misses)
         elif issubclass(kind, _CONTAINERS):
             base: Any = next(each for each in _CONTAINERS if issubclass(kind, each))
             size = base.__len__(value)
             checksum = fingerprint(value) if len(todo) + size > _MAX_LISTED else None
-            data += size, checksum
+            data += id(kind), size, checksum
             items = chain.from_iterable(dict.items(value)) if base is dict else base.__iter__(value)
             listed = MAX_OBJECTS if checksum is None else _MAX_SAMPLE * (size > _MAX_LISTED)
             parts = list(islice(items, listed))
+            if is_own and kind.__dictoffset__:
+                parts.append(object.__getattribute__(value, "__dict__"))
         elif kind is ContextVar:
             parts = [value.get(None)]
         elif issubclass(kind, type | FunctionType):
+            data.append(id(value))
             parts = list(_parts_of_definition(value)) if value.__module__ in modules else []
+        elif kind in (MethodType, BuiltinMethodType):
+            data.append(id(value))
+            # A library's decorator may attach the methods of its cache to a function.
+            if value is top or type(value.__self__).__module__ in modules:
+                parts = [value.__self__]
+        elif kind is functools.partial:
+            parts = [value.func, value.args, value.keywords]
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):
             if kind.__dictoffset__:
                 object.__getattribute__(value, "__dict__")  # Python makes it on first use.
@@ -259,12 +290,26 @@ def _walk(top: object, modules: Collection[str]) -> _State:
             summary = repr(value) if kind is count else fingerprint(value)
             data += id(value), summary
             if summary is None:
-                data += _public_data(value)
+                for name, part in _public_data(value):
+                    compared = progress if type(part) in (int, float) else data
+                    compared += name, fingerprint(part)
+                progress.append(_read_position(value))
                 hazard = hazard or _describe_opaque(kind)
         todo += parts
         if len(todo) > MAX_OBJECTS:
             raise TooLargeError
-    return _State(data, caches, hazard, issubclass(type(top), type))
+    class_name = cast(type, top).__name__ if issubclass(type(top), type) else ""
+    return _State(data, caches, hazard, tuple(progress), type(top) is ModuleType, class_name)
+
+
+def _read_position(value: Any) -> object:
+    """Returns how far a file has been read, or None for other objects."""
+    try:
+        if issubclass(type(value), io.IOBase) and value.readable() and value.seekable():
+            return value.tell()
+    except Exception as error:  # It is closed, or a loop is reading its lines.
+        return type(error)
+    return None
 
 
 def _describe_opaque(kind: type) -> str:
@@ -276,18 +321,20 @@ def _describe_opaque(kind: type) -> str:
     return ""
 
 
-def _public_data(value: object) -> Iterator[object]:
+def _public_data(value: object) -> Iterator[tuple[str, object]]:
     """Yields what can be compared of an object that can't be pickled, such as a queue."""
     kind: Any = type(value)
     attributes = object.__getattribute__(value, "__dict__") if kind.__dictoffset__ else {}
     for name, part in list(attributes.items()):
         is_public = not str(name).startswith("_") and name not in cached_attributes(kind)
         if is_public and type(part) in (*_SCALARS, *_CONTAINERS):
-            yield name, fingerprint(part)
+            yield name, part
 
 
 def _parts_of_definition(value: type | FunctionType) -> Iterator[object]:
-    """Python and `enum` keep their own records in attributes whose names end with `_`."""
-    yield from (part for name, part in vars(value).items() if not name.endswith("_"))
+    """Python and `enum` keep their own records in attributes whose names begin and end with `_`."""
+    for name, part in vars(value).items():
+        if not (name.startswith("_") and name.endswith("_")):
+            yield part
     if isinstance(value, FunctionType):
         yield from (value.__defaults__, value.__kwdefaults__, value.__closure__)
