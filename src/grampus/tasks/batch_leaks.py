@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from _thread import _local
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import _lru_cache_wrapper, lru_cache
@@ -108,7 +109,9 @@ class _Globals:
 
     def _is_lazy(self, value: object) -> bool:
         kind: Any = type(value)
-        return value is None or (kind.__module__ in self._modules and bool(cached_attributes(kind)))
+        if value is None or issubclass(kind, _local):
+            return True
+        return kind.__module__ in self._modules and bool(cached_attributes(kind))
 
     def describe_change(self) -> str:
         for group, stand_ins in self._groups:
