@@ -189,7 +189,7 @@ def test_a_change_of_a_shared_argument_fails_instead_of_reaching_other_elements(
 
 
 PROJECT = """
-import functools, glob, os, queue, sqlite3, tempfile
+import functools, glob, os, queue, sqlite3, tempfile, threading
 from pathlib import Path
 SEEN, IS_FIRST, MODEL, T = [], True, None, Path("t.txt")
 square = functools.lru_cache(lambda n: n * n)
@@ -200,6 +200,7 @@ class Closing:
     def __del__(self): pass
 SETTINGS, CLOSING, LATER = Settings(), Closing(), []
 QUEUE, NUMBERS = queue.Queue(), (0 for _ in range(9))
+LOCAL = threading.local()
 def in_c(mode, path=b"t.txt"):
     import ctypes
     libc = ctypes.CDLL(None)
@@ -236,6 +237,15 @@ def each(n):
         ("os.system('rm -f p; mkfifo p; echo a > p & cat p; wait')", ""),
         ("n < 2 and os.system(f'mkdir -p s; seq {n} -1 0 > s/f; cat s/f')", ""),
         ("QUEUE.empty()", ""),
+        ("QUEUE.put(n); QUEUE.get()", ""),
+        ("vars(LOCAL).setdefault('client', {})", ""),
+        ("LOCAL.user = n", "batched.LOCAL"),
+        ("globals()['append'] = lambda: n", "batched.append"),
+        ("os.system(f'touch {n}.csv'); glob.glob('*.csv')", "listed a folder"),
+        ("os.system(f'mkdir -p a; touch a/{n}.csv'); os.listdir('a')", "listed a folder"),
+        ("os.system('echo a > t.txt'); os.listdir()", ""),
+        ("os.system(f'rm -f *.csv; touch {n}.csv'); os.listdir()", ""),
+        ("n or os.system('echo a > old/old.txt'); os.listdir('old')", ""),
         ("next(NUMBERS)", "batched.NUMBERS"),
         ("in_c(b'w'); in_c(b'r')", ""),
         ("os.system(f'echo {n} > t.txt; cat t.txt')", ""),

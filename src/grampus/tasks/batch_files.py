@@ -19,6 +19,7 @@ _EVENTS = frozenset({"open", "sqlite3.connect", "os.rename", "os.listdir", "os.s
 _IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil")
 #: How many files are remembered.
 _MAX_FILES = 10_000
+_LISTED = "an element listed a folder with the files of an earlier one"
 _watching: list[LeftFiles] = []
 
 
@@ -29,6 +30,7 @@ class LeftFiles:
         self._prefixes = tuple(os.path.join(each, "") for each in folders)
         self._programs = ProgramFiles(folders)
         self._emptied: set[str] = set()
+        self._listed: set[str] = set()
         #: True while this class itself lists folders.
         self._is_looking = False
         #: By folder and name, the turn that wrote the oldest content of a file.
@@ -53,12 +55,15 @@ class LeftFiles:
     def begin_turn(self) -> None:
         self.turn += 1
         self._emptied.clear()
+        self._listed.clear()
         self._programs.begin_turn()
 
     def end_turn(self) -> None:
         self._is_looking = True
         try:
             self._programs.end_turn(self._emptied)
+            if self._listed and any(map(self._programs.has_older_files, self._listed.copy())):
+                self.finding = self.finding or _LISTED
         finally:
             self._is_looking = False
 
@@ -86,10 +91,12 @@ class LeftFiles:
             self.finding = _describe_read(path)
 
     def _on_listing(self, folder: str) -> None:
+        if len(self._listed) < _MAX_FILES:
+            self._listed.add(folder)
         writers = self._writers.get(folder, {})
         for name in [name for name, writer in writers.copy().items() if writer != self.turn]:
             if os.path.isfile(os.path.join(folder, name)):
-                self.finding = "an element listed a folder with the files of an earlier one"
+                self.finding = _LISTED
                 return
             writers.pop(name, None)
 

@@ -34,6 +34,10 @@ class ProgramFiles:
         #: The last bytes of each file, or None if they can't be read.
         self._ends: dict[str, bytes | None] = {}
         self._read_unchanged = ""
+        #: By folder, the files that elements have added.
+        self._added: dict[str, set[str]] = {}
+        #: The files that the last element has written.
+        self._written: set[str] = set()
         for folder in folders:
             self._watch_tree(folder)
 
@@ -42,17 +46,20 @@ class ProgramFiles:
 
     def end_turn(self, emptied: Collection[str]) -> None:
         """`emptied` has the files that the element is known to have overwritten."""
-        written, reread = set[str](), set[str]()
+        written, reread, created = set[str](), set[str](), set[str]()
         for path, kind in self._events.take():
             if kind & file_events.IS_FOLDER:
                 is_added = kind & _REPLACES and not path.endswith("__pycache__")
                 for file in self._watch_tree(path) if is_added else ():
                     written.add(file)
                     self._sizes.pop(file, None)
+                    created.add(file)
             elif not kind & _READS:
                 written.add(path)
                 if kind & _REPLACES or path in emptied:
                     self._sizes.pop(path, None)
+                if kind & file_events.CREATED:
+                    created.add(path)
             elif path in written:
                 reread.add(path)
             elif self._sizes.get(path):
@@ -60,6 +67,18 @@ class ProgramFiles:
         for path in written:
             with suppress(OSError):
                 self._remember(path, is_reread=path in reread)
+        for path in filter(self._sizes.__contains__, created):
+            self._added.setdefault(os.path.dirname(path), set()).add(path)
+        self._written = written
+
+    def has_older_files(self, folder: str) -> bool:
+        """Returns True if an earlier element has added a file that the last one has left alone."""
+        added = self._added.get(folder, set())
+        for path in added - self._written:
+            if os.path.isfile(path):
+                return True
+            added.remove(path)
+        return False
 
     def finish(self) -> str:
         """Returns the path of a file that passed from one element to another, or ""."""
