@@ -173,6 +173,7 @@ def test_a_reader_of_an_unknown_dataset_has_to_fail(site):
     site.publish("again", reader(retry=AGAIN))
     site.submit("a", "again")
     assert site.given("a").startswith("there is no dataset shop")
+    assert "add `allow_missing: true` to its entry in `reads`" in site.given("a")
     site.put("one")
     site.end("a", state=AttemptState.FAILED)
     assert site.given("a") == ["one"]

@@ -103,10 +103,7 @@ def read_datasets(
         if key is None and uses[name].allows_missing:
             key = VersionKey(name, "", 0)
         if key is None or (key.version and content is None):
-            return (), (
-                f"there is no dataset {name}. To create it, run a task that writes it first, or"
-                f" upload a folder: grampus dataset put {name} FOLDER"
-            )
+            return (), _describe_unknown(name, may_be_optional=key is None)
         if content is not None and content.data is not None:
             if len(content.data) <= room:
                 room -= len(content.data)
@@ -127,6 +124,19 @@ def read_datasets(
             given = selected
         found.append(given)
     return tuple(found), ""
+
+
+def _describe_unknown(name: str, may_be_optional: bool) -> str:
+    text = (
+        f"there is no dataset {name}. To create it, run a task that writes it first, or upload a"
+        f" folder: grampus dataset put {name} FOLDER"
+    )
+    if may_be_optional:
+        text += (
+            ". If the task can begin with an empty folder, add `allow_missing: true` to its entry"
+            " in `reads`"
+        )
+    return text
 
 
 def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tuple[str, ...]:
