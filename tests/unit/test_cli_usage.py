@@ -205,6 +205,7 @@ def test_a_noun_without_a_verb_shows_its_verbs(grampus: Run, noun: str, verbs: s
         (["down"], "To stop a node, press Ctrl-C in its terminal"),
         (["run", "start", "hello", "shop=Oslo"], "write -p before each: -p KEY=VALUE"),
         (["backfill", "start", "hello", "shop=New York"], "-p KEY=VALUE"),
+        (["run", "list", "hello"], " --workflow\n"),
         (["backup"], "Did you mean 'grampus cluster snapshot'?"),
         (["run", "start"], "specify what to run: the name of a workflow, or a file"),
         (["run", "list", "--limit", "0"], "--limit"),

@@ -155,6 +155,8 @@ def _report_usage(error: Exception) -> int:
             takes_params = any("--param" in each.opts for each in context.command.params)
             if takes_params and _STRAY_PARAM.search(message):
                 note("  to pass params, write -p before each: -p KEY=VALUE")
+            elif "unexpected extra argument" in message:
+                note(f"  its options are: {', '.join(_visible_options(context.command))}")
             note(f"see: {context.command_path} --help")
     return 2
 
