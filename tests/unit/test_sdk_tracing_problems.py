@@ -150,6 +150,15 @@ def test_what_follows_from_an_unknown_value_is_not_told() -> None:
     assert lines(flow) == [(1, "a param cannot be computed with")]
 
 
+def test_a_loop_over_a_param_points_to_map() -> None:
+    def flow(days: list[str]) -> None:
+        load.map([f"{day}.csv" for day in days])
+
+    (problem,) = workflow(flow).trace().problems
+    assert "`load.map(days)`" in problem.message
+    assert "a task that builds it" in problem.message
+
+
 def test_a_loop_that_waits_for_a_value_ends() -> None:
     def turns(n: int) -> None:
         while n:

@@ -530,6 +530,15 @@ class ParamRef(Reference):
 
     __slots__ = ()
 
+    def _iterate(self) -> Unknown:
+        return _report_misuse(
+            self,
+            "a param cannot be iterated, counted or searched: it has no value before a run. To run"
+            " a task for each of its elements, use `map`, as in `load.map(days)`. If you need"
+            " another list or value, pass the param as an argument to a task that builds it. In"
+            f" texts, write {{{{ {expression_of(self)} }}}}",
+        )
+
     def _refuse(self, what: str) -> Unknown:
         return _report_misuse(
             self,
