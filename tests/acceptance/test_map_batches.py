@@ -93,6 +93,21 @@ def stamp(number: int):
 def kept():
     stamp.options(batch=2).map([1, 2])
 """
+SEEDED = """
+import random
+import numpy
+from grampus import task, workflow
+
+%s
+
+@task
+def draw(text: str):
+    return [random.random(), numpy.random.random()]
+
+@workflow(dynamic=%r, reuse=%r)
+def seeded():
+    return draw.options(batch=3).map(["a", "b", "c", "d", "e", "f" * 20_000])
+"""
 SHOWN = ["0", "None", "datetime.date(2026, 1, 2)", "('x',)", "xxxx", "xxxxx", "xxxxxx"]
 
 
@@ -167,6 +182,18 @@ def test_a_cached_batch_does_not_depend_on_unused_files(client, tmp_path):
         (tmp_path / "notes" / name).touch()
         results.append(client.result(client.wait(client.start(file).id, timeout=120).id, "stamp"))
     assert results[0] == results[1]
+
+
+@pytest.mark.parametrize(("dynamic", "reuse"), [(False, False), (True, False), (False, "run")])
+def test_each_element_starts_from_the_seeds_of_its_module(client, tmp_path, dynamic, reuse):
+    seeds = "random.seed(0); numpy.random.seed(0)"
+    for top, different in ((seeds, 1), ("", 6)):
+        (file := tmp_path / "seeded_flows.py").write_text(SEEDED % (top, dynamic, reuse))
+        run = client.wait(client.start(file).id, timeout=120)
+        assert run.state == "SUCCEEDED", run.reason
+        assert all("same random numbers" in each.text for each in run.warnings)
+        drawn = client.result(run.id, "seeded" if dynamic else "draw")
+        assert [len(set(each)) for each in zip(*drawn, strict=True)] == [different] * 2
 
 
 def test_elements_that_affect_each_other_are_reported(client):

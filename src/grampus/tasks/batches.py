@@ -23,6 +23,7 @@ from grampus.tasks.failure import BatchFailure, TaskFailure, as_utf8, class_name
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.own_copy import own_copy
 from grampus.tasks.secret_values import held
+from grampus.tasks.seeds import restore_seeds
 from grampus.tasks.spec import Spec
 from grampus.tasks.user_traceback import user_traceback
 from grampus.tasks.value import encode
@@ -71,6 +72,7 @@ def _run_round(
 ) -> Iterator[tuple[int, BaseException]]:
     """Fills in the `results` at the positions that are `due`, and yields those that fail."""
     for at in due:
+        restore_seeds()
         try:
             # The function may change its item, or an object that it has returned before.
             results[at] = own_copy(call(own_copy(items[at])))

@@ -41,7 +41,7 @@ from grampus.tasks.kinds import python
 from grampus.tasks.output import write_error, write_value
 from grampus.tasks.result_writer import write_result
 from grampus.tasks.secret_values import SecretValues, hold
-from grampus.tasks.spec import Spec, decode_spec, scope_of
+from grampus.tasks.spec import Spec, decode_spec, runs_batch, scope_of
 from grampus.tasks.startup.attempt_host import AttemptHost
 from grampus.tasks.startup.environment import task_environment
 from grampus.tasks.startup.libraries import Preloaded
@@ -226,7 +226,7 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
 
     def run() -> Any:
         if isinstance(spec.task.action, Python) and spec.task.airflow is None:
-            host.import_module(spec.task.action)
+            _import_module(host, spec.task.action)
         return _run_action(host, _scope_with(host, outputs()), start)
 
     with task_environment(host, outputs, partial(_scope_with, host)):
@@ -235,6 +235,16 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
         from grampus.tasks.engines.attempt import run_with_engine
 
         return run_with_engine(host, run)
+
+
+def _import_module(host: Host, action: Python) -> None:
+    if action.call.partition(":")[0] in sys.modules or not runs_batch(host.spec):
+        host.import_module(action)
+        return
+    from grampus.tasks.seeds import noting_seeds
+
+    with noting_seeds():
+        host.import_module(action)
 
 
 def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:

@@ -26,6 +26,9 @@ from grampus.tasks.value import decode
 from grampus.tasks.values.equal_paths import equal_paths
 from grampus.tasks.values.reading import ResultReader
 
+#: The pickle of a dynamic call's batch names this function of `dynamic/arguments.py`.
+_BATCH_MARK = b"upgrade_this_worker_or_remove_batch"
+
 
 class Input(Struct, frozen=True, omit_defaults=True):
     """The output of an upstream task: its bytes in `data`, or their file in `path`."""
@@ -81,6 +84,17 @@ class Spec(Struct, frozen=True, kw_only=True):
 
 encode_spec = msgspec.json.Encoder().encode
 decode_spec = msgspec.json.Decoder(Spec).decode
+
+
+def runs_batch(spec: Spec) -> bool:
+    """Tells without loading an input, which may only be done after the import of the module."""
+    arguments = spec.inputs.get(ITEM_INPUT)
+    if spec.task.dynamic != "called" or arguments is None:
+        return bool(spec.task.batch)
+    if arguments.path is None:
+        return _BATCH_MARK in (arguments.data or b"")
+    with open(arguments.path, "rb") as file:
+        return _BATCH_MARK in file.read(4096)  # The batch is the first argument.
 
 
 def load_inputs(spec: Spec) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from typing import Any
 
 from grampus.system.own_changes import is_deployed_time
 from grampus.tasks.reuse.run.folder_events import ReadWatch, list_entries, noting_lookups
-from grampus.tasks.reuse.run.seeds import Seeds
+from grampus.tasks.seeds import Seeds
 from grampus.tasks.shared_state.origin import importing_library, is_within
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 

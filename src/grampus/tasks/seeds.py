@@ -1,35 +1,73 @@
-"""Gives each step the global generators that a fresh process would have after its imports: seeded
-as the project's import has left them, or else at random."""
+"""Gives each step, and each element of a batch, the global generators that a fresh process would
+have after its imports: seeded as the project's import has left them, or else at random."""
 
 from __future__ import annotations
 
 import random
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
 from grampus.tasks.after_import import AfterImport
 
+#: By module: restores the state of a generator that an import has seeded.
+_seeded: dict[str, Callable[[], object]] = {}
+
+
+def restore_seeds() -> None:
+    for restore in _seeded.values():
+        restore()
+
+
+def note_seeded_torch() -> None:
+    generator = _torch_generator()
+    _seeded["torch"] = partial(generator.set_state, generator.get_state())
+
+
+@contextmanager
+def noting_seeds() -> Iterator[None]:
+    """Surrounds the import of a task's module, so that `restore_seeds` knows its seeds."""
+    if Seeds.is_watching:  # A shared process notes all imports by itself.
+        yield
+        return
+    seeds = Seeds()
+    try:
+        seeds.before_import()
+        yield
+        seeds.after_import()
+    finally:
+        seeds.close()
+
 
 class Seeds:
     """Make it once, before any code of the user runs."""
 
+    is_watching = False
+
     def __init__(self) -> None:
-        #: By module: restores the state of a generator that an import has seeded.
-        self._restore: dict[str, Callable[[], object]] = {}
+        Seeds.is_watching = True
         self._is_random_seeded = False
         self._torch_seed: int | None = None
         self._numpy_state: tuple[bytes, int] | None = None
-        original = random.seed
+        original = self._original_seed = random.seed
 
         def seed(a: Any = None, version: int = 2) -> None:
             self._is_random_seeded = a is not None
             original(a, version)
 
         seed.__module__, seed.__qualname__ = "random", "seed"  # For `pickle`.
-        random.seed = seed
-        sys.meta_path.insert(0, AfterImport("torch", lambda _: self._note_torch_seed()))
+        random.seed = self._own_seed = seed
+        self._finder = AfterImport("torch", lambda _: self._note_torch_seed())
+        sys.meta_path.insert(0, self._finder)
+
+    def close(self) -> None:
+        Seeds.is_watching = False
+        if random.seed is self._own_seed:
+            random.seed = self._original_seed
+        with suppress(ValueError):
+            sys.meta_path.remove(self._finder)
 
     def _note_torch_seed(self) -> None:
         if (generator := _torch_generator()) is not None:
@@ -52,7 +90,7 @@ class Seeds:
         torch = _torch_generator()
         if torch is not None and torch.initial_seed() != self._torch_seed:
             found["torch"] = partial(torch.set_state, torch.get_state())
-        self._restore |= found
+        _seeded.update(found)
         return bool(found)
 
     def reset(self) -> None:
@@ -61,8 +99,7 @@ class Seeds:
             numpy.seed()
         if (torch := _torch_generator()) is not None:
             torch.seed()
-        for restore in self._restore.values():
-            restore()
+        restore_seeds()
 
 
 def _torch_generator() -> Any:
