@@ -23,9 +23,21 @@ def _start_process(
     return start(command, *args, **options)
 
 
+def _allow_nodes_on_loopback() -> None:
+    """The switch that keeps Ray on loopback also makes `ray start` refuse a second node."""
+    constants = importlib.import_module("ray._private.ray_constants")
+    if not constants.ENABLE_RAY_CLUSTER:
+        services = importlib.import_module("ray._private.services")
+        loopback = services.get_node_ip_address()
+        Patches().wrap(services, "get_node_ip_address", lambda *_, **__: loopback)
+        vars(constants)["ENABLE_RAY_CLUSTER"] = True
+
+
 if __name__ == "__main__":
     with suppress(ImportError, AttributeError):  # The function is private, and may move.
         services = importlib.import_module("ray._private.services")
         Patches().wrap(services, "start_ray_process", _start_process)
+        if "--head" not in sys.argv:
+            _allow_nodes_on_loopback()
     os.environ.update(command_variables("ray"))  # Submitted jobs and trials are drivers too.
     importlib.import_module("ray.scripts.scripts").main()
