@@ -1,8 +1,9 @@
-"""A task's own Dask cluster, against one started by hand on a shared disk.
+"""A task's own Dask, Spark or Ray cluster, against one started by hand on a shared disk.
 
-It needs sshfs and `make needs-engines`. Both clusters have two workers with one thread each, on
-this machine. The one started by hand has no TLS. The first result is timed without an input. The
-join is timed from the start, because each worker first checks its copy of the input.
+It needs root, sshfs, Java and `make needs-engines`. Both clusters have two workers with one thread
+each, in a network namespace without a route out. The one started by hand has no login and no
+encryption. The first result is timed without an input. With one, each worker first checks its copy,
+so the join is also timed from the start.
 """
 
 from __future__ import annotations
@@ -10,62 +11,31 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import signal
+import socket
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from grampus import Client
 from tests.acceptance.test_gangs import two_workers
 from tests.ports import free_port
 from tests.requirements import ENGINES
+from tests.waiting import until
 
-JOB = """
-import json, os, shutil, sys, time
-from distributed import Client
-
-def write(folder, megabytes):
-    block, path = os.urandom(1_000_000), f"{folder}/part-{os.urandom(8).hex()}"
-    with open(path, "wb") as file:
-        for _ in range(megabytes):
-            file.write(block)
-    os.remove(path)
-
-def numbers(seed):  # 25 MB
-    import numpy as np, pandas as pd
-    return pd.DataFrame(np.random.default_rng(seed).random((780_000, 4)), columns=list("abcd"))
-
-def join(rows):
-    names = rows[rows.id % 100 == 0][["id", "day"]].rename(columns={"id": "key", "day": "name"})
-    joined = rows.merge(names, on="key", broadcast=False)
-    return joined.groupby("name").amount.sum().compute()
-
-def seconds(work):
-    began = time.monotonic()
-    work()
-    return time.monotonic() - began
-
-with Client() as client:
-    client.wait_for_workers(2)
-    client.submit(abs, 1).result()
-    first, half = time.time() - float(sys.argv[1]), int(sys.argv[2]) // 2
-    if not half:
-        print("seconds", [first])
-        sys.exit()
-    import dask.dataframe as dd
-
-    join(dd.read_parquet("in/0.parquet"))  # The workers import pandas.
-    joining = first + seconds(lambda: join(dd.read_parquet("in")))
-    writing = seconds(lambda: client.run(write, os.getcwd(), half))
-    rows = dd.from_map(numbers, range(2 * half // 25))
-    saving = seconds(lambda: rows.to_parquet("out"))
-    shutil.rmtree("out")
-print("seconds", json.dumps([joining, saving, writing]))
-"""
+JOB = Path(__file__).with_name("engine_job.py").read_text()
 PART_ROWS, PART_MB = 1_000_000, 25
+ENV = {"PYTHONPATH": str(ENGINES), "RAY_USAGE_STATS_ENABLED": "0"}
+#: Starts a daemon, given the words of its command.
+Start = Callable[..., object]
+#: The times of one round, by hand and in a task.
+Pair = tuple[list[float], list[float]]
 
 
 def make_input(folder: Path, megabytes: int) -> None:
@@ -87,46 +57,106 @@ def read_times(output: str) -> list[float]:
     return [float(x) for x in output.rpartition("seconds [")[2].partition("]")[0].split(",")]
 
 
-def by_hand(folder: Path, megabytes: int) -> list[float]:
-    address, began = f"127.0.0.1:{free_port()}", time.time()
-    env = os.environ | {"PYTHONPATH": str(ENGINES), "DASK_SCHEDULER_ADDRESS": address}
-    common = "--no-dashboard --dashboard-address=127.0.0.1:0"
-    worker = f"distributed.cli.dask_worker {address} --nthreads=1 --memory-limit=4G {common}"
+def start_dask(start: Start, env: dict[str, str], port: int) -> None:
+    address = env["DASK_SCHEDULER_ADDRESS"] = f"127.0.0.1:{port}"
+    common = "--no-dashboard", "--dashboard-address=127.0.0.1:0"
+    start(sys.executable, "-m", "distributed.cli.dask_scheduler", f"--host={address}", *common)
+    worker = sys.executable, "-m", "distributed.cli.dask_worker", address, *common
+    for _ in range(2):
+        start(*worker, "--nthreads=1", "--memory-limit=4G")
+
+
+def start_spark(start: Start, env: dict[str, str], port: int) -> None:
+    master = f"spark://127.0.0.1:{port}"
+    env |= {
+        "SPARK_HOME": str(ENGINES / "pyspark"),
+        "SPARK_LOCAL_IP": "127.0.0.1",
+        "PYSPARK_PYTHON": sys.executable,
+        "PYSPARK_SUBMIT_ARGS": f"--master {master} --executor-memory 2304m -c spark.cores.max=2"
+        " -c spark.scheduler.minRegisteredResourcesRatio=1 -c spark.ui.enabled=false pyspark-shell",
+    }
+    java, package = ENGINES / "pyspark/bin/spark-class", "org.apache.spark.deploy"
+    start(java, f"{package}.master.Master", "--host", "127.0.0.1", "--port", str(port))
+    until(partial(is_listening, port), every=0.05)
+    for number in range(2):
+        size = "--cores", "1", "--memory", "6g"
+        start(java, f"{package}.worker.Worker", *size, "--work-dir", f"work{number}", master)
+
+
+def start_ray(start: Start, env: dict[str, str], port: int) -> None:
+    host = "127.0.0.2"  # Ray would replace 127.0.0.1 with an outside address.
+    address = env["RAY_ADDRESS"] = f"{host}:{port}"
+    env["RAY_AUTH_MODE"] = "disabled"
+    node = sys.executable, "-m", "ray.scripts.scripts", "start", "--block", "--num-cpus=1"
+    node += (f"--node-ip-address={host}", f"--object-store-memory={1 << 30}")
+    node += ("--min-worker-port=0", "--max-worker-port=0", "--dashboard-agent-listen-port=0")
+    start(*node, "--head", f"--port={port}", "--include-dashboard=false")
+    until(partial(is_listening, port), every=0.05)
+    start(*node, f"--address={address}")
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+STARTERS = {"dask": start_dask, "spark": start_spark, "ray": start_ray}
+
+
+def by_hand(engine: str, folder: Path, megabytes: int) -> list[float]:
+    env, began = os.environ | ENV, time.time()
+    quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
     with ExitStack() as stack:
-        for line in (f"distributed.cli.dask_scheduler --host={address} {common}", worker, worker):
-            command = [sys.executable, "-m", *line.split()]
-            daemon = subprocess.Popen(command, env=env, cwd=folder, stderr=subprocess.DEVNULL)
-            stack.callback(stack.enter_context(daemon).terminate)
-        command = [sys.executable, "-c", JOB, str(began), str(megabytes)]
-        return read_times(subprocess.check_output(command, env=env, cwd=folder, text=True))
+
+        def start(*command: str | Path) -> None:
+            daemon = subprocess.Popen(command, env=env, cwd=folder, process_group=0, **quiet)
+            stack.callback(os.killpg, stack.enter_context(daemon).pid, signal.SIGKILL)
+
+        STARTERS[engine](start, env, free_port())
+        command = [sys.executable, "-c", JOB, engine, str(began), str(megabytes)]
+        job = subprocess.run(command, env=env, cwd=folder, capture_output=True, timeout=1800)
+        return read_times((job.stderr + job.stdout).decode())
 
 
-def start(client: Client, file: Path, **options: object) -> str:
+def run_task(client: Client, file: Path, **options: object) -> str:
     task = {"nodes": 2, "reads": {"rows": "in"}, **options}
     file.write_text(json.dumps({"workflow": "engine", "tasks": {"job": task}}))
     run = client.wait(client.start(file), timeout=1800)
     return "".join(piece.text for piece in client.logs(run)) + run.reason
 
 
-def in_a_task(client: Client, file: Path, megabytes: int) -> list[float]:
-    output = start(
+def in_a_task(engine: str, client: Client, file: Path, megabytes: int) -> list[float]:
+    output = run_task(
         client,
         file,
-        shell=f'{sys.executable} -c "$JOB" {time.time()} {megabytes}',
-        engine="dask",
+        shell=f'{sys.executable} -c "$JOB" {engine} {time.time()} {megabytes}',
+        engine=engine,
         reads={"rows": "in"} if megabytes else {},
         resources={"cpu": 1, "memory": "6G", "enforce": False},
-        env={"JOB": JOB, "PYTHONPATH": str(ENGINES), "ENGINE_DASHBOARD": "off"},
+        env=ENV | {"JOB": JOB, "ENGINE_DASHBOARD": "off"},
     )
     return read_times(output)
 
 
+def leave_the_network() -> None:
+    """Ray and Spark probe outside addresses by themselves."""
+    if [name for _, name in socket.if_nameindex()] != ["lo"]:
+        alone = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        os.execvp(alone[0], [*alone, "sh", "-c", '"$@"; exit', "sh", *sys.orig_argv])
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--engines", nargs="+", choices=STARTERS, default=list(STARTERS))
     parser.add_argument("--input-mb", type=int, default=2000)
     parser.add_argument("--output-mb", type=int, default=1000)
+    parser.add_argument("--starts", type=int, default=5)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
+    leave_the_network()
+    joins = [f"{work} {options.input_mb} MB" for work in ("join", "start and join")]
+    writes = [f"write {options.output_mb} MB {form}" for form in ("as Parquet", "of raw bytes")]
     with tempfile.TemporaryDirectory() as name:
         shared, file = Path(name, "shared"), Path(name, "project/engine.yaml")
         make_input(shared / "in", options.input_mb)
@@ -134,23 +164,24 @@ def main() -> None:
         with two_workers(Path(name, "nodes")) as ground, ground.client(60) as client:
             ground.wait_for_version()
             client.datasets.put("rows", shared / "in")
-            start(client, file, shell="true")  # Both workers fetch the input.
-            starts = [(by_hand(shared, 0), in_a_task(client, file, 0)) for _ in range(5)]
-            rounds = [
-                (by_hand(shared, options.output_mb), in_a_task(client, file, options.output_mb))
-                for _ in range(options.rounds)
-            ]
-    writes = (f"write {options.output_mb} MB {form}" for form in ("as Parquet", "of raw bytes"))
-    report(["first result"], starts)
-    report([f"start and join {options.input_mb} MB", *writes], rounds)
+            run_task(client, file, shell="true")  # Both workers fetch the input.
+
+            def compare(engine: str, megabytes: int, rounds: int) -> list[Pair]:
+                return [
+                    (by_hand(engine, shared, megabytes), in_a_task(engine, client, file, megabytes))
+                    for _ in range(rounds)
+                ]
+
+            for engine in options.engines:
+                report(engine, ["first result"], compare(engine, 0, options.starts))
+                report(engine, joins + writes, compare(engine, options.output_mb, options.rounds))
 
 
-def report(works: list[str], rounds: list[tuple[list[float], list[float]]]) -> None:
-    for at, work in enumerate(works):
+def report(engine: str, works: list[str], rounds: list[Pair]) -> None:
+    for at, work in enumerate(works if rounds else ()):
         hand, task = (statistics.median(each[side][at] for each in rounds) for side in (0, 1))
-        print(
-            f"{work:<28} by hand {hand:6.2f} s   in a task {task:6.2f} s   {task / hand:.2f} times"
-        )
+        times = f"by hand {hand:6.2f} s   in a task {task:6.2f} s   {task / hand:.2f} times"
+        print(f"{engine:<6} {work:<28} {times}", flush=True)
 
 
 if __name__ == "__main__":
