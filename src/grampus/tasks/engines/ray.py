@@ -37,6 +37,9 @@ def configure(member: Member) -> dict[str, str]:
         # Otherwise a call to a helper that was cut off hangs for minutes.
         "RAY_grpc_client_keepalive_time_ms": "20000",
         "RAY_grpc_client_keepalive_timeout_ms": "40000",
+        # Otherwise Ray places actors on a dead helper for 15 s, and `read_parquet` fails with them.
+        # A helper that is only slow or silent still has five times 10 s to answer.
+        "RAY_health_check_period_ms": "200",
         # Fails calls that fit no node, but only with RAY_enable_autoscaler_v2. That one is off,
         # because it also asks for other nodes whenever calls wait for their turn.
         "RAY_enable_infeasible_task_early_exit": "true",
