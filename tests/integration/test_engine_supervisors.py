@@ -92,6 +92,17 @@ def test_a_helper_starts_after_the_head_and_its_stray_file_is_named(start, tmp_p
     assert "ENGINE_LOCAL_PATHS" in stop(helper)
 
 
+@pytest.mark.parametrize("is_lost", [True, False])
+def test_a_helper_that_is_lost_just_before_the_success_is_named(start, is_lost):
+    head, helper = start(0, READY), start(1, READY)
+    assert not read_start(head).error
+    if is_lost:
+        helper.terminate()
+        helper.wait(PATIENCE)
+    head.stdin.write(b"\n")
+    assert ("the others take over its work" in stop(head)) == is_lost
+
+
 def test_a_helper_that_cannot_guard_its_disks_is_named(start, tmp_path):
     (tmp_path / "home/work").mkdir()
     head = start(0, READY, folder="home/work")

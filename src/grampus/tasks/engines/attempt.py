@@ -79,7 +79,9 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)  # The command gets its own.
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
         finally:
-            if code and started.unshared:
+            if not code:
+                _report_success(supervisor)
+            elif started.unshared:
                 host.warn(started.unshared)
     _exit_like(code)
 
@@ -183,6 +185,12 @@ def wait_for_start(supervisor: subprocess.Popen[bytes], member: Member) -> Start
     if started.error:
         raise TaskFailure(f"{member.engine.title()} could not start: {started.error}")
     return started
+
+
+def _report_success(supervisor: subprocess.Popen[bytes]) -> None:
+    assert supervisor.stdin is not None
+    with suppress(BrokenPipeError):
+        os.write(supervisor.stdin.fileno(), b"\n")
 
 
 def stop_supervisor(supervisor: subprocess.Popen[bytes]) -> None:

@@ -31,6 +31,8 @@ class HelperPort:
         #: By rank: what each helper has said last, and why it was given up.
         self.statuses: dict[int, Status] = {}
         self.lost: dict[int, str] = {}
+        #: The ranks that have answered the order to stop. They end up in `lost` too.
+        self.dismissed: set[int] = set()
         self._file_servers: dict[int, list[subprocess.Popen[bytes]]] = {}
         self._changed, self._is_stopping = threading.Condition(), threading.Event()
         self._handshakes = threading.Semaphore(_MAX_HANDSHAKES)
@@ -80,9 +82,13 @@ class HelperPort:
         self.statuses[rank] = Status()
         try:
             link.send(peer, welcome)
+            is_stopping = False
             while True:
                 status = self.statuses[rank] = link.receive(peer, Status)
-                if self._is_stopping.wait(_READY_PAUSE_S if status.is_ready else _STARTING_PAUSE_S):
+                if is_stopping:
+                    self.dismissed.add(rank)
+                pause = _READY_PAUSE_S if status.is_ready else _STARTING_PAUSE_S
+                if is_stopping := self._is_stopping.wait(pause):
                     link.send(peer, Order("stop"))
                 else:
                     link.send(peer, Order("work" if self.is_head_ready else "wait"))

@@ -1,7 +1,7 @@
 """The process beside the runner that owns a member's daemons, mounts and connections.
 
 It reads a `Member` from stdin, and answers with `Started` on stdout. SIGTERM or the end of stdin
-stops it.
+stops it, and so does another line, which says that the task's code has succeeded.
 """
 
 from __future__ import annotations
@@ -109,10 +109,12 @@ class Supervisor:
         cleanup.callback(daemons.kill)
         cleanup.callback(self._warn_of_stray_files, port)
         cleanup.callback(_warn_of_leftovers, daemons, port)
+        reported: dict[int, str] = {}
+        cleanup.callback(self._warn_of_last_losses, port, reported)
         cleanup.callback(port.dismiss)
         if member.place.nodes > 1:
             port.open()
-        reported = self._wait_for_all(daemons, port)
+        reported |= self._wait_for_all(daemons, port)
         self._warn_of_losses(reported)
         self._warn_if_unguarded(port)
         self._answer(Started(variables=variables, unshared=self._describe_unshared(port)))
@@ -151,6 +153,13 @@ class Supervisor:
     def _warn_of_losses(self, lost: dict[int, str]) -> None:
         for rank, why in sorted(lost.items()):
             warn(f"{self._name(rank)} {why}, so the others take over its work")
+
+    def _warn_of_last_losses(self, port: HelperPort, reported: dict[int, str]) -> None:
+        """Only after a success, because a cancellation ends the helpers too."""
+        stdin = sys.stdin.fileno()
+        if select.select([stdin], [], [], 0)[0] and os.read(stdin, 1):
+            known = {*reported, *port.dismissed}
+            self._warn_of_losses({x: why for x, why in port.lost.copy().items() if x not in known})
 
     def _warn_if_unguarded(self, port: HelperPort) -> None:
         statuses = port.statuses.copy()
