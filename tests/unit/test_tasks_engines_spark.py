@@ -87,7 +87,7 @@ def test_only_what_an_executor_has_written_is_a_leftover(tmp_path):
 def test_a_file_from_a_new_archive_is_no_leftover(tmp_path):
     (file := tmp_path / "app/0/archive/unpacked").parent.mkdir(parents=True)
     file.write_text("a")
-    os.utime(file, (10, 10))
+    (tmp_path / "app/0/.archive-archive").touch()
     assert spark.find_leftover(str(tmp_path), 2) == ""
 
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -50,6 +51,7 @@ def work_in_a_subfolder():
     os.chdir("out/sub")
     Path("here").write_text("sub")
     with session({"spark.executorEnv.PYTHONPATH": "/nowhere"}) as spark:
+        spark.addArchive(shutil.make_archive("../packed", "zip") + "#unpacked")
         rows = spark.parallelize([(key, key) for key in range(80)], 2)
         rows.saveAsNewAPIHadoopFile("rows", TEXT_FORMAT)
         seen = {"places": rows.barrier().mapPartitions(describe_place).collect()}

@@ -3,28 +3,37 @@
 //     javac --release 17 -proc:none -g:none -XDstringConcat=inline \
 //         -cp "$SPARK_HOME/jars/*" GrampusPlugin.java
 
+import java.io.File;
 import java.io.FileWriter;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.InetAddress;
+import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.plugin.DriverPlugin;
 import org.apache.spark.api.plugin.ExecutorPlugin;
 import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.api.plugin.SparkPlugin;
+import scala.jdk.javaapi.CollectionConverters;
 
-public class GrampusPlugin implements SparkPlugin, DriverPlugin {
+public class GrampusPlugin implements SparkPlugin, DriverPlugin, ExecutorPlugin {
     private static final String CWD = "_GRAMPUS_SPARK_CWD";
     /** The driver's working directory, relative to the task's. `spark_python.py` reads it too. */
     private static final String SUBFOLDER = "_GRAMPUS_SPARK_SUBFOLDER";
 
     /** The file which says that this session has all of the cluster's processors, or null. */
     private Path claim;
+    private SparkContext session;
+    /** In an executor: its line to the driver, and the entries of its folder that it has seen. */
+    private PluginContext driver;
+    private final Set<String> seen = ConcurrentHashMap.newKeySet();
 
     public DriverPlugin driverPlugin() {
         return this;
@@ -39,12 +48,44 @@ public class GrampusPlugin implements SparkPlugin, DriverPlugin {
             String subfolder = System.getenv().getOrDefault(SUBFOLDER, "");
             Path folder = Path.of(System.getenv(CWD)).resolve(subfolder);
             System.setProperty("user.dir", folder.toString());
+            return this;
         }
         return null;
     }
 
+    public void init(PluginContext context, Map<String, String> fromDriver) {
+        driver = context;
+        onTaskStart();
+    }
+
+    /** Marks the archives that Spark has unpacked by now, for `spark_leftovers.py`. */
+    public void onTaskStart() {
+        try {
+            for (String name : new File(".").list()) {
+                if (seen.add(name) && new File(name).isDirectory() && (Boolean) driver.ask(name)) {
+                    new File(".archive-" + name).createNewFile();
+                }
+            }
+        } catch (Exception error) {
+            // That costs only a needless warning.
+        }
+    }
+
+    /** Tells an executor whether a folder with this name is one of the session's archives. */
+    public Object receive(Object name) {
+        for (String archive : CollectionConverters.asJava(session.listArchives())) {
+            URI address = URI.create(archive);
+            String alias = address.getFragment();
+            if (name.equals(alias == null ? new File(address.getPath()).getName() : alias)) {
+                return true;
+            }
+        }
+        return false;
+    }
+
     /** Checks a new session's settings. Spark would wait forever for executors that don't fit. */
     public Map<String, String> init(SparkContext session, PluginContext context) {
+        this.session = session;
         SparkConf conf = context.conf();
         if (conf.get("spark.master").equals(conf.get("spark.grampus.master"))) {
             checkSize(conf);

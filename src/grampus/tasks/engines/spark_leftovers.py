@@ -17,22 +17,16 @@ _MAX_ENTRIES = 20_000
 
 def find_leftover(work: str, since: float) -> str:
     """`work` has a folder for each application and executor. Spark makes the files that it fetches
-    executable, and those from an archive keep their older times."""
+    executable, and `GrampusPlugin.java` marks the archives that it unpacks."""
     for folder in Path(work).glob("*/*"):
         for path in islice(folder.rglob("*"), _MAX_ENTRIES):
             name = os.fsencode(path.relative_to(folder)).decode(errors="replace")
             if name.startswith(_SPARK_PREFIXES) or "__pycache__" in name:
                 continue
+            if os.path.exists(f"{folder}/.archive-{path.relative_to(folder).parts[0]}"):
+                continue
             with suppress(OSError):
                 status = path.lstat()
-                if status.st_mode & stat.S_IXUSR or _is_unpacked(status, since):
-                    continue
-                if status.st_size:
+                if not status.st_mode & stat.S_IXUSR and status.st_size and status.st_mtime > since:
                     return name
     return ""
-
-
-def _is_unpacked(status: os.stat_result, since: float) -> bool:
-    """An archive may be newer than the cluster, but most have their times in whole seconds."""
-    is_rounded = status.st_mtime.is_integer() and status.st_mtime != status.st_ctime
-    return is_rounded or status.st_mtime <= since
