@@ -51,7 +51,7 @@ def start(tmp_path):
     for name in ("0", "1", "work", "other", "home"):
         (tmp_path / name).mkdir()
 
-    def start(rank, script, folder="work", members=pair):
+    def start(rank, script, folder="work", members=pair, **variables):
         scratch, work, home = (str(tmp_path / x) for x in (str(rank), folder, "home"))
         place = Place(
             folder=work, scratch=scratch, cpus=1, memory=1, certificate=make_certificate("a"),
@@ -63,7 +63,7 @@ def start(tmp_path):
             command,
             start_new_session=True,
             cwd=scratch,
-            env=os.environ | {"HOME": home},
+            env=os.environ | {"HOME": home} | variables,
             bufsize=0,
             **pipes,
         )
@@ -101,6 +101,13 @@ def test_a_helper_that_is_lost_just_before_the_success_is_named(start, is_lost):
         helper.wait(PATIENCE)
     head.stdin.write(b"\n")
     assert ("the others take over its work" in stop(head)) == is_lost
+
+
+def test_a_helper_works_in_the_time_zone_of_member_0(start):
+    head = start(0, READY, TZ="JST-9")
+    helper = start(1, f"test $(date -d @0 +%H) = 09 || exit; {READY}", TZ="EST5")
+    assert not read_start(head).error
+    assert not read_start(helper).error
 
 
 def test_a_helper_that_cannot_guard_its_disks_is_named(start, tmp_path):

@@ -91,28 +91,6 @@ def test_a_file_from_a_new_archive_is_no_leftover(tmp_path):
     assert spark.find_leftover(str(tmp_path), 2) == ""
 
 
-@pytest.mark.parametrize(
-    ("variable", "link", "zone"),
-    [
-        ("Asia/Tokyo", "zoneinfo/Europe/Oslo", "Asia/Tokyo"),
-        (None, "zoneinfo/Europe/Oslo", "Europe/Oslo"),
-        (None, "missing", "UTC"),
-    ],
-)
-def test_executors_get_the_drivers_time_zone(
-    configure, tmp_path, monkeypatch, variable, link, zone
-):
-    (tmp_path / "zoneinfo/Europe/Oslo").mkdir(parents=True)
-    (tmp_path / "localtime").symlink_to(link)
-    monkeypatch.setattr(spark, "_LOCAL_TIME", tmp_path / "localtime", raising=False)
-    monkeypatch.delenv("TZ", raising=False)
-    if variable:
-        monkeypatch.setenv("TZ", variable)
-    configure()
-    settings = (tmp_path / "conf/spark-defaults.conf").read_text().splitlines()
-    assert f"spark.executorEnv.TZ={zone}" in settings
-
-
 def test_a_sessions_import_path_adds_to_that_of_the_task(configure, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", "/the task")
     command = ["grampus-python", "-c", "import os; print(os.environ['PYTHONPATH'])"]

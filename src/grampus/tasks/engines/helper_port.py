@@ -15,6 +15,7 @@ from grampus.tasks.engines.keys import tls_context
 from grampus.tasks.engines.link import Hello, Order, Status, Welcome
 from grampus.tasks.engines.local_disks import describe_disks, identity
 from grampus.tasks.engines.member import Member, listen
+from grampus.tasks.engines.time_zone import find_time_zone
 
 _MAX_HANDSHAKES = 64
 #: How long an answer is held back while a helper starts, and afterward.
@@ -78,6 +79,7 @@ class HelperPort:
             obstacle,
             describe_disks(),
             self._member.kernel,
+            find_time_zone(),
         )
         self.statuses[rank] = Status()
         try:

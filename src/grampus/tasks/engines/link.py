@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from grampus.tasks.engines.member import KernelFolders
 from grampus.tasks.engines.sftp_packets import PacketCounter
+from grampus.tasks.engines.time_zone import TimeZone
 
 #: After this silence, each end gives the other up. The engines take longer, so a helper has lost
 #: the folder before its work is repeated.
@@ -41,6 +42,7 @@ class Welcome(Struct, frozen=True):
     #: See `local_disks.describe_disks`.
     disks: tuple[str, ...]
     kernel: KernelFolders | None
+    time_zone: TimeZone
 
 
 class Status(Struct, frozen=True):

@@ -22,7 +22,6 @@ from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find
 CWD_VARIABLE = "_GRAMPUS_SPARK_CWD"
 #: The heaps get these parts of the memory that the daemons leave. Python needs the rest.
 _EXECUTOR_SHARE, _DRIVER_SHARE, _DAEMONS_MIB, _LEAST_HEAP_MIB = 0.5, 0.2, 1536, 480
-_LOCAL_TIME = Path("/etc/localtime")
 _PAGE_LOCK = "org.apache.spark.ui.JWSFilter"
 _PLUGIN = Path(__file__).with_name("GrampusPlugin.class")
 #: In cluster mode, `spark-submit` succeeds as soon as the job has started. Spark's scripts run this
@@ -74,8 +73,6 @@ def configure(member: Member) -> dict[str, str]:
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
     defaults = _defaults(member) | _gpu_settings(member, "driver", "executor")
-    if zone := _find_time_zone():  # Python's executors convert timestamps to their own zone.
-        defaults["spark.executorEnv.TZ"] = zone
     file.write_bytes(_lines(defaults) + users + b"\n" + _lines(_fixed(member)))
     for_daemons = _fixed(member) | _daemon_settings() | _gpu_settings(member, "worker")
     (folder / "daemon.conf").write_bytes(_lines(for_daemons))
@@ -93,15 +90,6 @@ def configure(member: Member) -> dict[str, str]:
         CWD_VARIABLE: member.cwd,
         "PATH": f"{place.scratch}/bin:{home}/bin:{os.environ.get('PATH', os.defpath)}",
     }
-
-
-def _find_time_zone() -> str:
-    """Returns this machine's value for TZ, or "" if its zone has no name."""
-    if "TZ" in os.environ:
-        return os.environ["TZ"] or "UTC"
-    if not _LOCAL_TIME.exists():
-        return "UTC"
-    return str(_LOCAL_TIME.resolve()).partition("/zoneinfo/")[2]
 
 
 def _write_scripts(member: Member, home: Path) -> None:

@@ -36,6 +36,7 @@ from grampus.tasks.engines.link import Hello, Order, Status, Welcome
 from grampus.tasks.engines.local_disks import read_local_paths
 from grampus.tasks.engines.member import Member, Started, free_port, load_engine
 from grampus.tasks.engines.roll_call import RollCall, States, ask_servers
+from grampus.tasks.engines.time_zone import use_time_zone
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.run_warnings import warn
 
@@ -213,6 +214,7 @@ class Supervisor:
             sys.path[:0] = welcome.kernel.imports
             os.environ["PYTHONPATH"] = os.pathsep.join(sys.path)
             os.environ["PYTHONDONTWRITEBYTECODE"] = "1"  # That would cost more than it saves.
+        use_time_zone(welcome.time_zone, member.place.scratch)
         variables = self._engine.configure(member)
         programs = self._engine.programs(member)
         daemons = Daemons(programs, variables, member.cwd)
