@@ -196,6 +196,13 @@ def test_each_element_starts_from_the_seeds_of_its_module(client, tmp_path, dyna
         assert [len(set(each)) for each in zip(*drawn, strict=True)] == [different] * 2
 
 
+def test_seeds_carry_over_in_a_reused_process_as_they_do_without_batches(client, tmp_path):
+    source = SEEDED.replace("@task", "@task(reuse=True)").replace(", reuse=%r", "")
+    (file := tmp_path / "seeded_flows.py").write_text(source % ("random.seed(0)", False))
+    drawn = client.result(client.wait(client.start(file).id, timeout=120).id, "draw")
+    assert len({number for number, _ in drawn[:3]}) == 3
+
+
 def test_elements_that_affect_each_other_are_reported(client):
     run = finish(client, "leaking")
     of_file, of_global = sorted(each.text for each in run.warnings if "`batch`" in each.text)

@@ -238,7 +238,9 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
 
 
 def _import_module(host: Host, action: Python) -> None:
-    if action.call.partition(":")[0] in sys.modules or not runs_batch(host.spec):
+    # With `reuse: true`, seeds carry over. With `reuse: run`, the process notes them itself.
+    is_reused = host.hooks is not None
+    if is_reused or action.call.partition(":")[0] in sys.modules or not runs_batch(host.spec):
         host.import_module(action)
         return
     from grampus.tasks.seeds import noting_seeds

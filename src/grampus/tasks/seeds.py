@@ -29,9 +29,6 @@ def note_seeded_torch() -> None:
 @contextmanager
 def noting_seeds() -> Iterator[None]:
     """Surrounds the import of a task's module, so that `restore_seeds` knows its seeds."""
-    if Seeds.is_watching:  # A shared process notes all imports by itself.
-        yield
-        return
     seeds = Seeds()
     try:
         seeds.before_import()
@@ -44,10 +41,7 @@ def noting_seeds() -> Iterator[None]:
 class Seeds:
     """Make it once, before any code of the user runs."""
 
-    is_watching = False
-
     def __init__(self) -> None:
-        Seeds.is_watching = True
         self._is_random_seeded = False
         self._torch_seed: int | None = None
         self._numpy_state: tuple[bytes, int] | None = None
@@ -63,7 +57,6 @@ class Seeds:
         sys.meta_path.insert(0, self._finder)
 
     def close(self) -> None:
-        Seeds.is_watching = False
         if random.seed is self._own_seed:
             random.seed = self._original_seed
         with suppress(ValueError):
