@@ -131,8 +131,7 @@ public class GrampusPlugin implements SparkPlugin, DriverPlugin, ExecutorPlugin 
             if (isClaimed(folder.resolve("session-" + parent.get().pid()))) {
                 throw new IllegalStateException(
                     "the program that started this one has a Spark session with all of the task's"
-                    + " executors, so this session would get none: call `spark.stop()` there first,"
-                    + " or set spark.cores.max in both");
+                    + " executors, so this session would get none: call `spark.stop()` there first");
             }
         }
         long cpus = conf.getLong("spark.grampus.cpu", 0L);

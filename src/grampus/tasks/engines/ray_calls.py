@@ -103,7 +103,11 @@ def _submit_job(submit: Callable[..., str], client: Any, /, **options: Any) -> s
         if find_subfolder(folder) == ".":
             options["runtime_env"] = runtime_env
         else:
-            _warn_of_copies(folder)
+            warn(
+                f"Ray runs this job in a temporary copy of {folder}, so files that it writes to"
+                " relative paths are lost. Remove `working_dir`: the job then starts in the task's"
+                " folder, so begin its command with `cd FOLDER &&`"
+            )
     return submit(client, **options)
 
 
