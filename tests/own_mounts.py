@@ -13,7 +13,7 @@ _CLONE_NEWNS, _MS_REC, _MS_SLAVE = 0x20000, 0x4000, 0x80000
 def enter():
     """Does nothing for an account that may not mount, because its tests can't disturb others."""
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.unshare(_CLONE_NEWNS) != 0:
+    if not hasattr(libc, "unshare") or libc.unshare(_CLONE_NEWNS) != 0:
         return
     if libc.mount(None, b"/", None, ctypes.c_ulong(_MS_REC | _MS_SLAVE), None) != 0:
         error = ctypes.get_errno()
