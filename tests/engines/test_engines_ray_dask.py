@@ -68,6 +68,11 @@ def test_trials_that_fail_for_a_local_storage_path_give_a_warning(site, client):
     assert "can't reach /tmp/trials" in warning
 
 
+def test_a_lost_helper_cannot_take_the_readers_of_parquet_footers_with_it(site, client):
+    run = site.start(client, "ray", python="ray_dask:find_footer_readers")
+    assert (finish(client, run), client.result(run, "job")) == ([], [True] * 8)
+
+
 def test_work_that_leaves_dask_idle_gives_a_warning(site, client):
     code = "import distributed, ray_dask; ray_dask.avoid_cluster()"
     run = submit(site, "dask", "--", sys.executable, "-c", code)

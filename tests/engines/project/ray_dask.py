@@ -111,3 +111,28 @@ def tune_on_each_node(storage_path=None):
     results = tune.Tuner(trial, param_space=space, run_config=config).fit()
     folders = [each.checkpoint.path for each in results if not each.error]
     print("checkpoints:", sorted(Path(each, "rank").read_text() for each in folders))
+
+
+class Holder:
+    def wait(self):
+        pass
+
+
+def find_footer_readers():
+    """Returns for each of those actors whether it ran on member 0."""
+    import pandas as pd
+    import ray
+
+    ray.init()
+    # While member 0's processor is taken, the helper lists the files.
+    holder = ray.remote(num_cpus=1, resources={"node:__internal_head__": 0.001})(Holder).remote()
+    ray.get(holder.wait.remote())
+    for part in range(80):
+        pd.DataFrame({"id": [part]}).to_parquet(f"{part}.parquet")
+    paths = [os.path.abspath(f"{part}.parquet") for part in range(80)]
+    assert len(ray.data.read_parquet(paths).take_all()) == 80
+    for path in paths:
+        os.remove(path)
+    own = ray.get_runtime_context().get_node_id()
+    actors = ray._private.state.actors().values()
+    return [x["Address"]["NodeID"] == own for x in actors if x["ActorClassName"] == "FooterReader"]

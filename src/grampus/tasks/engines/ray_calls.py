@@ -18,6 +18,7 @@ JOBS_VARIABLE = "_GRAMPUS_RAY_JOBS"
 #: Where checkpoints go by default. Only a cluster of several nodes sets it.
 RESULTS_VARIABLE = "_GRAMPUS_RAY_RESULTS"
 _SETUP_HOOK = "worker_process_setup_hook"
+_FOOTER_READER = "ray.data._internal.datasource_v2.formats.parquet.footer_reader"
 _SIZES = ("num_cpus", "num_gpus", "object_store_memory")
 
 
@@ -29,6 +30,7 @@ def adapt(patches: Patches) -> None:
     )
     patches.after_import("ray.train.constants", partial(_share_results, patches))
     patches.after_import("ray.train._internal.storage", partial(_watch_storage, patches))
+    patches.after_import(_FOOTER_READER, partial(_read_footers_on_head, patches))
 
 
 def _share_results(patches: Patches, constants: ModuleType) -> None:
@@ -36,6 +38,13 @@ def _share_results(patches: Patches, constants: ModuleType) -> None:
     return the best of the others."""
     if (folder := os.environ.get(RESULTS_VARIABLE)) and hasattr(constants, "DEFAULT_STORAGE_PATH"):
         patches.replace(constants, "DEFAULT_STORAGE_PATH", folder)
+
+
+def _read_footers_on_head(patches: Patches, module: ModuleType) -> None:
+    """`read_parquet` spreads actors that don't restart, so a lost helper would fail the task."""
+    with suppress(AttributeError):  # The class is private, and may move.
+        on_head = module.ray.remote(num_cpus=0, resources={"node:__internal_head__": 0.001})
+        patches.replace(module, "FooterReaderActor", on_head(module.FooterReader))
 
 
 def _watch_storage(patches: Patches, storage: ModuleType) -> None:
