@@ -23,6 +23,7 @@ class Generator:
     def get_state(self):
         state = list(self.numbers.getstate()[1])
         return types.SimpleNamespace(tolist=lambda: state)
+    def set_state(self, state): self.numbers.setstate((3, tuple(state.tolist()), None))
 default_generator = Generator()
 default_generator.seed()
 manual_seed = default_generator.manual_seed
