@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import signal
 import socket
@@ -161,6 +162,17 @@ def _forget_shared_graphs():
     """A graph lives until it is collected, and some tests patch what it is computed with."""
     if graph_cache := sys.modules.get("grampus.ledger.runs.graph_cache"):
         graph_cache._shared.clear()
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _remove_guard_of_team_folders():
+    """A worker in this process replaces the functions of `os`, which later files would notice."""
+    yield
+    guard = sys.modules.get("grampus.worker.teams.guard")
+    if guard and guard.guard_team_folders.cache_info().currsize:
+        for owner, name, stand_in in list(guard.make_stand_ins()):
+            setattr(owner, name, inspect.unwrap(stand_in))
+        guard.guard_team_folders.cache_clear()
 
 
 @pytest.fixture(scope="module")
