@@ -5,7 +5,6 @@ import sys
 
 import pytest
 
-from grampus.errors import Refused
 from tests.acceptance import counted_parts
 from tests.acceptance.cluster import site
 from tests.acceptance.node import COMMAND, PATIENCE, until
@@ -33,19 +32,10 @@ def test_past_terms_and_repairs_leave_no_parts_in_memory(tmp_path):
         def schedulers():
             return re.findall(r"schedulers in memory: (\d+)", cluster.servers["c"].said())[-1:]
 
-        def hand_over(client, name):
-            """On a busy machine, a server can be silent for long enough to be refused."""
-            try:
-                return client.change_member(name, "transfer")
-            except Refused as error:
-                if "does not respond" not in str(error):
-                    raise
-                return None
-
         with cluster.client(PATIENCE) as client:
-            until(lambda: hand_over(client, "c"))
+            client.change_member("c", "transfer")
             until(lambda: schedulers() == ["1"])
-            until(lambda: hand_over(client, "a"))
+            client.change_member("a", "transfer")
             until(lambda: schedulers() == ["0"])
         for kind in ("ledger", "ca-key", "ledger"):
             repair(kind)
