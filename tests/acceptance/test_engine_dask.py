@@ -1,6 +1,9 @@
 """One Dask cluster on two real workers. `tests/engines` has all engines, on separate machines."""
 
 import glob
+import os
+import subprocess
+import sys
 
 import pytest
 
@@ -71,3 +74,31 @@ def test_what_executors_write_commits_with_the_task_or_fails_with_the_remedy(tmp
         parts = {each.name: each.read_text() for each in (tmp_path / "copies").glob("day=1/*")}
         assert parts == {"part-0": "tea", "part-1": "tea"}
         assert "report-1" in ground.cli("run", "files", run.id).stdout
+
+
+CLIENTS = """
+import os
+from distributed import Client, LocalCluster
+from grampus.tasks.engines import dask_import_path
+
+dask_import_path.warn = print
+top = os.environ["_GRAMPUS_ENGINE_FOLDER"] = os.getcwd()
+cluster = LocalCluster(n_workers=0, dashboard_address="127.0.0.1:0", host="127.0.0.1")
+
+def connect(subfolder):
+    os.makedirs(f"{top}/{subfolder}", exist_ok=True)
+    os.chdir(f"{top}/{subfolder}")
+    dask_import_path.share_subfolder(client := Client(cluster))
+    return client
+
+first, same = connect("a"), connect("a")
+print("then")
+other = connect("b")
+"""
+
+
+def test_clients_that_are_open_in_different_folders_get_a_warning(tmp_path):
+    env = os.environ | {"PYTHONPATH": str(DASK)}
+    command = [sys.executable, "-c", CLIENTS]
+    said = subprocess.check_output(command, cwd=tmp_path, env=env, text=True, timeout=120)
+    assert said.startswith("then\nDask's workers now work in b, also for a client in a")

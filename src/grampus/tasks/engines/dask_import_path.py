@@ -11,8 +11,11 @@ import sysconfig
 from typing import Any
 
 from grampus.tasks.engines.adapting import enter_subfolder, find_subfolder
+from grampus.tasks.run_warnings import warn
 
 _WorkerPlugin: Any = importlib.import_module("distributed").WorkerPlugin
+#: In the scheduler: the subfolder of each client, by its ID.
+_subfolders: dict[str, str] = {}
 
 
 def share_import_path(client: Any) -> None:
@@ -43,8 +46,22 @@ class ImportPath(_WorkerPlugin):  # type: ignore[misc]
 def share_subfolder(client: Any) -> None:
     """On one machine, workers start in the client's working directory."""
     subfolder = find_subfolder(".") or "."
+    if other := client.run_on_scheduler(_find_other_subfolder, client.id, subfolder):
+        warn(
+            f"Dask's workers now work in {subfolder}, also for a client in {other} that is still"
+            " open, so its relative paths lead there. Close that client first"
+        )
     if subfolder != "." or client.run_on_scheduler(_have_workers_moved):
         client.register_plugin(Subfolder(subfolder))
+
+
+def _find_other_subfolder(client_id: str, subfolder: str, dask_scheduler: Any) -> str:
+    """Notes a client's subfolder. Returns a different one of an open client, or ""."""
+    for closed in _subfolders.keys() - dask_scheduler.clients.keys():
+        del _subfolders[closed]
+    if not client_id.startswith("Client-worker-"):  # Those follow the worker that they run in.
+        _subfolders[client_id] = subfolder
+    return next((each for each in _subfolders.values() if each != subfolder), "")
 
 
 def _have_workers_moved(dask_scheduler: Any) -> bool:
