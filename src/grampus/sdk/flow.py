@@ -606,7 +606,7 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
 
 
 def _report_constraints(reader: FieldReader, name: str, folder: Path) -> None:
-    """Reports a param whose constraints have no effect. `folder`: that of the workflow's file."""
+    """Reports a param whose constraints have no effect. `folder` has the workflow's file."""
     from grampus.sdk.notices import WarningNote, has_new_checks
 
     field = f"params.{name}"
