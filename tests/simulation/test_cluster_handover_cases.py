@@ -9,7 +9,7 @@ import pytest
 pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 
 from grampus.consensus.log_limits import LogLimits
-from grampus.errors import NoQuorum, OutcomeUnknown
+from grampus.errors import NoQuorum, OutcomeUnknown, Refused
 from grampus.ledger.keys.commands import Written
 from grampus.protocol import ClusterRequest
 from grampus.testing.cluster.machine import Settings
@@ -89,3 +89,26 @@ def test_a_leader_gives_the_lead_away_under_load_without_an_election(tmp_path: P
             assert writer.longest() < LATE
         world.run(world.time + 1.0)
         agree(cluster)
+
+
+@pytest.mark.parametrize("pause", [2.5, 5.0, 60.0])
+def test_a_transfer_waits_for_a_busy_server_but_not_for_ever(tmp_path, pause):
+    with three(tmp_path, KEPT) as cluster:
+        world, refusals = cluster.world, []
+        old, busy, _ = roles(cluster)
+
+        async def transfer():
+            try:
+                await old.membership.request_action("transfer", busy.name)
+            except Refused as error:
+                refusals.append(str(error))
+
+        busy.loop.stopped_until = world.time + pause
+        world.run(world.time + 2.0)
+        old.loop.start_task(transfer())
+        world.run(world.time + 6.0, lambda: cluster.check_invariants())
+        if pause < 60:
+            assert (cluster.leader(), refusals) == (busy, [])
+        else:
+            assert cluster.leader() is old
+            assert refusals == [f"{busy.name} does not respond, and cannot lead"]

@@ -71,6 +71,8 @@ PEER_CHECKS = 15
 MAX_TRIES, RETRY_INTERVAL_S = 40, 0.2
 #: Number of times that a transfer of leadership is tried, and the seconds that each may take.
 MAX_TRANSFERS, TRANSFER_TIMEOUT_S = 5, 1.5
+#: Seconds that a transfer waits for its target, which may only be busy, as after its start.
+SILENT_TARGET_S = 5.0
 #: Checks in a row with a slow disk before leadership is transferred. Meanwhile the reports of the
 #: other servers about their disks arrive.
 SLOW_CHECKS = 5
@@ -351,9 +353,8 @@ class MembershipController:
     async def _transfer(self, member: Member) -> None:
         if member.id not in self._replica.members.voters:
             raise Refused(f"{member.name} is not a voter, and cannot lead")
-        peer = self._replica.peer_progress.get(member.id)
-        if member.id != self._replica.id and (peer is None or not peer[4]):
-            raise Refused(f"{member.name} does not respond, and cannot lead")
+        if member.id != self._replica.id:
+            await self._wait_for_target(member)
         if self._peers.vitals.has_wrong_clock(member.id):
             raise Refused(
                 f"{member.name} cannot lead, because its clock disagrees with the other"
@@ -362,6 +363,17 @@ class MembershipController:
         if member.id != self._replica.id:
             await self.transfer_leadership(self._replica.term, member.id)
             await self._replica.wait_for_leader()
+
+    async def _wait_for_target(self, member: Member) -> None:
+        """Returns once the server that should lead responds. Raises Refused, NotLeader."""
+        for _ in range(round(SILENT_TARGET_S / RETRY_INTERVAL_S)):
+            if not self._replica.is_leader:
+                raise NotLeader("this server is no longer the leader: try again")
+            peer = self._replica.peer_progress.get(member.id)
+            if peer is not None and peer[4]:
+                return
+            await asyncio.sleep(RETRY_INTERVAL_S)
+        raise Refused(f"{member.name} does not respond, and cannot lead")
 
     async def _admit(self, member: Member) -> None:
         members = self._replica.members
