@@ -55,7 +55,7 @@ jobs:
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends python3-venv python3-dev \
             postgresql mariadb-server chromium-headless-shell bubblewrap busybox-static nginx-light \
-            openssl iproute2 iptables rsync default-jre-headless cron podman uidmap wine wine64 \
+            openssl iproute2 iptables rsync sshfs openssh-sftp-server default-jre-headless cron podman uidmap wine wine64 \
             mmdebstrap user-mode-linux qemu-system-x86 qemu-system-arm buildah e2fsprogs kmod \
             linux-image-cloud-amd64 maven strace systemd zsh fish firefox-esr
           # Tests import this PyTorch, so its Python has to have the version of Debian's.
