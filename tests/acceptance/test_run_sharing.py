@@ -17,6 +17,8 @@ READ = "return Path('data/a').read_text()"
 #: The run ends without this step, so the process is still waiting then.
 SKIPPED = "pass", {"when": "{{ tasks.s0.output == 'never' }}"}
 ADD_HANDLER = "basicConfig(); root.addHandler(StreamHandler()); return len(root.handlers)"
+ADD_FILE = "Path(T, os.urandom(4).hex()).touch(); return len(os.listdir(T))"
+CACHED = "import tempfile\n@functools.cache\ndef get():"
 WAIT = "(OUTSIDE / 'up').touch()\nwhile not (OUTSIDE / 'go').exists(): time.sleep(0.02)"
 
 
@@ -112,12 +114,35 @@ def test_finished_work_keeps_the_process(user):
         ("@functools.cache\ndef get(): return []", "get().append(1); return get()", [[1], [1]]),
         ("os.mkdir('out')", "return os.listdir('out')", [[], []]),
         ("TASK = os.getenv('GRAMPUS_TASK')", "return TASK", ["s0", "s1"]),
+        (f"{CACHED} return os.environ['GRAMPUS_TASK']", "return get()", ["s0", "s1"]),
+        (f"{CACHED} os.environ['A'] = 'a'", "get(); return os.getenv('A')", ["a", "a"]),
+        (f"{CACHED} random.seed(1)", "get(); return random.randrange(999)", [137, 137]),
+        (f"{CACHED} Path('a').touch()", "get(); return os.path.exists('a')", [True, True]),
+        (f"{CACHED} return tempfile.mkdtemp(dir=OUTSIDE)", "T = get()\n" + ADD_FILE, [1, 1]),
+        ("from tempfile import mkdtemp; T = mkdtemp(dir=OUTSIDE)", ADD_FILE, [1, 1]),
+        ("", "sys.path.append('/a'); return sys.path.count('/a')", [1, 1]),
     ],
 )
 def test_a_step_sees_its_module_as_a_fresh_import_leaves_it(user, top, body, results):
     chain = user.run(body, body, top=top)
     assert chain.results() == results
     assert chain.process("s0").why_ended
+
+
+def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):
+    top = (
+        f"{CACHED} return os.getenv('GRAMPUS_RUN'), tempfile.mkdtemp(dir=OUTSIDE)\n"
+        "@functools.cache\ndef on_import(): os.environ['A'] = 'a'\non_import()"
+    )
+    step = "get(); on_import(); return os.environ['A']"
+    chain = user.run(step, step, top=top)
+    assert (chain.results(), chain.counts()) == (["a", "a"], [0, 1])
+
+
+def test_a_folder_that_the_import_puts_first_in_the_path_stays_first(user):
+    step = "return sys.path[0]"
+    chain = user.run(step, step, step, top="sys.path.insert(0, '/first')")
+    assert (chain.results(), chain.counts()) == (["/first"] * 3, [0, 1, 2])
 
 
 def test_seeds_are_those_of_a_fresh_process(user):

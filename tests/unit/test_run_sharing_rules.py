@@ -340,7 +340,8 @@ def test_globals_that_cannot_be_pickled(value, step, reason):
 
 
 CLASSES = """
-import functools, io, queue, random
+import functools, io, mmap, queue, random, threading
+class Dice(random.Random): pass
 class Box:
     def add(self): self.count = 1
 class Other(Box): pass
@@ -361,6 +362,13 @@ class Table(dict): pass
         ("X = Box().add", "X()"),
         ("X = functools.partial(Box().add)", "X()"),
         ("X = random.Random(0).random", "X()"),
+        ("X = functools.partial(random.Random(0).choice, 'ab')", "X()"),
+        ("X = {'draw': random.Random(0).random}", "X['draw']()"),
+        ("X = Dice(0)", "X.random()"),
+        ("X = threading.Event()", "X.set()"),
+        ("X = mmap.mmap(-1, 10)", "X[0] = 1"),
+        ("X = Dice(0), threading.Event(), mmap.mmap(-1, 10)", "X[2][0]  # Harmless."),
+        ("X = functools.partial(random.choice, 'ab')", "X()  # Harmless."),
         ("X = Table()", "X.name = 'a'"),
         ("__seen = []", "__seen.append(1)"),
         ("Box.mean_ = 0", "Box.mean_ = 1"),

@@ -30,6 +30,7 @@ from grampus.tasks.batches import run_batch
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.arguments import Batch, OwnFolders, encode_arguments
 from grampus.tasks.failure import BatchFailure, TaskFailure
+from grampus.tasks.shared_state import temporary_paths
 from grampus.tasks.value import encode
 
 SCOPE = Scope("r", "w", 1, {}, 0, "UTC", {}, {})
@@ -189,7 +190,7 @@ def test_a_change_of_a_shared_argument_fails_instead_of_reaching_other_elements(
 
 
 PROJECT = """
-import functools, glob, os, queue, sqlite3, tempfile, threading
+import csv, functools, glob, os, queue, sqlite3, tempfile, threading
 from pathlib import Path
 SEEN, IS_FIRST, MODEL, T = [], True, None, Path("t.txt")
 square = functools.lru_cache(lambda n: n * n)
@@ -201,6 +202,9 @@ class Closing:
 SETTINGS, CLOSING, LATER = Settings(), Closing(), []
 QUEUE, NUMBERS = queue.Queue(), (0 for _ in range(9))
 LOCAL = threading.local()
+READER, ROWS = csv.reader("abcd"), csv.DictReader("abcd")
+FOLDER, (fd, FILE) = tempfile.mkdtemp(dir=OUTSIDE), tempfile.mkstemp(dir=OUTSIDE)
+os.close(fd)
 def in_c(mode, path=b"t.txt"):
     import ctypes
     libc = ctypes.CDLL(None)
@@ -247,6 +251,17 @@ def each(n):
         ("os.system(f'rm -f *.csv; touch {n}.csv'); os.listdir()", ""),
         ("n or os.system('echo a > old/old.txt'); os.listdir('old')", ""),
         ("next(NUMBERS)", "batched.NUMBERS"),
+        ("next(READER)", "batched.READER"),
+        ("next(ROWS)", "batched.ROWS"),
+        ("T.exists() or T.touch()", "found t.txt"),
+        ("os.access(T, os.F_OK) or os.system('touch t.txt')", "found t.txt"),
+        ("T.exists() and T.unlink(); T.touch()", ""),
+        ("T.exists(); T.write_text('a')", ""),
+        ("os.makedirs('out', exist_ok=True); Path(f'out/{n}').touch(); os.stat(f'out/{n}')", ""),
+        ("Path(f'{n}.csv').touch(); os.stat('old/old.txt')", ""),
+        ("append(n, f'{FOLDER}/a'); Path(FOLDER, 'a').read_text()", "read a"),
+        ("append(n, FILE); Path(FILE).read_text()", "read tmp"),
+        ("Path(FOLDER, 'a').write_text('a'); Path(FOLDER, 'a').read_text()", ""),
         ("in_c(b'w'); in_c(b'r')", ""),
         ("os.system(f'echo {n} > t.txt; cat t.txt')", ""),
         ("os.system(f'echo {n} >> t.txt')", ""),
@@ -280,12 +295,16 @@ def test_only_elements_that_affect_each_other_get_a_warning(tmp_path, monkeypatc
     (bundle / "old/old.txt").write_text("deployed")
     module, spec, warnings = ModuleType("batched"), spec_of(), []
     module.__file__, spec.bundle = str(bundle / "batched.py"), str(bundle)
-    exec(PROJECT + body, vars(module))
+    module.OUTSIDE, stat = tmp_path, os.stat
+    monkeypatch.setattr(temporary_paths, "_made", [])
+    with temporary_paths.noting_temporary_paths(str(bundle)):
+        exec(PROJECT + body, vars(module))
     monkeypatch.setitem(sys.modules, "batched", module)
     monkeypatch.chdir(bundle)
     calls = BatchCalls(spec, module.each, None, Checks(b"", warnings.append))
     calls.run_called([Batch(0, [0, 1, 2])], {})
     assert [text in each for each in warnings] == [True] * bool(text), warnings
+    assert os.stat is stat
 
 
 @pytest.mark.parametrize("wrap", [lambda lock: {"db": lock}, lambda lock: lambda: lock])

@@ -1,4 +1,4 @@
-"""Notices when an element of a batch reads or lists a file that an earlier one has left.
+"""Notices when an element of a batch reads, lists or finds a file that an earlier one has left.
 
 It uses an audit hook, and asks the kernel about other processes and compiled libraries.
 """
@@ -8,11 +8,12 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
 from typing import Any
 
 from grampus.tasks.batch_programs import ProgramFiles
+from grampus.tasks.shared_state.folder_events import noting_lookups
 
 _EVENTS = frozenset({"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"})
 #: These list a folder only to find modules.
@@ -26,11 +27,14 @@ _watching: list[LeftFiles] = []
 class LeftFiles:
     def __init__(self, folders: Iterable[str]) -> None:
         """Without `batch`, each element would have `folders` to itself."""
-        folders = set(map(os.path.realpath, folders))
+        folders = self._folders = set(map(os.path.realpath, folders))
         self._prefixes = tuple(os.path.join(each, "") for each in folders)
         self._programs = ProgramFiles(folders)
         self._emptied: set[str] = set()
         self._listed: set[str] = set()
+        #: By folder, what this turn has looked for. It is only filled once a file has been left.
+        self._lookups: dict[str, set[str]] = {}
+        self._noting = ExitStack()
         #: True while this class itself lists folders.
         self._is_looking = False
         #: By folder and name, the turn that wrote the oldest content of a file.
@@ -46,22 +50,32 @@ class LeftFiles:
         _install_hook()
         _watching.append(self)
         try:
-            yield
+            with self._noting:
+                yield
         finally:
             _watching.remove(self)
             if path := self._programs.finish():
-                self.finding = self.finding or _describe_read(path)
+                self.finding = self.finding or _describe("read", path)
 
     def begin_turn(self) -> None:
         self.turn += 1
         self._emptied.clear()
         self._listed.clear()
         self._programs.begin_turn()
+        if self._programs.has_added_files and not self._lookups:
+            for folder in self._folders:
+                self._lookups[folder] = set()
+                self._noting.enter_context(noting_lookups(folder, self._lookups[folder]))
+        for names in self._lookups.values():
+            names.clear()
 
     def end_turn(self) -> None:
         self._is_looking = True
+        sought = [f"{folder}/{name}" for folder, names in self._lookups.items() for name in names]
         try:
             self._programs.end_turn(self._emptied)
+            if path := next(filter(self._programs.is_older_file, sought), ""):
+                self.finding = self.finding or _describe("found", path)
             if self._listed and any(map(self._programs.has_older_files, self._listed.copy())):
                 self.finding = self.finding or _LISTED
         finally:
@@ -88,7 +102,7 @@ class LeftFiles:
             if access != os.O_RDONLY:
                 self._record(path, self.turn)
         elif access != os.O_WRONLY:
-            self.finding = _describe_read(path)
+            self.finding = _describe("read", path)
 
     def _on_listing(self, folder: str) -> None:
         if len(self._listed) < _MAX_FILES:
@@ -105,7 +119,7 @@ class LeftFiles:
         return self._writers.get(folder, {}).get(name, self.turn)
 
     def _record(self, path: str, writer: int) -> None:
-        if not path.startswith(self._prefixes) or "__pycache__" in path:
+        if not f"{path}/".startswith(self._prefixes) or "__pycache__" in path:
             return
         folder, _, name = path.rpartition(os.sep)
         is_new = name not in self._writers.get(folder, ())
@@ -114,8 +128,8 @@ class LeftFiles:
             self._writers.setdefault(folder, {})[name] = writer
 
 
-def _describe_read(path: str) -> str:
-    return f"an element read {os.path.basename(path)}, which an earlier one wrote"
+def _describe(verb: str, path: str) -> str:
+    return f"an element {verb} {os.path.basename(path)}, which an earlier one wrote"
 
 
 @cache

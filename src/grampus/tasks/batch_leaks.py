@@ -14,6 +14,7 @@ from typing import Any
 from grampus.tasks.batch_files import LeftFiles
 from grampus.tasks.shared_state.fingerprints import cached_attributes
 from grampus.tasks.shared_state.project_globals import ProjectGlobals, cached_values
+from grampus.tasks.shared_state.temporary_paths import temporary_paths
 from grampus.tasks.spec import Spec
 
 _DIFFERS = "so the results can depend on `batch`"
@@ -27,7 +28,7 @@ def watching_leaks(
     each of them once."""
     folder = os.getcwd()
     start = folder if spec.task.cwd is None else None
-    files = LeftFiles(filter(None, (spec.bundle, spec.scratch, start)))
+    files = LeftFiles(filter(None, (spec.bundle, spec.scratch, start, *temporary_paths())))
     variables, environment = _Globals(spec.bundle), _Environment()
 
     def watched(item: Any) -> Any:

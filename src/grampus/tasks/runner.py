@@ -207,7 +207,8 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
     spec = host.spec
     if spec.bundle is not None:
         folders = import_path(spec.bundle, spec.task.env)
-        if sys.path[: len(folders)] != folders:
+        is_set_up = host.hooks is not None and host.hooks.has_import_path
+        if sys.path[: len(folders)] != folders and not is_set_up:
             sys.path[:0] = folders
         if WATCHED in os.environ:
             watch_imports(spec.bundle)
@@ -244,8 +245,9 @@ def _import_module(host: Host, action: Python) -> None:
         host.import_module(action)
         return
     from grampus.tasks.seeds import noting_seeds
+    from grampus.tasks.shared_state.temporary_paths import noting_temporary_paths
 
-    with noting_seeds():
+    with noting_seeds(), noting_temporary_paths(host.spec.bundle or os.getcwd()):
         host.import_module(action)
 
 

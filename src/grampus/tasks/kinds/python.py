@@ -21,6 +21,9 @@ from grampus.tasks.changes.checks import Checks
 class Hooks(Protocol):
     """What a process that runs several attempts does differently."""
 
+    #: True if `sys.path` has to stay as it is, because an import may have put a folder first.
+    has_import_path: bool
+
     def on_import(self) -> None:
         """Called between the import of the module and the call."""
 

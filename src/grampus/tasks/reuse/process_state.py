@@ -34,6 +34,8 @@ class Snapshot(NamedTuple):
 class ProcessState:
     """The state of this process. Make it once, before any code of the user runs."""
 
+    has_import_path = False
+
     def __init__(self) -> None:
         self._cwd = os.getcwd()
         self._variables = Variables()

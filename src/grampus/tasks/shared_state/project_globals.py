@@ -9,12 +9,16 @@ from __future__ import annotations
 import functools
 import gc
 import io
+import random
 import sys
+import threading
 import time
+import zlib
 from _queue import SimpleQueue
 from _thread import _local
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
@@ -44,10 +48,14 @@ _MAX_LISTED = 1_000
 #: The first items of a long container are still searched for caches and destructors.
 _MAX_SAMPLE = 10
 _MAX_CACHED = 10_000
+#: How many calls of a cached function are observed like an import, which takes milliseconds.
+_OBSERVED_CALLS = 3
 #: How long the results of one cache may take to read, in seconds of CPU time.
 _MAX_CACHE_CHECK_S = 0.5
 _SCALARS = (str, bytes, int, float, bool, NoneType)
 _CONTAINERS = (dict, list, tuple, set, frozenset, deque)
+#: Takes the name of a cached function, and surrounds a call that fills its cache.
+Observer = Callable[[str], AbstractContextManager[object]]
 
 
 class _State(NamedTuple):
@@ -80,7 +88,7 @@ class ProjectGlobals:
         #: For each `lru_cache`, by a value's identity and type: its state when it was cached.
         self._cached = WeakKeyDictionary[Any, dict[tuple[int, type], _State]]()
 
-    def watch_caches(self, folder: str) -> None:
+    def watch_caches(self, folder: str, observe: Observer = nullcontext) -> None:
         """Wraps `lru_cache`, because the step that fills a cache may also change the value."""
         original: Any = functools.lru_cache
 
@@ -88,26 +96,33 @@ class ProjectGlobals:
         def lru_cache(maxsize: Any = 128, typed: bool = False) -> Any:
             if callable(maxsize):
                 return lru_cache(128, typed)(maxsize)
-            return functools.partial(self._make_cache, folder, original(maxsize, typed))
+            return functools.partial(self._make_cache, folder, observe, original(maxsize, typed))
 
         functools.lru_cache = lru_cache
 
-    def _make_cache(self, folder: str, decorate: Callable[[Any], Any], function: Any) -> Any:
+    def _make_cache(
+        self, folder: str, observe: Observer, decorate: Callable[[Any], Any], function: Any
+    ) -> Any:
         if type(function) is not FunctionType or not is_within(
             function.__code__.co_filename, folder
         ):
             return decorate(function)
         states: dict[tuple[int, type], _State] = {}
-        depth, deepest, spent = 0, 1, 0.0
+        name = f"{function.__module__}.{function.__qualname__}"
+        depth, deepest, spent, calls = 0, 1, 0.0, 0
 
         def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest, spent
-            depth += 1
+            nonlocal depth, deepest, spent, calls
+            depth, calls = depth + 1, calls + 1
             if depth > deepest:  # These frames must not count against a recursive function.
                 deepest = depth
                 sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
             try:
-                value = function(*args, **kwargs)
+                if calls > _OBSERVED_CALLS:
+                    value = function(*args, **kwargs)
+                else:
+                    with observe(name):
+                        value = function(*args, **kwargs)
             finally:
                 depth -= 1
             if len(states) <= _MAX_CACHED and not _is_constant(value):
@@ -231,6 +246,8 @@ def _walk(top: object, modules: Collection[str]) -> _State:
     caches: list[object] = []
     progress: list[object] = []
     hazard, seen = "", set[int]()
+    #: A library's decorator may attach the methods of its cache to a function.
+    attached: set[int] = set()
     todo: list[Any] = [top]
     for value in todo:
         kind = type(value)
@@ -265,10 +282,10 @@ def _walk(top: object, modules: Collection[str]) -> _State:
         elif issubclass(kind, type | FunctionType):
             data.append(id(value))
             parts = list(_parts_of_definition(value)) if value.__module__ in modules else []
+            attached.update(map(id, parts))
         elif kind in (MethodType, BuiltinMethodType):
             data.append(id(value))
-            # A library's decorator may attach the methods of its cache to a function.
-            if value is top or type(value.__self__).__module__ in modules:
+            if id(value) not in attached or type(value.__self__).__module__ in modules:
                 parts = [value.__self__]
         elif kind is functools.partial:
             parts = [value.func, value.args, value.keywords]
@@ -276,11 +293,15 @@ def _walk(top: object, modules: Collection[str]) -> _State:
             if kind.__dictoffset__:
                 object.__getattribute__(value, "__dict__")  # Python makes it on first use.
             parts = gc.get_referents(value)
+            if issubclass(kind, random.Random):
+                data.append(random.Random.getstate(value))
         elif str(kind.__module__).startswith("grampus."):
             data.append(id(value))
             parts = [vars(value).get("__wrapped__")] if kind.__dictoffset__ else []
         elif kind is SimpleQueue:
             parts = gc.get_referents(value)
+        elif kind is threading.Event:
+            data += id(value), value.is_set()
         elif kind is _local:
             parts = [vars(value)]
         elif kind is GeneratorType:
@@ -294,6 +315,7 @@ def _walk(top: object, modules: Collection[str]) -> _State:
                     compared = progress if type(part) in (int, float) else data
                     compared += name, fingerprint(part)
                 progress.append(_read_position(value))
+                data += _checksum_of_memory(value), _lines_read(value)
                 hazard = hazard or _describe_opaque(kind)
         todo += parts
         if len(todo) > MAX_OBJECTS:
@@ -310,6 +332,22 @@ def _read_position(value: Any) -> object:
     except Exception as error:  # It is closed, or a loop is reading its lines.
         return type(error)
     return None
+
+
+def _checksum_of_memory(value: Any) -> int | None:
+    """Returns None unless the object offers memory that can be changed, as an `mmap` does."""
+    try:
+        with memoryview(value) as view:
+            return None if view.readonly else zlib.crc32(view)
+    except (BufferError, TypeError, ValueError):
+        return None
+
+
+def _lines_read(value: Any) -> object:
+    """Returns how far a reader of `csv` has come, or None for other objects."""
+    csv = sys.modules.get("csv")
+    is_reader = csv and issubclass(type(value), (csv.DictReader, sys.modules["_csv"].Reader))
+    return value.line_num if is_reader else None
 
 
 def _describe_opaque(kind: type) -> str:

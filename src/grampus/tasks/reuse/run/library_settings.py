@@ -94,6 +94,7 @@ def _python_settings() -> dict[str, object]:
         found["the decimal context"] = context.prec, context.rounding, dict(context.traps)
     if socket := sys.modules.get("socket"):
         found["the default timeout of sockets"] = socket.getdefaulttimeout()
+    found["sys.path"] = list(sys.path)
     found["logging.disable"] = logging.root.manager.disable
     found["the warnings that are errors"] = [x for x in warnings.filters if x[0] == "error"]
     return found

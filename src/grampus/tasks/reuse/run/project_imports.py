@@ -1,27 +1,31 @@
-"""Observes the imports of the project's modules, which a shared process doesn't repeat."""
+"""Observes what a shared process doesn't repeat: the imports of the project's modules, and the
+calls of its cached functions."""
 
 from __future__ import annotations
 
 import os
 import sys
 from _thread import allocate_lock
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from importlib import machinery
 from types import FrameType, ModuleType
 from typing import Any
 
 from grampus.system.own_changes import is_deployed_time
-from grampus.tasks.reuse.run.folder_events import ReadWatch, list_entries, noting_lookups
 from grampus.tasks.seeds import Seeds
+from grampus.tasks.shared_state.folder_events import ReadWatch, list_entries, noting_lookups
 from grampus.tasks.shared_state.origin import importing_library, is_within
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
+from grampus.tasks.shared_state.temporary_paths import noting_temporary_paths, temporary_paths
 
+SETTINGS = "a seed, a variable, sys.path or the working directory"
 #: A module that has kept one of these would use it in the wrong step.
 _OF_STEP = frozenset(
     f"GRAMPUS_{name}"
     for name in ("TASK", "ATTEMPT", "FENCING_TOKEN", "CHECKPOINTS", "METRICS", "API_CREDENTIAL")
 )
+_GETTERS = (os.getenv.__code__, Mapping.get.__code__)
 
 
 class ProjectImports:
@@ -30,7 +34,7 @@ class ProjectImports:
     def __init__(self, folder: str) -> None:
         self._folder = folder
         self.seeds, self.globals = Seeds(), ProjectGlobals()
-        self.globals.watch_caches(folder)
+        self.globals.watch_caches(folder, self._filling)
         #: The folders of the running step's datasets, and its `Spec.scratch`.
         self.datasets: list[str] = []
         self.scratch = ""
@@ -39,9 +43,11 @@ class ProjectImports:
         self.has_read_data = False
         #: The paths in the folder that they have looked for.
         self.lookups: set[str] = set()
-        #: How many imports have seeded a generator, set a variable or changed the directory.
+        #: How many imports have changed one of the `SETTINGS`.
         self.settings = 0
-        self._outermost = allocate_lock()
+        #: What each temporary file or folder held when it was new.
+        self._temporary: dict[str, object] = {}
+        self._outermost, self._outermost_call = allocate_lock(), allocate_lock()
         self._new: dict[str, ModuleType] = {}
         sys.path_hooks.insert(0, self._make_finder)
 
@@ -72,7 +78,7 @@ class ProjectImports:
             yield
             return
         try:
-            with self._watching_files(name), self._watching_settings(name):
+            with self._watching(f"importing {name}"):
                 yield
         finally:
             new, self._new = self._new, {}
@@ -80,7 +86,40 @@ class ProjectImports:
             self._outermost.release()
 
     @contextmanager
-    def _watching_files(self, name: str) -> Iterator[None]:
+    def _filling(self, function: str) -> Iterator[None]:
+        """Surrounds a call of a cached function. Unlike an import's, its settings can't be kept:
+        a step that doesn't call it must not get them."""
+        if self._outermost.locked() or not self._outermost_call.acquire(blocking=False):
+            yield
+            return
+        subject, settings = f"the cached function {function}", self.settings
+        try:
+            with self._watching(subject):
+                yield
+        finally:
+            self._outermost_call.release()
+        if self.settings != settings:
+            self.reason = f"{subject} set {SETTINGS}"
+
+    def find_used_temporary_path(self) -> str:
+        for path, entries in self._temporary.items():
+            if list_entries([path]) != entries:
+                return path
+        return ""
+
+    @contextmanager
+    def _watching(self, subject: str) -> Iterator[None]:
+        with (
+            self._watching_files(subject),
+            self._watching_settings(subject),
+            noting_temporary_paths(self._folder),
+        ):
+            yield
+        for path in set(temporary_paths()) - self._temporary.keys():
+            self._temporary[path] = list_entries([path])
+
+    @contextmanager
+    def _watching_files(self, subject: str) -> Iterator[None]:
         folders = self._folder, self.scratch
         before, reads = list_entries(folders), ReadWatch(self.datasets)
         try:
@@ -90,17 +129,17 @@ class ProjectImports:
             self.has_read_data |= reads.finish()
         if changed := before.items() ^ list_entries(folders).items():
             path = min(changed)[0].removeprefix(f"{self._folder}/").removeprefix(f"{self.scratch}/")
-            self.reason = f"importing {name} wrote {path}, which the next step wouldn't have"
+            self.reason = f"{subject} wrote {path}, which the next step wouldn't have"
 
     @contextmanager
-    def _watching_settings(self, name: str) -> Iterator[None]:
-        imports, cwd = self, os.getcwd()
+    def _watching_settings(self, subject: str) -> Iterator[None]:
+        imports, cwd, path = self, os.getcwd(), list(sys.path)
         plain: Any = type(os.environ)
 
         class Variables(plain):  # type: ignore[misc]
             def __getitem__(self, key: str) -> Any:
                 if key in _OF_STEP and imports._is_asking(sys._getframe(1)):
-                    imports.reason = f"importing {name} read {key}, which differs for each step"
+                    imports.reason = f"{subject} read {key}, which differs for each step"
                 return super().__getitem__(key)
 
             def __setitem__(self, key: str, value: str) -> None:
@@ -114,12 +153,12 @@ class ProjectImports:
             yield
         finally:
             os.environ.__class__ = plain
-        if self.seeds.after_import() or os.getcwd() != cwd:
+        if self.seeds.after_import() or os.getcwd() != cwd or sys.path != path:
             self.settings += 1
 
     def _is_asking(self, frame: FrameType) -> bool:
         """Returns True if the project or the SDK reads a variable. Libraries copy them all."""
-        while frame.f_code.co_name in ("get", "getenv") and frame.f_back is not None:
+        while frame.f_code in _GETTERS and frame.f_back is not None:
             frame = frame.f_back
         is_sdk = frame.f_globals.get("__name__", "").startswith("grampus.sdk.")
         return is_sdk or is_within(frame.f_code.co_filename, self._folder)

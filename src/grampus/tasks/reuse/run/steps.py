@@ -39,7 +39,7 @@ from grampus.tasks.reuse.run.messages import (
     Problem,
 )
 from grampus.tasks.reuse.run.open_files import find_open_file
-from grampus.tasks.reuse.run.project_imports import ProjectImports
+from grampus.tasks.reuse.run.project_imports import SETTINGS, ProjectImports
 from grampus.tasks.spec import decode_spec
 
 #: The part of its memory limit that a step may leave to the next one.
@@ -71,6 +71,7 @@ class Steps:
         self._imports = ProjectImports(folder)
         self._libraries, self._loggers = LibrarySettings(), Loggers(folder)
         self._count = 0
+        self.has_import_path = False
         self._holds_data = False
         #: True while it has no unsaved work that is known to be the last step's.
         self._is_clean = False
@@ -101,6 +102,7 @@ class Steps:
         self._count += 1
         self._is_clean = self._handlers.is_in_function = False
         if self._count > 1:
+            self.has_import_path = True
             self._state.begin(step.variables)
             self._imports.seeds.reset()
             reset_event_loop()
@@ -179,11 +181,15 @@ class Steps:
         self._holds_data |= any(
             path.startswith(f"{folder}/") for path in imports.lookups for folder in step.datasets
         )
+        if imports.reason:
+            return imports.reason
         if imports.settings != self._settings:
-            return "it imported a module that sets a seed, a variable or the working directory"
+            return f"it imported a module that sets {SETTINGS}"
         if name := self._loggers.find_change() or self._libraries.find_change():
             return f"it changed {name}"
-        return imports.reason or changes.reason
+        if path := imports.find_used_temporary_path():
+            return f"it wrote to the temporary path {path}, which the next step would share"
+        return changes.reason
 
     def _clean_up(self, step: Begin) -> str:
         """Prepares the process to wait. Returns why it can't, or ""."""

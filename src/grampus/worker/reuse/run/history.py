@@ -37,7 +37,8 @@ class ProcessHistory:
         if step.is_retry:
             return "it is a retry"
         if self.memory.is_bound and step.module != self._module:
-            return f"importing {self._module} sets a seed, a variable or the working directory"
+            settings = "a seed, a variable, sys.path or the working directory"
+            return f"importing {self._module} sets {settings}"
         for new in step.datasets:
             if new.folder not in self._seen and new.folder.split("/")[0] in self.memory.searched:
                 return f"an import had looked into {new.folder}/ without the dataset {new.name}"

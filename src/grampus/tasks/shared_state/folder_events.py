@@ -1,4 +1,4 @@
-"""Observes what happens to folders during an import, including what compiled code does."""
+"""Observes what happens to folders, as during an import, including what compiled code does."""
 
 from __future__ import annotations
 
@@ -21,6 +21,9 @@ def list_entries(tops: Iterable[str]) -> dict[str, tuple[int, int]]:
     """Returns all paths below these folders, and the size and time of each file."""
     found: dict[str, tuple[int, int]] = {}
     todo = list(tops)
+    for top in filter(os.path.isfile, todo):
+        status = os.stat(top)
+        found[top] = status.st_size, status.st_ctime_ns
     while todo:
         with suppress(OSError), os.scandir(todo.pop()) as entries:
             for entry in entries:
