@@ -139,6 +139,70 @@ def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):
     assert (chain.results(), chain.counts()) == (["a", "a"], [0, 1])
 
 
+FROZEN = "import dataclasses\n@dataclasses.dataclass(frozen=True)\nclass No(Exception): pass\n"
+
+
+@pytest.mark.parametrize(
+    ("top", "body"),
+    [
+        (f"{CACHED} return 1", "os.chdir(T := tempfile.mkdtemp(dir=OUTSIDE)); os.rmdir(T)"),
+        (f"{CACHED} os.chdir(T := tempfile.mkdtemp(dir=OUTSIDE)); os.rmdir(T); return 1", ""),
+        (f"{CACHED} return 1", "os.environ = os.environ.copy()"),
+        (f"{FROZEN}{CACHED} raise No", "try: get()\nexcept No: return 1"),
+    ],
+)
+def test_observing_a_cached_function_does_not_fail_the_step(user, top, body):
+    assert user.run(f"{body}\nreturn get()", "return 2", top=top).results() == [1, 2]
+
+
+def test_a_cached_function_is_noticed_if_it_seeds_before_an_import(user):
+    step, top = "get(); return random.randrange(999)", f"{CACHED} random.seed(1); import helper"
+    assert user.run(step, step, top=top, files={"helper.py": ""}).results() == [137, 137]
+
+
+def test_a_cached_function_that_draws_from_a_seeded_generator_ends_the_process(user):
+    step, top = "get(); return random.random()", f"random.seed(1)\n{CACHED} random.random()"
+    first, second = user.run(step, step, top=top).results()
+    assert first == second
+
+
+def test_a_library_that_adds_its_own_folder_to_the_path_keeps_the_process(user):
+    (user.ground.folder / "library/vendoring").mkdir()
+    source = "import sys; sys.path.append(__path__[0] + '/vendor')"
+    user.ground.write("library/vendoring/__init__.py", source)
+    chain = user.run("import vendoring", "import vendoring")
+    assert chain.counts() == [0, 1]
+
+
+BATCHED = """
+import functools, pathlib
+import numpy.random
+from grampus import task, workflow
+
+@functools.cache
+def weights(n): return numpy.random.rand()
+
+@task
+def numbers(): return [0, 0, 0, 1]
+
+@task
+def each(n):
+    weights(n)
+    pathlib.Path(f"{(drawn := numpy.random.rand())}.txt").touch()
+    return drawn
+
+@workflow(reuse="run")
+def batched(): each.options(batch=4).map(numbers())
+"""
+
+
+def test_a_cached_function_gives_a_batch_neither_a_seed_nor_a_warning(user):
+    run = user.client.wait(user.client.start(user.ground.write("batched.py", BATCHED)).id, PATIENCE)
+    drawn = user.client.result(run.id, "each")
+    warnings = [each.text for each in run.warnings if "`batch`" in each.text]
+    assert (len(set(drawn)), warnings) == (4, [])
+
+
 def test_a_folder_that_the_import_puts_first_in_the_path_stays_first(user):
     step = "return sys.path[0]"
     chain = user.run(step, step, step, top="sys.path.insert(0, '/first')")

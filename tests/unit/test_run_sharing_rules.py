@@ -6,8 +6,10 @@ import itertools
 import os
 import random
 import sqlite3
+import subprocess
+import sys
 import types
-from contextlib import closing
+from contextlib import closing, nullcontext
 from unittest.mock import AsyncMock
 
 import msgspec
@@ -23,6 +25,7 @@ from grampus.tasks.launch import LaunchSettings, prepare
 from grampus.tasks.reuse.run.library_settings import LibrarySettings
 from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
+from grampus.tasks.seeds import Seeds
 from grampus.tasks.shared_state import fingerprints, project_globals
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
@@ -288,6 +291,44 @@ def test_a_cache_that_is_slow_to_check_ends_the_process_instead(monkeypatch):
     assert "too large to check" in watched.compare().reason
 
 
+def test_a_cache_that_a_function_makes_in_each_call_is_not_observed_each_time(monkeypatch):
+    monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
+    observed = []
+    ProjectGlobals().watch_caches("/project", lambda name: nullcontext(observed.append(name)))
+    source = "for n in range(100): functools.cache(lambda a: a)(n)"
+    exec(compile(source, "/project/flow.py", "exec"), {"functools": functools})
+    assert 0 < len(observed) < 10
+
+
+def test_an_import_that_only_draws_a_number_in_a_later_step_has_set_no_seed(monkeypatch):
+    numpy = pytest.importorskip("numpy.random")
+    monkeypatch.setattr("grampus.tasks.seeds._seeded", {})
+    with closing(Seeds()) as seeds:
+        seeds.reset()
+        seeds.before_import()
+        numpy.rand()
+        assert not seeds.after_import()
+
+
+TRUNCATED = """
+import mmap, sys, tempfile, types
+from grampus.tasks.shared_state.project_globals import ProjectGlobals
+module, watched = types.ModuleType("shop"), ProjectGlobals()
+with tempfile.TemporaryFile(dir=sys.argv[1]) as file:
+    file.truncate(1 << int(sys.argv[2]))
+    module.X = mmap.mmap(file.fileno(), 0)
+    watched.add({"shop": module})
+    file.truncate(1)
+print(watched.compare().reason)
+"""
+
+
+@pytest.mark.parametrize("bits", ["18", "21"])
+def test_a_mapped_file_that_has_shrunk_does_not_kill_the_process(tmp_path, bits):
+    command = [sys.executable, "-c", TRUNCATED, tmp_path, bits]
+    assert "shop.X" in subprocess.check_output(command, text=True, timeout=PATIENCE)
+
+
 def test_a_late_warning_is_masked_and_sent_until_a_server_has_it(monkeypatch):
     monkeypatch.setattr(late_exits, "_RETRY_INTERVAL_S", 0)
     request = AsyncMock(side_effect=[ServerUnreachable("no leader"), None])
@@ -367,6 +408,7 @@ class Table(dict): pass
         ("X = Dice(0)", "X.random()"),
         ("X = threading.Event()", "X.set()"),
         ("X = mmap.mmap(-1, 10)", "X[0] = 1"),
+        ("X = mmap.mmap(-1, 10)", "X.read(1)"),
         ("X = Dice(0), threading.Event(), mmap.mmap(-1, 10)", "X[2][0]  # Harmless."),
         ("X = functools.partial(random.choice, 'ab')", "X()  # Harmless."),
         ("X = Table()", "X.name = 'a'"),

@@ -4,7 +4,9 @@ import json
 import os
 import pickle
 import random
+import subprocess
 import sys
+import tempfile
 import threading
 from collections import Counter
 from datetime import date
@@ -26,6 +28,7 @@ from grampus.sdk.dynamic.caller import _in_batches
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.local import run_local
 from grampus.tasks.batch_calls import BatchCalls
+from grampus.tasks.batch_files import LeftFiles
 from grampus.tasks.batches import run_batch
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.arguments import Batch, OwnFolders, encode_arguments
@@ -259,6 +262,8 @@ def each(n):
         ("T.exists(); T.write_text('a')", ""),
         ("os.makedirs('out', exist_ok=True); Path(f'out/{n}').touch(); os.stat(f'out/{n}')", ""),
         ("Path(f'{n}.csv').touch(); os.stat('old/old.txt')", ""),
+        ("append(n, f'{n}.csv'); import pkgutil; list(pkgutil.iter_modules([os.getcwd()]))", ""),
+        ("append(n, f'{n}.csv'); list(os.walk('.'))", "listed a folder"),
         ("append(n, f'{FOLDER}/a'); Path(FOLDER, 'a').read_text()", "read a"),
         ("append(n, FILE); Path(FILE).read_text()", "read tmp"),
         ("Path(FOLDER, 'a').write_text('a'); Path(FOLDER, 'a').read_text()", ""),
@@ -305,6 +310,38 @@ def test_only_elements_that_affect_each_other_get_a_warning(tmp_path, monkeypatc
     calls.run_called([Batch(0, [0, 1, 2])], {})
     assert [text in each for each in warnings] == [True] * bool(text), warnings
     assert os.stat is stat
+
+
+def test_a_batch_can_watch_many_temporary_files(tmp_path):
+    files = LeftFiles([str(tmp_path), *(f"{tmp_path}/{n}" for n in range(sys.getrecursionlimit()))])
+    with files.watching():
+        for _ in range(2):
+            files.begin_turn()
+            if not (tmp_path / "done").exists():
+                (tmp_path / "done").touch()
+            files.end_turn()
+    assert "found done" in files.finding
+
+
+HINTED = """
+import importlib.metadata, os, sys
+from grampus.tasks.cache.hints import watch_imports
+from grampus.tasks.shared_state.folder_events import noting_lookups
+watch_imports(sys.argv[1])
+with noting_lookups(print):
+    list(importlib.metadata.distributions(path=[sys.argv[1]]))
+"""
+
+
+def test_the_cache_knows_the_listings_of_importers_while_a_batch_notes_lookups(tmp_path):
+    said = subprocess.check_output([sys.executable, "-c", HINTED, tmp_path], text=True, timeout=120)
+    assert "/dev/null/grampus/importing" in said
+
+
+def test_a_function_of_tempfile_that_an_import_has_kept_can_be_pickled():
+    with temporary_paths.noting_temporary_paths("/project"):
+        kept = tempfile.mkdtemp
+    assert pickle.loads(pickle.dumps(kept)) is tempfile.mkdtemp
 
 
 @pytest.mark.parametrize("wrap", [lambda lock: {"db": lock}, lambda lock: lambda: lock])

@@ -10,14 +10,17 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
+from types import FrameType
 from typing import Any
 
 from grampus.tasks.batch_programs import ProgramFiles
 from grampus.tasks.shared_state.folder_events import noting_lookups
 
 _EVENTS = frozenset({"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"})
-#: These list a folder only to find modules.
-_IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil")
+#: These list a folder only to find modules, or to observe an import or a cached function.
+_IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil", "grampus.tasks.reuse.run.")
+#: These look at files for their caller.
+_GO_BETWEENS = ("os", "genericpath", noting_lookups.__module__)
 #: How many files are remembered.
 _MAX_FILES = 10_000
 _LISTED = "an element listed a folder with the files of an earlier one"
@@ -27,14 +30,15 @@ _watching: list[LeftFiles] = []
 class LeftFiles:
     def __init__(self, folders: Iterable[str]) -> None:
         """Without `batch`, each element would have `folders` to itself."""
-        folders = self._folders = set(map(os.path.realpath, folders))
+        folders = set(map(os.path.realpath, folders))
         self._prefixes = tuple(os.path.join(each, "") for each in folders)
         self._programs = ProgramFiles(folders)
         self._emptied: set[str] = set()
         self._listed: set[str] = set()
-        #: By folder, what this turn has looked for. It is only filled once a file has been left.
-        self._lookups: dict[str, set[str]] = {}
-        self._noting = ExitStack()
+        #: The files of earlier turns that this one has looked for.
+        self._sought: set[str] = set()
+        #: Lookups are only noted once a file has been left.
+        self._noting, self._is_noting = ExitStack(), False
         #: True while this class itself lists folders.
         self._is_looking = False
         #: By folder and name, the turn that wrote the oldest content of a file.
@@ -62,16 +66,14 @@ class LeftFiles:
         self._emptied.clear()
         self._listed.clear()
         self._programs.begin_turn()
-        if self._programs.has_added_files and not self._lookups:
-            for folder in self._folders:
-                self._lookups[folder] = set()
-                self._noting.enter_context(noting_lookups(folder, self._lookups[folder]))
-        for names in self._lookups.values():
-            names.clear()
+        if self._programs.has_added_files and not self._is_noting:
+            self._is_noting = True
+            self._noting.enter_context(noting_lookups(self._on_lookup))
+        self._sought.clear()
 
     def end_turn(self) -> None:
         self._is_looking = True
-        sought = [f"{folder}/{name}" for folder, names in self._lookups.items() for name in names]
+        sought = self._sought.copy()  # A thread may still add to it.
         try:
             self._programs.end_turn(self._emptied)
             if path := next(filter(self._programs.is_older_file, sought), ""):
@@ -103,6 +105,11 @@ class LeftFiles:
                 self._record(path, self.turn)
         elif access != os.O_WRONLY:
             self.finding = _describe("read", path)
+
+    def _on_lookup(self, path: str) -> None:
+        if self._programs.is_added(path):
+            if not _calling_module(sys._getframe(1)).startswith(_IMPORTERS):
+                self._sought.add(path)
 
     def _on_listing(self, folder: str) -> None:
         if len(self._listed) < _MAX_FILES:
@@ -142,5 +149,10 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
         for files in _watching:
             with suppress(TypeError, ValueError, OSError):  # Such as a descriptor for a path.
                 if not files.finding:
-                    module = str(sys._getframe(1).f_globals.get("__name__"))
-                    files.on_event(event, arguments, module)
+                    files.on_event(event, arguments, _calling_module(sys._getframe(1)))
+
+
+def _calling_module(frame: FrameType) -> str:
+    while frame.f_globals.get("__name__") in _GO_BETWEENS and frame.f_back is not None:
+        frame = frame.f_back
+    return str(frame.f_globals.get("__name__"))

@@ -75,10 +75,12 @@ class ProgramFiles:
     def has_added_files(self) -> bool:
         return bool(self._added)
 
+    def is_added(self, path: str) -> bool:
+        return path in self._added.get(os.path.dirname(path), ())
+
     def is_older_file(self, path: str) -> bool:
         """Returns True if an earlier element has added it, and the last one has left it alone."""
-        is_added = path in self._added.get(os.path.dirname(path), ())
-        return is_added and path not in self._written and os.path.isfile(path)
+        return self.is_added(path) and path not in self._written and os.path.isfile(path)
 
     def has_older_files(self, folder: str) -> bool:
         """Returns True if an earlier element has added a file that the last one has left alone."""

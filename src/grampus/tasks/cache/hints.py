@@ -20,6 +20,8 @@ _IMPORTERS = frozenset({
     "importlib._bootstrap_external", "_frozen_importlib_external", "importlib.metadata",
     "importlib_metadata", "tokenize", "grampus.tasks.batch_programs",
 })  # fmt: skip
+#: In a batch, it stands between `os.listdir` and its caller.
+_GO_BETWEEN = "grampus.tasks.shared_state.folder_events"
 _sent: set[tuple[str, str]] = set()
 
 
@@ -51,6 +53,8 @@ def watch_imports(folder: str) -> None:
         path = arguments[0]
         if isinstance(path, str) and path.startswith(folders):
             caller = sys._getframe().f_back
+            if caller is not None and caller.f_globals.get("__name__") == _GO_BETWEEN:
+                caller = caller.f_back
             if caller is not None and caller.f_globals.get("__name__") in _IMPORTERS:
                 os.access(f"{HINT}importing/", os.F_OK)
 

@@ -95,7 +95,29 @@ def _view_of(value: Any) -> memoryview | None:
         return None
     if view.nbytes > MAX_BYTES:
         raise TooLargeError
-    return view if view.contiguous and view.nbytes > 1 << 20 and "O" not in view.format else None
+    is_plain = view.contiguous and view.nbytes > 1 << 20 and "O" not in view.format
+    return view if is_plain and not is_cut_off(view) else None
+
+
+def is_mmap(value: object) -> bool:
+    module = sys.modules.get("mmap")
+    return module is not None and issubclass(type(value), module.mmap)
+
+
+def is_cut_off(view: memoryview) -> bool:
+    """Returns True for an `mmap` whose file has shrunk. Reading its end would kill the process,
+    while the kernel only reports an error."""
+    if not is_mmap(view.obj):
+        return False
+    reader, writer = os.pipe()
+    try:
+        os.write(writer, view[-1:])
+    except OSError:
+        return True
+    finally:
+        os.close(reader)
+        os.close(writer)
+    return False
 
 
 @lru_cache(maxsize=1_000)

@@ -60,16 +60,16 @@ class ReadWatch:
 
 
 @contextmanager
-def noting_lookups(folder: str, found: set[str]) -> Iterator[None]:
-    """Adds the paths below `folder` that Python code looks for, such as with `exists` or `glob`.
+def noting_lookups(note: Callable[[str], None]) -> Iterator[None]:
+    """Gives `note` each absolute path that Python code looks for, such as with `exists` or `glob`.
     The kernel has no event for that."""
-    lookups = {name: _Lookup(getattr(os, name), folder, found) for name in _LOOKUPS}
+    lookups = {name: _Lookup(getattr(os, name), note) for name in _LOOKUPS}
     vars(os).update(lookups)
     try:
         yield
     finally:
         for name, lookup in lookups.items():
-            lookup.found = None  # A module may have kept it.
+            lookup.note = None  # A module may have kept it.
             if getattr(os, name) is lookup:
                 setattr(os, name, lookup.function)
 
@@ -77,15 +77,14 @@ def noting_lookups(folder: str, found: set[str]) -> Iterator[None]:
 class _Lookup:
     """Passes for a function of `os`: it isn't bound as a method, and is in `os.supports_fd`."""
 
-    def __init__(self, function: Callable[..., Any], folder: str, found: set[str] | None) -> None:
+    def __init__(self, function: Callable[..., Any], note: Callable[[str], None] | None) -> None:
         update_wrapper(self, function)
-        self.function, self._prefix, self.found = function, f"{folder}/", found
+        self.function, self.note = function, note
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        if self.found is not None and args:
+        if (note := self.note) is not None and args:
             with suppress(OSError, TypeError):
-                if (path := os.path.abspath(os.fsdecode(args[0]))).startswith(self._prefix):
-                    self.found.add(path.removeprefix(self._prefix))
+                note(os.path.abspath(os.fsdecode(args[0])))
         return self.function(*args, **kwargs)
 
     def __eq__(self, other: object) -> bool:

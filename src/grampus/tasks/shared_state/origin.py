@@ -12,6 +12,20 @@ def is_within(path: str, folder: str) -> bool:
     return f"{os.path.normpath(path)}/".startswith(f"{folder}/")
 
 
+def chosen_import_path(project: str) -> list[str]:
+    """Returns `sys.path` without the folders inside imported libraries, which add them for their
+    own copies of other packages."""
+    entries = list(map(str, sys.path))
+    prefixes = [f"{each}/" for each in entries if each]
+
+    def is_in_library(entry: str) -> bool:
+        tails = (entry.removeprefix(each) for each in prefixes if entry.startswith(each))
+        parts = (tail.partition("/") for tail in tails)
+        return any(rest and package in sys.modules for package, _, rest in parts)
+
+    return [each for each in entries if is_within(each, project) or not is_in_library(each)]
+
+
 def importing_library(project: str) -> str:
     return importing_module(project).partition(".")[0]
 

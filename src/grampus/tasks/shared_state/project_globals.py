@@ -16,9 +16,9 @@ import time
 import zlib
 from _queue import SimpleQueue
 from _thread import _local
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
@@ -40,6 +40,8 @@ from grampus.tasks.shared_state.fingerprints import (
     TooLargeError,
     cached_attributes,
     fingerprint,
+    is_cut_off,
+    is_mmap,
 )
 from grampus.tasks.shared_state.origin import is_within
 
@@ -87,6 +89,8 @@ class ProjectGlobals:
         self._states: dict[str, _State] = {}
         #: For each `lru_cache`, by a value's identity and type: its state when it was cached.
         self._cached = WeakKeyDictionary[Any, dict[tuple[int, type], _State]]()
+        #: By name and line, because a function may define a cached one anew in each call.
+        self._observed_calls = Counter[tuple[str, int]]()
 
     def watch_caches(self, folder: str, observe: Observer = nullcontext) -> None:
         """Wraps `lru_cache`, because the step that fills a cache may also change the value."""
@@ -109,22 +113,27 @@ class ProjectGlobals:
             return decorate(function)
         states: dict[tuple[int, type], _State] = {}
         name = f"{function.__module__}.{function.__qualname__}"
-        depth, deepest, spent, calls = 0, 1, 0.0, 0
+        definition, calls = (name, function.__code__.co_firstlineno), self._observed_calls
+        depth, deepest, spent = 0, 1, 0.0
 
         def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest, spent, calls
-            depth, calls = depth + 1, calls + 1
+            nonlocal depth, deepest, spent
+            depth += 1
             if depth > deepest:  # These frames must not count against a recursive function.
                 deepest = depth
                 sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
+            observer = None
             try:
-                if calls > _OBSERVED_CALLS:
-                    value = function(*args, **kwargs)
-                else:
-                    with observe(name):
-                        value = function(*args, **kwargs)
+                if calls[definition] < _OBSERVED_CALLS:
+                    calls[definition] += 1
+                    # Not `with`: it would assign to an exception, which may be frozen.
+                    observer = ExitStack()
+                    observer.enter_context(observe(name))
+                value = function(*args, **kwargs)
             finally:
                 depth -= 1
+                if observer is not None:
+                    observer.close()
             if len(states) <= _MAX_CACHED and not _is_constant(value):
                 modules = {*self._modules, function.__module__}
                 began, has_time = time.thread_time(), spent <= _MAX_CACHE_CHECK_S
@@ -310,11 +319,12 @@ def _walk(top: object, modules: Collection[str]) -> _State:
         else:
             summary = repr(value) if kind is count else fingerprint(value)
             data += id(value), summary
+            if summary is None or is_mmap(value):
+                progress.append(_read_position(value))
             if summary is None:
                 for name, part in _public_data(value):
                     compared = progress if type(part) in (int, float) else data
                     compared += name, fingerprint(part)
-                progress.append(_read_position(value))
                 data += _checksum_of_memory(value), _lines_read(value)
                 hazard = hazard or _describe_opaque(kind)
         todo += parts
@@ -327,7 +337,8 @@ def _walk(top: object, modules: Collection[str]) -> _State:
 def _read_position(value: Any) -> object:
     """Returns how far a file has been read, or None for other objects."""
     try:
-        if issubclass(type(value), io.IOBase) and value.readable() and value.seekable():
+        is_file = issubclass(type(value), io.IOBase)
+        if is_mmap(value) or (is_file and value.readable() and value.seekable()):
             return value.tell()
     except Exception as error:  # It is closed, or a loop is reading its lines.
         return type(error)
@@ -338,7 +349,7 @@ def _checksum_of_memory(value: Any) -> int | None:
     """Returns None unless the object offers memory that can be changed, as an `mmap` does."""
     try:
         with memoryview(value) as view:
-            return None if view.readonly else zlib.crc32(view)
+            return None if view.readonly or is_cut_off(view) else zlib.crc32(view)
     except (BufferError, TypeError, ValueError):
         return None
 

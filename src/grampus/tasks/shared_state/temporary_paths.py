@@ -7,7 +7,7 @@ import os
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import wraps
+from functools import update_wrapper
 from typing import Any
 
 from grampus.tasks.shared_state.origin import importing_library
@@ -23,27 +23,33 @@ def temporary_paths() -> list[str]:
 @contextmanager
 def noting_temporary_paths(project: str) -> Iterator[None]:
     """Leaves out what libraries make for themselves while they are imported."""
-    is_noting = True
-
-    def noting(make: Callable[..., Any]) -> Callable[..., Any]:
-        @wraps(make)
-        def make_and_note(*args: Any, **kwargs: Any) -> Any:
-            made = make(*args, **kwargs)
-            if is_noting and not importing_library(project):
-                path = made[1] if isinstance(made, tuple) else made
-                _made.append(os.path.abspath(os.fsdecode(path)))
-            return made
-
-        return make_and_note
-
-    makers = {name: getattr(tempfile, name) for name in _MAKERS}
-    wrappers = {name: noting(make) for name, make in makers.items()}
+    wrappers = {name: _Maker(getattr(tempfile, name), project) for name in _MAKERS}
     vars(tempfile).update(wrappers)
     try:
         yield
     finally:
-        is_noting = False  # A module may have kept a wrapper.
         _made[:] = filter(os.path.lexists, _made)
         for name, wrapper in wrappers.items():
+            wrapper.is_noting = False  # A module may have kept it.
             if getattr(tempfile, name) is wrapper:
-                setattr(tempfile, name, makers[name])
+                setattr(tempfile, name, wrapper.make)
+
+
+class _Maker:
+    """Passes for a function of `tempfile`, also when it is pickled."""
+
+    def __init__(self, make: Callable[..., Any], project: str) -> None:
+        update_wrapper(self, make)
+        self.make, self._project, self.is_noting = make, project, True
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        made = self.make(*args, **kwargs)
+        if self.is_noting and not importing_library(self._project):
+            path = made[1] if isinstance(made, tuple) else made
+            _made.append(os.path.abspath(os.fsdecode(path)))
+        return made
+
+    def __reduce__(self) -> tuple[object, ...]:
+        from pkgutil import resolve_name
+
+        return resolve_name, (f"tempfile:{vars(self)['__name__']}",)

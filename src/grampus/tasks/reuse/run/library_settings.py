@@ -18,7 +18,7 @@ from itertools import islice
 from types import FrameType, ModuleType
 from typing import Any
 
-from grampus.tasks.shared_state.origin import is_within
+from grampus.tasks.shared_state.origin import chosen_import_path, is_within
 
 _MAX_OPTIONS = 2_000
 #: Their frames lie between the caller of `basicConfig` or `dictConfig` and the logger.
@@ -26,7 +26,8 @@ _LOGGING = ("logging", "logging.config", "grampus.tasks.default_logging")
 
 
 class LibrarySettings:
-    def __init__(self) -> None:
+    def __init__(self, folder: str = "") -> None:
+        self._folder = folder
         #: By the identity of a module or class: itself, and its public functions and classes.
         self._functions: dict[int, tuple[Any, dict[str, object]]] = {}
         #: The plain data in the other public attributes of modules.
@@ -35,7 +36,7 @@ class LibrarySettings:
 
     def add(self, owners: Iterable[Any]) -> None:
         """Takes modules and classes of libraries. It keeps what it knows about them already."""
-        self._of_python = _python_settings() | self._of_python
+        self._of_python = _python_settings(self._folder) | self._of_python
         for owner in owners:
             with suppress(Exception):  # An odd library must not fail the step.
                 self._add(owner)
@@ -65,7 +66,7 @@ class LibrarySettings:
         for (module, name), before in self._options.items():
             if _options_in(vars(module).get(name)) != before:
                 return f"{module.__name__}.{name}"
-        settings = _python_settings()
+        settings = _python_settings(self._folder)
         return next((name for name, x in self._of_python.items() if settings.get(name) != x), "")
 
 
@@ -87,14 +88,14 @@ def _options_in(top: Any) -> list[object]:
     return found
 
 
-def _python_settings() -> dict[str, object]:
+def _python_settings(folder: str) -> dict[str, object]:
     found: dict[str, object] = {"the locale": _locale.setlocale(_locale.LC_ALL)}
     if decimal := sys.modules.get("decimal"):
         context = decimal.getcontext()
         found["the decimal context"] = context.prec, context.rounding, dict(context.traps)
     if socket := sys.modules.get("socket"):
         found["the default timeout of sockets"] = socket.getdefaulttimeout()
-    found["sys.path"] = list(sys.path)
+    found["sys.path"] = chosen_import_path(folder)
     found["logging.disable"] = logging.root.manager.disable
     found["the warnings that are errors"] = [x for x in warnings.filters if x[0] == "error"]
     return found

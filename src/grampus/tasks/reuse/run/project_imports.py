@@ -7,7 +7,7 @@ import os
 import sys
 from _thread import allocate_lock
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from importlib import machinery
 from types import FrameType, ModuleType
 from typing import Any
@@ -15,7 +15,7 @@ from typing import Any
 from grampus.system.own_changes import is_deployed_time
 from grampus.tasks.seeds import Seeds
 from grampus.tasks.shared_state.folder_events import ReadWatch, list_entries, noting_lookups
-from grampus.tasks.shared_state.origin import importing_library, is_within
+from grampus.tasks.shared_state.origin import chosen_import_path, importing_library, is_within
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.tasks.shared_state.temporary_paths import noting_temporary_paths, temporary_paths
 
@@ -78,8 +78,11 @@ class ProjectImports:
             yield
             return
         try:
+            self.seeds.before_import()
             with self._watching(f"importing {name}"):
                 yield
+            if self.seeds.after_import():
+                self.settings += 1
         finally:
             new, self._new = self._new, {}
             self.globals.add(new)
@@ -94,12 +97,28 @@ class ProjectImports:
             return
         subject, settings = f"the cached function {function}", self.settings
         try:
-            with self._watching(subject):
+            generators, watches = self.seeds.seeded_states(), ExitStack()
+            with self._giving_up(subject):
+                watches.enter_context(self._watching(subject))
+            try:
                 yield
+            finally:
+                with self._giving_up(subject):
+                    watches.close()
         finally:
             self._outermost_call.release()
         if self.settings != settings:
             self.reason = f"{subject} set {SETTINGS}"
+        elif self.seeds.seeded_states() != generators:
+            self.reason = f"{subject} set a seed, or drew from a seeded generator"
+
+    @contextmanager
+    def _giving_up(self, subject: str) -> Iterator[None]:
+        """A step may have removed its working directory, or replaced `os.environ`."""
+        try:
+            yield
+        except (FileNotFoundError, TypeError) as error:
+            self.reason = f"{subject} couldn't be observed: {type(error).__name__}"
 
     def find_used_temporary_path(self) -> str:
         for path, entries in self._temporary.items():
@@ -123,7 +142,7 @@ class ProjectImports:
         folders = self._folder, self.scratch
         before, reads = list_entries(folders), ReadWatch(self.datasets)
         try:
-            with noting_lookups(self._folder, self.lookups):
+            with noting_lookups(self._note_lookup):
                 yield
         finally:
             self.has_read_data |= reads.finish()
@@ -131,9 +150,13 @@ class ProjectImports:
             path = min(changed)[0].removeprefix(f"{self._folder}/").removeprefix(f"{self.scratch}/")
             self.reason = f"{subject} wrote {path}, which the next step wouldn't have"
 
+    def _note_lookup(self, path: str) -> None:
+        if path.startswith(prefix := f"{self._folder}/"):
+            self.lookups.add(path.removeprefix(prefix))
+
     @contextmanager
     def _watching_settings(self, subject: str) -> Iterator[None]:
-        imports, cwd, path = self, os.getcwd(), list(sys.path)
+        imports, cwd, path = self, os.getcwd(), chosen_import_path(self._folder)
         plain: Any = type(os.environ)
 
         class Variables(plain):  # type: ignore[misc]
@@ -147,13 +170,12 @@ class ProjectImports:
                     imports.settings += 1
                 super().__setitem__(key, value)
 
-        self.seeds.before_import()
         os.environ.__class__ = Variables
         try:
             yield
         finally:
             os.environ.__class__ = plain
-        if self.seeds.after_import() or os.getcwd() != cwd or sys.path != path:
+        if os.getcwd() != cwd or chosen_import_path(self._folder) != path:
             self.settings += 1
 
     def _is_asking(self, frame: FrameType) -> bool:

@@ -69,7 +69,7 @@ class Steps:
         self._logs, self._state = LogDescriptors(), ProcessState()
         self._handlers = ExitHandlers(folder, lambda text: self._send(Problem(text)))
         self._imports = ProjectImports(folder)
-        self._libraries, self._loggers = LibrarySettings(), Loggers(folder)
+        self._libraries, self._loggers = LibrarySettings(folder), Loggers(folder)
         self._count = 0
         self.has_import_path = False
         self._holds_data = False
