@@ -19,6 +19,7 @@ _CONFINED = (
     "setpriv", "--pdeathsig=KILL", "unshare", "--net", "--pid", "--kill-child",
     "sh", "-c", '"$@"; exit', "sh",
 )  # fmt: skip
+_PADDING = Path(__file__).with_name("pad_registers.c")
 
 
 class Guest:
@@ -109,8 +110,11 @@ class UserModeLinux(Guest):
     def command(self) -> list:
         # Its kernel and its processes take turns, which is much faster on one core.
         core = max(os.sched_getaffinity(0))
+        padding = self.folder / "pad_registers.so"
+        run("cc", "-O2", "-shared", "-fPIC", "-o", padding, _PADDING, "-ldl")
         return [
-            "env", "TMPDIR=/dev/shm", "taskset", "-c", str(core), "linux.uml", "mem=3G",
+            "taskset", "-c", str(core), "env", "TMPDIR=/dev/shm", f"LD_PRELOAD=./{padding.name}",
+            "linux.uml", "mem=3G",
             "ubd0=root.disk", "ubd1=opt.disk", "root=/dev/ubda", "rw", f"hostfs={self.share}",
             "uml_dir=.", "con=null", "con0=null,fd:1",
         ]  # fmt: skip
