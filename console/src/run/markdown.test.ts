@@ -53,6 +53,10 @@ test.each(["[a](javascript:alert(1))", "<img src=x onerror=ran()>", "[a](//b.exa
   (text) => expect(toInline(text)).toEqual([{ kind: "text", text }]),
 )
 
+test.each(["2*3*4 = 24", "2**3 + 4**2 = 24"])("%s keeps its stars", (text) =>
+  expect(plainText(text)).toBe(text),
+)
+
 test("a list shows a description without its markup", () => {
   expect(plainText("Writes **daily** to `out_dir`")).toBe("Writes daily to out_dir")
 })

@@ -16,6 +16,8 @@ const FORMS = [
   /&(?<entity>amp|lt|gt|quot|nbsp|#39|#x27);/,
   /(?<lineBreak><br ?\/?>| {2}\n|\\\n)/,
   /`(?<code>[^`\n]+)`/,
+  // Between digits, stars are arithmetic: 2*3*4 must not become 234.
+  /(?<arithmetic>(?<=\d)\*\*?(?=\d))/,
   /\*\*(?<strong>(?:[^*\n]|\*[^*\n]+\*)+?)\*\*/,
   /\*(?<starred>[^*\s][^*\n]*)(?<!\s)\*/,
   /(?<![^\s(])_(?<underscored>[^_\s][^_\n]*)(?<!\s)_(?![^\s.,:;!?)])/,
@@ -30,6 +32,7 @@ function readSpan(whole: string, parts: Partial<Record<string, string>>): Span {
   const { escaped, entity, lineBreak, code, strong, struck, bang, label = "" } = parts
   const emphasis = parts.starred ?? parts.underscored
   if (escaped) return { kind: "text", text: escaped }
+  if (parts.arithmetic) return { kind: "text", text: whole }
   if (entity) return { kind: "text", text: ENTITIES[entity as keyof typeof ENTITIES] }
   if (lineBreak) return { kind: "break", text: " " }
   if (code) return { kind: "code", text: code }

@@ -59,7 +59,14 @@ function BlockElement({ block, depth }: { block: Block; depth: number }) {
           <Blocks source={item} depth={depth + 1} />
         </li>
       ))
-      return block.start === null ? <ul>{items}</ul> : <ol start={block.start}>{items}</ol>
+      if (block.start === null) return <ul>{items}</ul>
+      // The numbers stand in the padding, and would lose their first digits if it were too narrow.
+      const digits = String(block.start + items.length - 1).length
+      return (
+        <ol start={block.start} style={{ paddingLeft: `${digits + 1.5}ch` }}>
+          {items}
+        </ol>
+      )
     }
     default:
       return (
