@@ -54,6 +54,9 @@ tasks:
 3. Europe
     - Oslo
 
+It began in
+2026. That was a good year.
+
 ![The trend](./chart.svg)
 ![Elsewhere](/icon.svg) [Click](javascript:ran)
 """.replace("\n", "\r\n"),
@@ -101,6 +104,12 @@ def test_from_the_graph_to_each_remedy(pipeline, tabs):
     expect(page.get_by_role("dialog")).to_contain_text("sales/day=2026-03-02")
 
 
+def test_the_graph_tells_of_the_gaps_in_the_selected_table(pipeline, tabs):
+    page = tabs.open("/datasets?node=sales")
+    page.get_by_role("link", name="2 days missing").click()
+    expect(page.get_by_role("region", name="Partitions")).to_be_visible()
+
+
 def test_from_a_repaired_tick_and_a_gap_to_a_backfill(pipeline, tabs):
     page = tabs.open("/workflows/load")
     expect(page.get_by_text("3 of 4 succeeded")).to_be_visible()
@@ -136,3 +145,15 @@ def test_a_successful_run_opens_on_its_report(pipeline, tabs):
     page.evaluate("location.hash = '/workflows/weekly'")
     expect(page.locator("a.grid-cell")).to_have_count(2)
     assert_whole_names(page)
+
+
+def test_a_long_number_in_front_of_a_list_item_is_not_cut(pipeline, tabs):
+    page = tabs.open(f"/runs/{pipeline['weekly']}")
+    room, needed = page.locator("ol[start='2026']").evaluate(
+        """list => {
+            const pen = document.createElement("canvas").getContext("2d")
+            pen.font = getComputedStyle(list).font
+            return [list.firstChild.offsetLeft - list.offsetLeft, pen.measureText("2026. ").width]
+        }"""
+    )
+    assert room >= needed

@@ -21,6 +21,7 @@ const TICKS = {
 interface BackfillFormProps {
   schedule: ScheduleAnswer
   params: Param[]
+  /** Two days, or two times such as `2026-03-01T05:00` in the time zone of the schedule. */
   range: Range
   today: string
   onClose: () => void
@@ -42,6 +43,9 @@ export function BackfillForm({ schedule, params, range, today, onClose }: Backfi
   const mayChange = useMayAs("operator", schedule.workflow)
   const errors = { ...byField(problem?.problems ?? []).fields, ...filled.errors }
   const runs = (isComplete && preview.data?.runs) || 0
+  const hasTimes = range[0].includes("T")
+  const type = hasTimes ? "datetime-local" : "date"
+  const latest = hasTimes ? `${today}T23:59` : today
   function submit(event: FormEvent) {
     event.preventDefault()
     start()
@@ -50,8 +54,8 @@ export function BackfillForm({ schedule, params, range, today, onClose }: Backfi
     <Dialog title={`Backfill ${schedule.name}`} onClose={onClose}>
       <form className="start-form" onSubmit={submit}>
         <div className="backfill-fields">
-          <Input label="From" type="date" max={today} value={first} onChange={setFirst} />
-          <Input label="To" type="date" value={last} onChange={setLast} />
+          <Input label="From" type={type} max={latest} value={first} onChange={setFirst} />
+          <Input label="To" type={type} value={last} onChange={setLast} />
           <Choice label="Ticks to run" options={TICKS} value={only} onChange={setOnly} />
           {parallelField}
         </div>

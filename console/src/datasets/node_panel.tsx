@@ -4,6 +4,7 @@ import { bytes } from "../parts/text"
 import { datasetPath, href, modelPath, servicePath } from "../routes/hash"
 import { State } from "../states/mark"
 import { idOf, stateOf } from "./flow"
+import { GapsLink } from "./strip"
 import { Troubles } from "./troubles"
 import { Workflows } from "./workflows"
 
@@ -26,6 +27,7 @@ export function NodePanel({ node, nodes }: { node: DataNode; nodes: DataNode[] }
       )}
       {node.state && node.troubles.length === 0 && <State state={stateOf(node)} />}
       <Troubles node={node} />
+      {latest && <GapsLink name={name} version={latest.version} />}
       {kind === "dataset" && <Workflows name={name} />}
       {sources.length > 0 && (
         <p className="dataset-workflows dataset-uses">

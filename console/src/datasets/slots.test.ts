@@ -1,6 +1,6 @@
 import { expect, test } from "vitest"
 import type { PartitionStrip } from "../api/types"
-import { daysOf, findGaps, nameOf, toBars, toSlots } from "./slots"
+import { findGaps, nameOf, rangeOf, toBars, toSlots } from "./slots"
 
 const tableOf = (names: string[], loader: PartitionStrip["loader"] = null) =>
   toSlots({ sizes: Object.fromEntries(names.map((name) => [name, 1])), outdated: [], loader })
@@ -20,12 +20,30 @@ test.each([
   ["at=2026-03-01T05%3A00 at=2026-03-01T07%3A00", ["2026-03-01 06:00"]],
   ["2025/12 2026/02", ["2026-01"]],
   ["day=2026-01-01 day=2026-02-01 day=2026-04-01", ["2026-03"]],
+  ["day=2026-01-31 day=2026-02-28 day=2026-04-30", ["2026-03"]],
+  ["day=2026-01-15 day=2026-02-15 day=2026-04-15", ["2026-03"]],
   ["shop=2001 shop=2005 shop=20269999", []],
 ])("%s lacks %j", (names, gaps) => expect(gapsOf(names.split(" "))).toEqual(gaps))
 
 test("a table of weekdays isn't missing its weekends", () => {
   const days = [9, 10, 11, 12, 13, 16, 17, 19, 20, 23, 24, 25, 26, 27]
   expect(gapsOf(days.map((day) => `day=2026-03-${day}`))).toEqual(["2026-03-18"])
+})
+
+test("an hourly table of weekdays isn't missing its weekends", () => {
+  const days = [9, 10, 11, 12, 13, 16, 17, 18, 19, 20, 23, 24, 25, 26, 27]
+  const names = days.flatMap((day) => [9, 10, 11].map((hour) => `day=2026-03-${day}/hour=${hour}`))
+  expect(gapsOf(names.filter((name) => name !== "day=2026-03-18/hour=10"))).toEqual([
+    "2026-03-18 10:00",
+  ])
+})
+
+test("several partitions of one day don't make a monthly table", () =>
+  expect(tableOf(["a", "b", "c"].map((shop) => `day=2026-03-01/shop=${shop}`)).unit).toBe("day"))
+
+test("a missing hour is filled without the rest of its day", () => {
+  const table = tableOf(["day=2026-03-01/hour=4", "day=2026-03-01/hour=6"])
+  expect(rangeOf(table, [1, 1])).toEqual(["2026-03-01T05:00", "2026-03-01T05:59"])
 })
 
 test("a tick that loads the day before fills the gaps of the day before", () => {
@@ -36,7 +54,7 @@ test("a tick that loads the day before fills the gaps of the day before", () => 
     tick: "2026-03-04T02:00:00+09:00",
     last: "2026-03-06T02:00:00+09:00",
   })
-  const days = findGaps(table.slots).map((gap) => daysOf(table, gap)?.join(" "))
+  const days = findGaps(table.slots).map((gap) => rangeOf(table, gap)?.join(" "))
   expect(days).toEqual(["2026-03-03 2026-03-03", "2026-03-05 2026-03-06"])
 })
 

@@ -3,6 +3,7 @@
 import type { PartitionStrip } from "../api/types"
 import type { Range } from "../calendar/days"
 import {
+  DAY_MS,
   findSkippedHours,
   numberOf,
   type Period,
@@ -41,18 +42,26 @@ const CYCLES = { hour: 24, day: 7, month: 12 }
 
 function unitOf(periods: Period[]): Unit {
   if (periods.some(({ unit }) => unit === "hour")) return "hour"
-  const isMonth = ({ unit, time }: Period) =>
-    unit === "month" || (periods.length > 2 && new Date(time).getUTCDate() === 1)
-  return periods.every(isMonth) ? "month" : "day"
+  if (periods.every(({ unit }) => unit === "month")) return "month"
+  const times = [...new Set(periods.map(({ time }) => time))]
+  const dayOfMonth = (time: number) => new Date(time).getUTCDate()
+  const isSameDay = new Set(times.map(dayOfMonth)).size === 1
+  const isLastDay = times.every((time) => dayOfMonth(time + DAY_MS) === 1)
+  return times.length > 2 && (isSameDay || isLastDay) ? "month" : "day"
 }
 
 /** A table that has had no Sunday in three weeks isn't missing its Sundays. */
-function findRhythm(unit: Unit, numbers: number[], length: number): (number: number) => boolean {
+function findRhythm(unit: Unit, numbers: number[]): (number: number) => boolean {
   const cycle = CYCLES[unit]
+  const length = (numbers.at(-1) ?? 0) - (numbers[0] ?? 0) + 1
   const counts = new Map<number, number>()
   for (const number of numbers) counts.set(number % cycle, (counts.get(number % cycle) ?? 0) + 1)
   const isRegular = length > 2 * cycle && [...counts.values()].every((count) => count > 1)
-  return (number) => !isRegular || counts.has(number % cycle)
+  const fitsCycle = (number: number) => !isRegular || counts.has(number % cycle)
+  if (unit !== "hour") return fitsCycle
+  const dayOf = (hour: number) => Math.floor(hour / CYCLES.hour)
+  const fitsWeek = findRhythm("day", [...new Set(numbers.map(dayOf))])
+  return (hour) => fitsCycle(hour) && fitsWeek(dayOf(hour))
 }
 
 export function toSlots({ sizes, outdated, loader }: PartitionStrip): Slots {
@@ -91,7 +100,7 @@ export function toSlots({ sizes, outdated, loader }: PartitionStrip): Slots {
   }
   if (last - first > MAX_SLOTS) return byName()
 
-  const isExpected = findRhythm(unit, numbers, newest - first + 1)
+  const isExpected = findRhythm(unit, numbers)
   // With a lag, the names could also be in UTC, which skips nothing.
   const isSkipped = unit === "hour" && lag === 0 && loader ? findSkippedHours(loader.tz) : null
   const slots: Slot[] = []
@@ -144,9 +153,10 @@ export function nameOf({ unit, slots }: Slots, span: Span): string {
   return names.join(" to ")
 }
 
-/** Returns the days whose ticks write these slots, or null if they have no dates. */
-export function daysOf({ unit, slots, lag }: Slots, span: Span): Range | null {
+/** Returns the days or hours whose ticks write these slots, or null if they have no dates. */
+export function rangeOf({ unit, slots, lag }: Slots, span: Span): Range | null {
   const [first, last] = span.map((at) => slots[at]?.key)
   if (!unit || typeof first !== "number" || typeof last !== "number") return null
-  return [textOf("day", timeOf(unit, first + lag)), textOf("day", timeOf(unit, last + lag + 1) - 1)]
+  const write = (time: number) => textOf(unit === "hour" ? unit : "day", time).replace(" ", "T")
+  return [write(timeOf(unit, first + lag)), write(timeOf(unit, last + lag + 1) - 1)]
 }

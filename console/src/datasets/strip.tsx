@@ -5,7 +5,8 @@ import type { DatasetVersion, PartitionStrip } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count, number } from "../parts/text"
 import { useWidth } from "../parts/width"
-import { daysOf, findGaps, nameOf, type Slots, type Span, sumUp, toBars, toSlots } from "./slots"
+import { datasetPath, href } from "../routes/hash"
+import { findGaps, nameOf, rangeOf, type Slots, type Span, sumUp, toBars, toSlots } from "./slots"
 import { BackfillButton } from "./strip_backfill"
 import "./strip.css"
 
@@ -16,18 +17,38 @@ const MAX_BAR_PX = 44
 const ZOOM_MARGIN = 10
 const MAX_GAPS = 8
 
+function useStrip(name: string, version: number) {
+  const path = address(["datasets", name, "strip"])
+  const { data, error } = useRead<PartitionStrip>(path, { every: REFRESH_MS })
+  useRefreshAfter(String(version), path)
+  const table = useMemo(() => data && toSlots(data), [data])
+  return { table, schedule: data?.loader?.schedule, error }
+}
+
+/** Says how much of a table is missing, which its state doesn't. */
+export function GapsLink({ name, version }: { name: string; version: number }) {
+  const { table } = useStrip(name, version)
+  const missing = table ? sumUp(table.slots, [0, table.slots.length - 1]).missing : 0
+  if (!table?.unit || missing === 0) return null
+  return (
+    <p className="dataset-workflows dataset-uses">
+      <span className="quiet">Gaps</span>
+      <a className="text" href={href(datasetPath(name))}>
+        {count(missing, table.unit)} missing
+      </a>
+    </p>
+  )
+}
+
 /** The partitions of the latest version, with their sizes and gaps. */
 export function Strip({ latest }: { latest: DatasetVersion }) {
-  const path = address(["datasets", latest.name, "strip"])
-  const { data, error } = useRead<PartitionStrip>(path, { every: REFRESH_MS })
-  useRefreshAfter(String(latest.version), path)
-  const table = useMemo(() => data && toSlots(data), [data])
+  const { table, schedule, error } = useStrip(latest.name, latest.version)
   return (
     <section className="strip" aria-label="Partitions">
       <ProblemText error={error} />
       {table && table.slots.length > 0 && (
         // With another first slot, the selection would mean other partitions.
-        <Chart key={table.slots[0]?.key} table={table} schedule={data?.loader?.schedule} />
+        <Chart key={table.slots[0]?.key} table={table} schedule={schedule} />
       )}
     </section>
   )
@@ -85,7 +106,7 @@ function Chart({ table, schedule }: { table: Slots; schedule: string | undefined
       )}
       <div className="buttons">
         {schedule && (
-          <BackfillButton schedule={schedule} days={wanted ? daysOf(table, wanted) : null} />
+          <BackfillButton schedule={schedule} range={wanted ? rangeOf(table, wanted) : null} />
         )}
         <span role="status" className={chosen ? "" : "quiet"}>
           {chosen

@@ -13,7 +13,7 @@ import { settableParams } from "../workflow/param_keys"
 interface BackfillProps {
   schedule: string
   /** Null for today. */
-  days: Range | null
+  range: Range | null
 }
 
 /** Opens the calendar's form for the schedule that loads a table. */
@@ -30,7 +30,7 @@ export function BackfillButton(props: BackfillProps) {
   )
 }
 
-function Form({ schedule: name, days, onClose }: BackfillProps & { onClose: () => void }) {
+function Form({ schedule: name, range, onClose }: BackfillProps & { onClose: () => void }) {
   const schedule = useRead<ScheduleAnswer>(address(["schedules", name]))
   const workflow = useRead<Workflow>(address(["workflows", workflowOf(name)]))
   const calendar = useRead<Calendar>(address(["schedules", name, "calendar"], { days: 1 }))
@@ -42,7 +42,7 @@ function Form({ schedule: name, days, onClose }: BackfillProps & { onClose: () =
     <BackfillForm
       schedule={schedule.data}
       params={settableParams(workflow.data.definition as unknown as Definition)}
-      range={days ?? [today, today]}
+      range={range ?? [today, today]}
       today={today}
       onClose={onClose}
     />
