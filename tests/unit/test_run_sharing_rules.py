@@ -27,6 +27,7 @@ from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
 from grampus.tasks.seeds import Seeds
 from grampus.tasks.shared_state import fingerprints, project_globals
+from grampus.tasks.shared_state.origin import chosen_import_path
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
 from grampus.worker.reuse.run import late_exits
@@ -308,6 +309,25 @@ def test_an_import_that_only_draws_a_number_in_a_later_step_has_set_no_seed(monk
         seeds.before_import()
         numpy.rand()
         assert not seeds.after_import()
+
+
+def test_a_seed_that_a_step_sets_before_an_import_is_not_kept(monkeypatch):
+    numpy = pytest.importorskip("numpy.random")
+    monkeypatch.setattr("grampus.tasks.seeds._seeded", {})
+    with closing(Seeds()) as seeds:
+        numpy.seed(1)
+        seeds.before_import()
+        is_kept = seeds.after_import()
+        seeds.reset()
+    assert not is_kept
+
+
+def test_only_folders_inside_imported_libraries_are_left_out_of_the_path():
+    chosen = ["/site", "/site/not_imported/vendor", "/site/pytest", "/shop", "/shop/pytest/own"]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "path", [*chosen, "/site/pytest/vendor"])
+        found = chosen_import_path("/shop")
+    assert found == chosen
 
 
 TRUNCATED = """
