@@ -19,6 +19,12 @@ SKIPPED = "pass", {"when": "{{ tasks.s0.output == 'never' }}"}
 ADD_HANDLER = "basicConfig(); root.addHandler(StreamHandler()); return len(root.handlers)"
 ADD_FILE = "Path(T, os.urandom(4).hex()).touch(); return len(os.listdir(T))"
 CACHED = "import tempfile\n@functools.cache\ndef get():"
+NAMED = (
+    "import tempfile\nwith tempfile.NamedTemporaryFile(dir=OUTSIDE, delete=False) as f: T = f.name"
+)
+PATCH = "old, {0} = {0}, len; return old is len"
+MANY = "@functools.cache\ndef get(n): n == 9 and Path('a').touch()\n"
+FILL_MANY = "list(map(get, range(10))); return os.path.exists('a')"
 WAIT = "(OUTSIDE / 'up').touch()\nwhile not (OUTSIDE / 'go').exists(): time.sleep(0.02)"
 
 
@@ -120,6 +126,13 @@ def test_finished_work_keeps_the_process(user):
         (f"{CACHED} Path('a').touch()", "get(); return os.path.exists('a')", [True, True]),
         (f"{CACHED} return tempfile.mkdtemp(dir=OUTSIDE)", "T = get()\n" + ADD_FILE, [1, 1]),
         ("from tempfile import mkdtemp; T = mkdtemp(dir=OUTSIDE)", ADD_FILE, [1, 1]),
+        (NAMED, "open(T, 'a').write('a'); return Path(T).read_text()", ["a", "a"]),
+        ("", f"import csv; {PATCH.format('csv.reader')}", [False, False]),
+        ("", f"from xml import sax; {PATCH.format('sax.parse')}", [False, False]),
+        ("", f"from csv import Sniffer; {PATCH.format('Sniffer.sniff')}", [False, False]),
+        ("", f"import xml.sax, json.tool; {PATCH.format('json.load')}", [False, False]),
+        ("import xml.sax", PATCH.format("xml.sax.parse"), [False, False]),
+        (f"{MANY}get(0)", FILL_MANY, [True, True]),
         ("", "sys.path.append('/a'); return sys.path.count('/a')", [1, 1]),
     ],
 )
@@ -137,6 +150,24 @@ def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):
     step = "get(); on_import(); return os.environ['A']"
     chain = user.run(step, step, top=top)
     assert (chain.results(), chain.counts()) == (["a", "a"], [0, 1])
+
+
+def test_the_calls_of_a_cached_function_that_were_not_observed_are_repeated(user):
+    top = f"{MANY}@functools.cache\ndef model(): return os.urandom(8).hex()"
+    step = "list(map(get, range(10))); return [os.path.exists('a'), model()]"
+    chain = user.run(step, step, step, top=top)
+    first, second, third = chain.results()
+    assert (first, first[0], chain.counts()) == (second, True, [0, 1, 2])
+    assert third == first
+
+
+def test_a_library_is_imported_as_usual_and_may_be_patched_at_the_top(user):
+    user.ground.write("library/noisy.py", "import warnings; warnings.warn('old', stacklevel=2)")
+    top = "import pickle, xml.sax; xml.sax.parse = len"
+    step = "import noisy, csv, xml.sax; return pickle.loads(pickle.dumps(__import__))('csv') is csv"
+    chain = user.run(step, step, top=top)
+    assert (chain.results(), chain.counts()) == ([True, True], [0, 1])
+    assert "/flow.py:" in chain.log("s0", "stderr").splitlines()[0]
 
 
 FROZEN = "import dataclasses\n@dataclasses.dataclass(frozen=True)\nclass No(Exception): pass\n"

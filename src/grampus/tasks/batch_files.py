@@ -14,25 +14,40 @@ from types import FrameType
 from typing import Any
 
 from grampus.tasks.batch_programs import ProgramFiles
+from grampus.tasks.shared_state import temporary_paths
 from grampus.tasks.shared_state.folder_events import noting_lookups
 
-_EVENTS = frozenset({"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"})
+_STARTS = frozenset({"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"})
+_MAKERS = frozenset({"tempfile.mkdtemp", "tempfile.mkstemp"})
+_EVENTS = {"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"} | _STARTS | _MAKERS
 #: These list a folder only to find modules, or to observe an import or a cached function.
 _IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil", "grampus.tasks.reuse.run.")
 #: These look at files for their caller.
-_GO_BETWEENS = ("os", "genericpath", noting_lookups.__module__)
+_GO_BETWEENS = (
+    "os",
+    "genericpath",
+    "tempfile",
+    noting_lookups.__module__,
+    temporary_paths.__name__,
+)
 #: How many files are remembered.
 _MAX_FILES = 10_000
+#: How many temporary files and folders that elements have kept are watched.
+_MAX_TEMPORARY = 100
 _LISTED = "an element listed a folder with the files of an earlier one"
 _watching: list[LeftFiles] = []
 
 
 class LeftFiles:
-    def __init__(self, folders: Iterable[str]) -> None:
+    def __init__(self, folders: Iterable[str], project: str | None = None) -> None:
         """Without `batch`, each element would have `folders` to itself."""
         folders = set(map(os.path.realpath, folders))
         self._prefixes = tuple(os.path.join(each, "") for each in folders)
         self._programs = ProgramFiles(folders)
+        self._project = project
+        #: The temporary paths that the project has made in this turn, and how many are watched.
+        self._temporary: list[str] = []
+        self._temporary_count = 0
         self._emptied: set[str] = set()
         self._listed: set[str] = set()
         #: The files of earlier turns that this one has looked for.
@@ -48,6 +63,9 @@ class LeftFiles:
         self.turn = 0
         #: What an element has seen of an earlier one, or "".
         self.finding = ""
+        #: The kernel doesn't report what a program looks for, or who lists a folder.
+        self.has_shown_files_to_program = False
+        self._has_started_program = False
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -63,6 +81,7 @@ class LeftFiles:
 
     def begin_turn(self) -> None:
         self.turn += 1
+        self._has_started_program = False
         self._emptied.clear()
         self._listed.clear()
         self._programs.begin_turn()
@@ -80,14 +99,33 @@ class LeftFiles:
                 self.finding = self.finding or _describe("found", path)
             if self._listed and any(map(self._programs.has_older_files, self._listed.copy())):
                 self.finding = self.finding or _LISTED
+            if self._has_started_program and not self.has_shown_files_to_program:
+                self.has_shown_files_to_program = self._programs.has_left_files()
+            while self._temporary:
+                self._watch_temporary(self._temporary.pop())
         finally:
             self._is_looking = False
+
+    def _watch_temporary(self, path: str) -> None:
+        """A cache may give it to the next elements, with what it has put there."""
+        if self._temporary_count < _MAX_TEMPORARY and os.path.exists(path):
+            self._temporary_count += 1
+            prefixes = (os.path.join(each, "") for each in (path, os.path.realpath(path)))
+            self._prefixes = (*self._prefixes, *prefixes)
+            self._programs.watch_tree(path)
 
     def on_event(self, event: str, arguments: tuple[Any, ...], module: str) -> None:
         if self._is_looking:
             return
+        if event in _STARTS:
+            self._has_started_program = True
+            return
         path = os.path.abspath(os.fsdecode(arguments[0] or "."))
-        if event == "open":
+        if event in _MAKERS:
+            file = str(getattr(sys.modules.get(module), "__file__", ""))
+            if self._project and file.startswith(f"{self._project}/"):
+                self._temporary.append(path)
+        elif event == "open":
             self._on_open(path, arguments[2])
         elif event == "sqlite3.connect":
             self._on_open(path, os.O_RDONLY if os.path.exists(path) else os.O_RDWR)

@@ -39,7 +39,7 @@ class ProgramFiles:
         #: The files that the last element has written.
         self._written: set[str] = set()
         for folder in folders:
-            self._watch_tree(folder)
+            self.watch_tree(folder)
 
     def begin_turn(self) -> None:
         self._events.take()
@@ -50,7 +50,7 @@ class ProgramFiles:
         for path, kind in self._events.take():
             if kind & file_events.IS_FOLDER:
                 is_added = kind & _REPLACES and not path.endswith("__pycache__")
-                for file in self._watch_tree(path) if is_added else ():
+                for file in self.watch_tree(path) if is_added else ():
                     written.add(file)
                     self._sizes.pop(file, None)
                     created.add(file)
@@ -74,6 +74,9 @@ class ProgramFiles:
     @property
     def has_added_files(self) -> bool:
         return bool(self._added)
+
+    def has_left_files(self) -> bool:
+        return any(map(self.has_older_files, self._added))
 
     def is_added(self, path: str) -> bool:
         return path in self._added.get(os.path.dirname(path), ())
@@ -110,7 +113,7 @@ class ProgramFiles:
                 is_kept = end is None or _read_end(path, before) in (end, None)
                 self._has_grown[path] = size > before and is_kept
 
-    def _watch_tree(self, top: str) -> list[str]:
+    def watch_tree(self, top: str) -> list[str]:
         """Returns its files."""
         files: list[str] = []
         folders = [top]

@@ -33,7 +33,7 @@ from types import (
     SimpleNamespace,
 )
 from typing import Any, NamedTuple, cast
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet, ref
 
 from grampus.tasks.shared_state.fingerprints import (
     MAX_OBJECTS,
@@ -91,10 +91,21 @@ class ProjectGlobals:
         self._cached = WeakKeyDictionary[Any, dict[tuple[int, type], _State]]()
         #: By name and line, because a function may define a cached one anew in each call.
         self._observed_calls = Counter[tuple[str, int]]()
+        self._is_observing: Callable[[], bool] = lambda: False
+        #: The caches with a result whose call wasn't observed, and those that an import or another
+        #: cached function has filled, which may have kept the result.
+        self._unobserved, self._lasting = WeakSet[Any](), WeakSet[Any]()
 
-    def watch_caches(self, folder: str, observe: Observer = nullcontext) -> None:
-        """Wraps `lru_cache`, because the step that fills a cache may also change the value."""
+    def watch_caches(
+        self,
+        folder: str,
+        observe: Observer = nullcontext,
+        is_observing: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """Wraps `lru_cache`, because the step that fills a cache may also change the value.
+        `is_observing` says whether the caller is an import or an observed call."""
         original: Any = functools.lru_cache
+        self._is_observing = is_observing
 
         @functools.wraps(original)
         def lru_cache(maxsize: Any = 128, typed: bool = False) -> Any:
@@ -124,7 +135,12 @@ class ProjectGlobals:
                 sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
             observer = None
             try:
-                if calls[definition] < _OBSERVED_CALLS:
+                if self._is_observing():
+                    if depth == 1:
+                        self._lasting.add(own_cache())
+                elif calls[definition] >= _OBSERVED_CALLS:
+                    self._unobserved.add(own_cache())
+                else:
                     calls[definition] += 1
                     # Not `with`: it would assign to an exception, which may be frozen.
                     observer = ExitStack()
@@ -144,8 +160,23 @@ class ProjectGlobals:
             return value
 
         cache = functools.update_wrapper(decorate(fill), function)
-        self._cached[cache] = states
+        self._cached[cache], own_cache = states, ref(cache)
         return cache
+
+    def clear_unobserved_caches(self) -> str:
+        """Makes the next step repeat the calls whose effects aren't known. Returns why that isn't
+        possible, or ""."""
+        for cache in list(self._unobserved):
+            if cache in self._lasting:
+                name = f"{cache.__module__}.{cache.__qualname__}"
+                return f"it added many results to the cache of {name}, which can't be emptied"
+            cache.cache_clear()
+            self._cached[cache].clear()
+        if self._unobserved:
+            self._unobserved.clear()
+            gc.collect()  # The destructors of the results belong to this step.
+            self._states = self._read(self._modules)
+        return ""
 
     def _find_changed_cache(self) -> str:
         for cache, states in list(self._cached.items()):
@@ -169,10 +200,13 @@ class ProjectGlobals:
                     if (value.__name__ if is_module else value.__module__) not in self._modules:
                         yield value
 
-    def add(self, modules: Mapping[str, ModuleType]) -> None:
-        """Takes modules that have just been imported."""
+    def add(self, modules: Mapping[str, ModuleType]) -> list[tuple[str, Any]]:
+        """Takes modules that have just been imported. Returns their files, connections and other
+        objects that can't be pickled, each with the name of its global."""
+        opaque: list[tuple[str, Any]] = []
         self._modules |= modules
-        self._states |= self._read(modules)
+        self._states |= self._read(modules, lambda name, value: opaque.append((name, value)))
+        return opaque
 
     def compare(self) -> Changes:
         """Returns what has changed since the import, or since the last call."""
@@ -196,15 +230,22 @@ class ProjectGlobals:
                 return name
         return ""
 
-    def _read(self, modules: Mapping[str, ModuleType]) -> dict[str, _State]:
+    def _read(
+        self,
+        modules: Mapping[str, ModuleType],
+        note_opaque: Callable[[str, Any], None] = lambda name, value: None,
+    ) -> dict[str, _State]:
         values = {
             f"{module_name}.{name}": value
             for module_name, module in modules.items()
             for name, value in list(vars(module).items())
             if value is not None and not (name.startswith("__") and name.endswith("__"))
         }
-        distinct = {id(value): value for value in values.values()}
-        states = {key: _state_of(value, self._modules) for key, value in distinct.items()}
+        distinct = {id(value): name for name, value in values.items()}
+        states = {
+            key: _state_of(values[name], self._modules, functools.partial(note_opaque, name))
+            for key, name in distinct.items()
+        }
         return {name: states[id(value)] for name, value in values.items()}
 
 
@@ -243,14 +284,16 @@ def _is_constant(value: Any) -> bool:
     )
 
 
-def _state_of(top: object, modules: Collection[str]) -> _State:
+def _state_of(
+    top: object, modules: Collection[str], note_opaque: Callable[[Any], None] = lambda value: None
+) -> _State:
     try:
-        return _walk(top, modules)
+        return _walk(top, modules, note_opaque)
     except (TooLargeError, RuntimeError):  # The latter if a thread is changing it.
         return _TOO_LARGE
 
 
-def _walk(top: object, modules: Collection[str]) -> _State:
+def _walk(top: object, modules: Collection[str], note_opaque: Callable[[Any], None]) -> _State:
     data: list[object] = []
     caches: list[object] = []
     progress: list[object] = []
@@ -321,12 +364,13 @@ def _walk(top: object, modules: Collection[str]) -> _State:
             data += id(value), summary
             if summary is None or is_mmap(value):
                 progress.append(_read_position(value))
+                note_opaque(value)
             if summary is None:
                 for name, part in _public_data(value):
                     compared = progress if type(part) in (int, float) else data
                     compared += name, fingerprint(part)
-                data += _checksum_of_memory(value), _lines_read(value)
-                hazard = hazard or _describe_opaque(kind)
+                data += _checksum_of_memory(value), _lines_read(value), _sqlite_session(value)
+                hazard = hazard or describe_opaque(kind)
         todo += parts
         if len(todo) > MAX_OBJECTS:
             raise TooLargeError
@@ -361,7 +405,27 @@ def _lines_read(value: Any) -> object:
     return value.line_num if is_reader else None
 
 
-def _describe_opaque(kind: type) -> str:
+def _sqlite_session(value: Any) -> object:
+    """Returns what only this connection of `sqlite3` sees, or None for other objects."""
+    sqlite = sys.modules.get("_sqlite3")
+    if sqlite is None or not issubclass(type(value), sqlite.Connection):
+        return None
+    try:
+        cursor = sqlite.Cursor(value)
+        cursor.row_factory = None
+        databases = cursor.execute("pragma database_list").fetchall()
+        tables = [
+            row
+            for _, name, file in databases
+            if not file
+            for row in cursor.execute(f'select sql from "{name}".sqlite_master').fetchall()
+        ]
+        return value.in_transaction, tables, bool(tables) and value.total_changes
+    except sqlite.Error:  # It is closed, or belongs to another thread.
+        return None
+
+
+def describe_opaque(kind: type) -> str:
     """Names an object that can't be pickled, if its protocol shows that using it changes it."""
     if hasattr(kind, "rollback") or hasattr(kind, "fetchone"):
         return "a database connection, whose session the next step would inherit"

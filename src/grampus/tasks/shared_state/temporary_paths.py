@@ -12,7 +12,7 @@ from typing import Any
 
 from grampus.tasks.shared_state.origin import importing_library
 
-_MAKERS = ("mkdtemp", "mkstemp")
+_MAKERS = ("mkdtemp", "mkstemp", "NamedTemporaryFile")
 _made: list[str] = []
 
 
@@ -45,7 +45,7 @@ class _Maker:
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         made = self.make(*args, **kwargs)
         if self.is_noting and not importing_library(self._project):
-            path = made[1] if isinstance(made, tuple) else made
+            path = made[1] if isinstance(made, tuple) else getattr(made, "name", made)
             _made.append(os.path.abspath(os.fsdecode(path)))
         return made
 

@@ -1,7 +1,7 @@
 """Finds out whether a step has patched or configured a library.
 
-It sees the public attributes of the modules and classes that the project imports at the top, a few
-settings of Python, and the loggers. A private variable can't be told from a cache.
+It sees the public attributes of the modules and classes that the project imports, a few settings of
+Python, and the loggers. A private variable can't be told from a cache.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ class ProjectImports:
     def __init__(self, folder: str) -> None:
         self._folder = folder
         self.seeds, self.globals = Seeds(), ProjectGlobals()
-        self.globals.watch_caches(folder, self._filling)
+        self.globals.watch_caches(folder, self._filling, self._is_observing)
         #: The folders of the running step's datasets, and its `Spec.scratch`.
         self.datasets: list[str] = []
         self.scratch = ""
@@ -87,6 +87,9 @@ class ProjectImports:
             new, self._new = self._new, {}
             self.globals.add(new)
             self._outermost.release()
+
+    def _is_observing(self) -> bool:
+        return self._outermost.locked() or self._outermost_call.locked()
 
     @contextmanager
     def _filling(self, function: str) -> Iterator[None]:

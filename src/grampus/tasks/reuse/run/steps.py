@@ -13,6 +13,7 @@ import os
 import sys
 from collections.abc import Coroutine
 from contextlib import suppress
+from types import ModuleType
 from typing import Any
 
 import msgspec
@@ -23,6 +24,7 @@ from grampus.tasks.reuse.log_descriptors import LogDescriptors
 from grampus.tasks.reuse.loop import MAX_DESCRIPTOR_GROWTH, MAX_MEMORY_GROWTH, find_leftovers
 from grampus.tasks.reuse.process_state import ProcessState
 from grampus.tasks.reuse.run.exit_handlers import ExitHandlers, shortened
+from grampus.tasks.reuse.run.import_statements import ImportStatements
 from grampus.tasks.reuse.run.library_settings import (
     LibrarySettings,
     Loggers,
@@ -70,6 +72,9 @@ class Steps:
         self._handlers = ExitHandlers(folder, lambda text: self._send(Problem(text)))
         self._imports = ProjectImports(folder)
         self._libraries, self._loggers = LibrarySettings(folder), Loggers(folder)
+        #: The libraries that the project has imported since the last function was called.
+        self._new_libraries: list[ModuleType] = []
+        ImportStatements(folder, self._on_library)
         self._count = 0
         self.has_import_path = False
         self._holds_data = False
@@ -122,11 +127,18 @@ class Steps:
             self._descriptors = len(os.listdir("/proc/self/fd"))
         if self._imports.settings == self._settings:  # Otherwise this would undo a new import.
             self._state.on_import()
-        self._libraries.add(self._imports.globals.imported())
+        self._libraries.add([*self._imports.globals.imported(), *self._new_libraries])
+        self._new_libraries.clear()
         self._loggers.on_import()
         self._handlers.is_in_function = True
         if self._count > 1:
             self._handlers.run_on_sigterm()
+
+    def _on_library(self, module: ModuleType) -> None:
+        if self._handlers.is_in_function:
+            self._libraries.add([module])
+        else:  # The top of a module may still configure it, for all steps.
+            self._new_libraries.append(module)
 
     def _freeze_imports(self) -> None:
         """Keeps the collector from searching the objects of libraries after every step."""
@@ -189,7 +201,7 @@ class Steps:
             return f"it changed {name}"
         if path := imports.find_used_temporary_path():
             return f"it wrote to the temporary path {path}, which the next step would share"
-        return changes.reason
+        return changes.reason or imports.globals.clear_unobserved_caches()
 
     def _clean_up(self, step: Begin) -> str:
         """Prepares the process to wait. Returns why it can't, or ""."""

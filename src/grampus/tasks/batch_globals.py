@@ -1,0 +1,179 @@
+"""Follows the globals of the project through a batch: which have changed, and which hold something
+that can't be compared."""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+from _thread import _local
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import _lru_cache_wrapper, cached_property, lru_cache
+from types import CodeType, FunctionType, ModuleType
+from typing import Any
+
+from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
+from grampus.tasks.shared_state.project_globals import (
+    ProjectGlobals,
+    cached_values,
+    describe_opaque,
+)
+
+_MAX_DECORATORS = 20
+
+
+class BatchGlobals:
+    """Compares each global of the project with how it was when it was added."""
+
+    def __init__(self, bundle: str | None) -> None:
+        self._bundle = bundle
+        self._added: dict[str, set[str]] = {}
+        #: Each has stand-ins for the modules, with only the globals that were added together.
+        self._groups: list[tuple[ProjectGlobals, dict[str, ModuleType]]] = []
+        self._modules: dict[str, ModuleType] = {}
+        #: By module and name, the size of each global that the first element may fill.
+        self._lazy: dict[tuple[str, str], int | None] = {}
+        #: The files that the import has opened for reading, and where it has left them.
+        self._positions: list[tuple[Any, int]] = []
+        #: The globals with a connection, or with a file that can't be rewound.
+        self.unchecked: set[str] = set()
+        self._cached_functions: set[CodeType] = set()
+        self._searched_modules = 0
+
+    def add_new(self) -> None:
+        """Adds the globals that have a value by now. The second call adds all others."""
+        if self._bundle is None:
+            return
+        self._modules |= _project_modules(self._bundle, len(sys.modules))
+        stand_ins = {name: ModuleType(name) for name in self._modules}
+        for name, module in self._modules.items():
+            added = self._added.setdefault(name, set())
+            for key, value in vars(module).copy().items():
+                if self._groups and type(value) is _lru_cache_wrapper:
+                    if getattr(value, "__module__", None) == name:
+                        vars(stand_ins[name])[f"{key}()"] = cached_values(value)
+                if key in added:
+                    continue
+                if self._groups or not self._is_lazy(value):
+                    added.add(key)
+                    vars(stand_ins[name])[key] = value
+                elif not key.startswith("__"):
+                    self._lazy[name, key] = _count_attributes(value)
+        group = ProjectGlobals()
+        self._sort_out(group.add(stand_ins))
+        self._groups.append((group, stand_ins))
+
+    def _is_lazy(self, value: object) -> bool:
+        kind: Any = type(value)
+        if value is None or issubclass(kind, _local):
+            return True
+        return kind.__module__ in self._modules and bool(cached_attributes(kind))
+
+    def _sort_out(self, opaque: list[tuple[str, Any]]) -> None:
+        files = {id(value): (name, value) for name, value in opaque if _is_open_file(value)}
+        users = Counter(_descriptor_of(file) for _, file in files.values())
+        for name, file in files.values():
+            # A file that wraps another has a buffer, which must stay in step with that one.
+            can_rewind = not self._groups and (is_mmap(file) or users[_descriptor_of(file)] == 1)
+            if can_rewind and (position := _position_of(file)) is not None:
+                self._positions.append((file, position))
+            else:
+                self.unchecked.add(name)
+        self.unchecked.update(name for name, value in opaque if describe_opaque(type(value)))
+
+    def rewind_files(self) -> None:
+        for file, position in self._positions:
+            with suppress(Exception):  # An element has closed it, so the next read fails.
+                if _position_of(file) != position:
+                    file.seek(position)
+
+    def find_filled(self) -> list[str]:
+        """Returns the globals that were empty at the start, and aren't now."""
+        return [
+            f"{module}.{key}"
+            for (module, key), size in self._lazy.items()
+            if _count_attributes(vars(self._modules[module]).get(key)) != size
+        ]
+
+    def cached_functions(self) -> set[CodeType]:
+        """Returns the code of the project's cached functions, methods and properties."""
+        if self._bundle is not None and self._searched_modules != len(sys.modules):
+            self._searched_modules = len(sys.modules)
+            modules = _project_modules(self._bundle, len(sys.modules))
+            for module in modules.values():
+                for value in list(vars(module).values()):
+                    is_own_class = issubclass(type(value), type) and value.__module__ in modules
+                    for part in list(vars(value).values()) if is_own_class else [value]:
+                        self._cached_functions.update(_cached_code(part))
+        return self._cached_functions
+
+    def describe_change(self) -> str:
+        for group, stand_ins in self._groups:
+            for name, stand_in in stand_ins.items():
+                current = vars(self._modules[name])
+                keys = filter(str.isidentifier, vars(stand_in))
+                vars(stand_in).update({key: current.get(key) for key in keys})
+            if changed := group.find_changed():
+                return f"it changed the global {changed}"
+        return ""
+
+
+def _count_attributes(value: object) -> int | None:
+    if value is None:
+        return None
+    if issubclass(type(value), _local):
+        return len(vars(value))
+    return len(object.__getattribute__(value, "__dict__")) if type(value).__dictoffset__ else 0
+
+
+def _cached_code(value: Any) -> Iterator[CodeType]:
+    """Looks through decorators, and yields the code of the functions below an `lru_cache`."""
+    is_cached = False
+    for _ in range(_MAX_DECORATORS):
+        kind = type(value)
+        if kind is FunctionType and is_cached:
+            yield value.__code__
+        is_cached |= kind in (_lru_cache_wrapper, cached_property)
+        if kind is property:
+            value = value.fget
+        elif kind is cached_property:
+            value = value.func
+        elif kind in (FunctionType, _lru_cache_wrapper, staticmethod, classmethod):
+            value = getattr(value, "__wrapped__", None)
+        else:
+            return
+
+
+def _is_open_file(value: Any) -> bool:
+    """Leaves out what can only be written, such as a log."""
+    with suppress(Exception):
+        if is_mmap(value):
+            return not value.closed
+        return issubclass(type(value), io.IOBase) and not value.closed and value.readable()
+    return False
+
+
+def _descriptor_of(file: Any) -> int | None:
+    with suppress(Exception):
+        return int(file.fileno())
+    return None
+
+
+def _position_of(file: Any) -> int | None:
+    """Returns None if it can be written too, can't seek, or a loop is reading its lines."""
+    with suppress(Exception):
+        if is_mmap(file) or (file.seekable() and not file.writable()):
+            return int(file.tell())
+    return None
+
+
+@lru_cache(maxsize=1)
+def _project_modules(bundle: str, _module_count: int) -> dict[str, ModuleType]:
+    prefix = os.path.join(bundle, "")
+    return {
+        name: module
+        for name, module in sys.modules.copy().items()
+        if type(module) is ModuleType and str(vars(module).get("__file__")).startswith(prefix)
+    }
