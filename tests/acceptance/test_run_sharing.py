@@ -170,6 +170,26 @@ def test_a_library_is_imported_as_usual_and_may_be_patched_at_the_top(user):
     assert "/flow.py:" in chain.log("s0", "stderr").splitlines()[0]
 
 
+@pytest.mark.parametrize("use", ["default()", "__import__('helper').DEFAULT"])
+def test_a_cache_is_not_emptied_while_one_of_its_results_is_kept(user, use):
+    top = (
+        "@functools.cache\ndef unit(n): return object()\ndefault = functools.cache(lambda: unit(9))"
+    )
+    step = f"list(map(unit, range(10))); return {use} is unit(9)"
+    files = {"helper.py": "import flow; DEFAULT = flow.unit(9)"}
+    assert user.run(step, step, top=top, files=files).results() == [True, True]
+
+
+def test_what_grampus_wraps_during_an_import_is_not_taken_for_a_patch(user):
+    files = {"helper.py": "import os.path, tempfile"}
+    assert user.run("import helper", "pass", files=files).counts() == [0, 1]
+
+
+def test_an_import_works_while_another_thread_is_importing(user):
+    step = "sys.modules['decimal'] = type(sys)('decimal')\nimport csv\ndel sys.modules['decimal']"
+    assert user.run(step, "pass").results() == [None, None]
+
+
 FROZEN = "import dataclasses\n@dataclasses.dataclass(frozen=True)\nclass No(Exception): pass\n"
 
 

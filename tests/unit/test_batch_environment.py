@@ -16,6 +16,16 @@ from pathlib import Path
 def put(value="a"): os.environ["SHOP"] = value
 def get(): return os.getenv("SHOP")
 """
+SETUP = """
+import functools, os
+_is_ready = None
+def prepare():
+    global _is_ready
+    if not _is_ready:
+        _is_ready, os.environ["SHOP"] = True, "a"
+@functools.cache
+def connect(): os.environ["SHOP"] = "a"
+"""
 
 
 @pytest.fixture
@@ -24,6 +34,9 @@ def run(tmp_path, monkeypatch, capsys):
     (bundle := tmp_path / "bundle").mkdir()
     (bundle / "lines").write_text("x\ny\nz\nend\n")
     (bundle / "shop_library.py").write_text("import os; os.environ['SHOP'] = 'library'")
+    (bundle / "shop_setup.py").write_text(SETUP)
+    (tmp_path / "shop_client.py").write_text(SETUP)
+    monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.chdir(bundle)
     monkeypatch.syspath_prepend(bundle)
     monkeypatch.setattr("sys.dont_write_bytecode", True)
@@ -48,7 +61,8 @@ def run(tmp_path, monkeypatch, capsys):
     yield run
     for name in {"F", "G"} & vars(module).keys():
         vars(module)[name].close()
-    sys.modules.pop("shop_library", None)
+    for name in ("shop_library", "shop_setup", "shop_client"):
+        sys.modules.pop(name, None)
     monkeypatch.undo()
     time.tzset()
 
@@ -94,6 +108,13 @@ ON_DISK = "F = sqlite3.connect(OUTSIDE / 'db'); F.execute('create table t(a)')"
 IN_MEMORY = "F = sqlite3.connect(':memory:'); F.execute('create table t(a)')"
 INSERT = "F.execute('insert into t values (1)')"
 WRAPPED = "G = open('lines', 'rb'); F = io.TextIOWrapper(G)"
+ARCHIVE = """
+import tarfile
+Path('large').write_bytes(DATA := os.urandom(200_000))
+with tarfile.open('all.tgz', 'w:gz') as made: [made.add('large', name) for name in 'abc']
+F = open('all.tgz', 'rb'); G = tarfile.open(fileobj=F); G.getmembers()
+"""
+VIEW = f"{ON_DISK}; F.execute('create temp view v as select * from t')"
 FOLDER = (
     "@functools.cache\ndef folder():\n"
     " (made := Path(tempfile.mkdtemp(dir=OUTSIDE))).joinpath('model').write_text('a'); return made"
@@ -108,6 +129,11 @@ FOLDER = (
         (PROPERTY, "S.load; return get()", "batched.S, SHOP, which"),
         ("MODEL = None", "MODEL = MODEL or put() or 1; return get()", "batched.MODEL, SHOP"),
         ("L = threading.local()", LOCAL, "batched.L, SHOP"),
+        ("", "import shop_setup; shop_setup.prepare(); return get()", "SHOP, which"),
+        ("import shop_client", "shop_client.prepare(); return get()", "SHOP, which"),
+        ("import shop_client", "shop_client.connect(); return get()", "SHOP, which"),
+        (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "file in batched.F"),
+        (VIEW, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
         (IN_MEMORY, "return F.execute(\"select 'a'\").fetchone()[0]", "file in batched.F"),
         (ON_DISK, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
         (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "batched.F, batched.G"),
@@ -131,6 +157,7 @@ def test_the_log_names_what_correct_code_may_share(run, top, body, shared):
         ("load = functools.cache(lambda x: put(x))", "load(x)", "variable SHOP"),
         (IN_MEMORY, f"{INSERT}; F.commit()", "global batched.F"),
         (f"{IN_MEMORY}; F.row_factory = lambda *row: 1", f"{INSERT}; F.commit()", "batched.F"),
+        (f"{IN_MEMORY}; F.text_factory = bytes", f"{INSERT}; F.commit()", "batched.F"),
         (ON_DISK, INSERT, "global batched.F"),
         (ON_DISK, "F.execute(f'create temp table {x}(a)')", "global batched.F"),
         (FOLDER, "(folder() / x).touch(); os.listdir(folder())", "listed a folder"),

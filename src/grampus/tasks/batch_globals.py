@@ -3,6 +3,7 @@ that can't be compared."""
 
 from __future__ import annotations
 
+import gc
 import io
 import os
 import sys
@@ -11,7 +12,8 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import _lru_cache_wrapper, cached_property, lru_cache
-from types import CodeType, FunctionType, ModuleType
+from itertools import islice
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
@@ -22,6 +24,8 @@ from grampus.tasks.shared_state.project_globals import (
 )
 
 _MAX_DECORATORS = 20
+#: How many parts of an object are searched for a file that it reads.
+_MAX_PARTS = 1_000
 
 
 class BatchGlobals:
@@ -74,9 +78,11 @@ class BatchGlobals:
     def _sort_out(self, opaque: list[tuple[str, Any]]) -> None:
         files = {id(value): (name, value) for name, value in opaque if _is_open_file(value)}
         users = Counter(_descriptor_of(file) for _, file in files.values())
+        held = {id(part) for _, value in opaque for part in _parts_of(value)} if files else set()
         for name, file in files.values():
-            # A file that wraps another has a buffer, which must stay in step with that one.
+            # What wraps a file, such as an archive, has a buffer that must stay in step with it.
             can_rewind = not self._groups and (is_mmap(file) or users[_descriptor_of(file)] == 1)
+            can_rewind &= id(file) not in held
             if can_rewind and (position := _position_of(file)) is not None:
                 self._positions.append((file, position))
             else:
@@ -144,6 +150,17 @@ def _cached_code(value: Any) -> Iterator[CodeType]:
             value = getattr(value, "__wrapped__", None)
         else:
             return
+
+
+def _parts_of(top: object) -> list[object]:
+    """Returns the objects that `top` holds, the nearest first."""
+    parts, seen = [top], {id(top)}
+    for value in islice(parts, _MAX_PARTS):
+        if not issubclass(type(value), type | ModuleType | FunctionType | FrameType):
+            new = {id(x): x for x in gc.get_referents(value)[:_MAX_PARTS] if id(x) not in seen}
+            seen.update(new)
+            parts += new.values()
+    return parts[1:]
 
 
 def _is_open_file(value: Any) -> bool:

@@ -56,7 +56,7 @@ class _Leaks:
         self.files.begin_turn()
         if self.files.turn <= 2:  # The first element may set a global that was None, as to a model.
             self._globals.add_new()
-        self.variables.begin_turn()
+        self.variables.begin_turn(is_first=self.files.turn == 1)
         try:
             return self._call(item)
         finally:

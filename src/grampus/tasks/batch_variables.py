@@ -8,6 +8,8 @@ import sys
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from functools import _lru_cache_wrapper
+from opcode import opmap
 from types import CodeType, FrameType
 from typing import Any
 
@@ -23,6 +25,8 @@ class BatchVariables:
         #: What imports and cached functions have set during this element. None is a removal.
         self._imported: dict[bytes, bytes | None] = {}
         self._cached: dict[bytes, bytes | None] = {}
+        #: The code that calls the elements, or None after the first one.
+        self._first_caller: CodeType | None = None
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -47,15 +51,19 @@ class BatchVariables:
     def _find_reason_to_keep(self) -> dict[bytes, bytes | None] | None:
         frame: FrameType | None = sys._getframe(1)
         cached_functions = self._cached_functions()
+        may_set_up, sets_up = self._first_caller is not None, False
         while frame is not None:
             if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
                 return self._imported
             if frame.f_code in cached_functions:
                 return self._cached
+            may_set_up &= frame.f_code is not self._first_caller
+            sets_up |= may_set_up and _remembers_its_call(frame)
             frame = frame.f_back
-        return None
+        return self._cached if sets_up else None
 
-    def begin_turn(self) -> None:
+    def begin_turn(self, *, is_first: bool) -> None:
+        self._first_caller = sys._getframe(1).f_code if is_first else None
         self._before = self._now.copy()
         self._imported.clear()
         self._cached.clear()
@@ -72,6 +80,12 @@ class BatchVariables:
             if self._now.get(name) != wanted.get(name):
                 _set(name, wanted.get(name))
         return [os.fsdecode(name) for name in names if wanted.get(name) != usual.get(name)]
+
+
+def _remembers_its_call(frame: FrameType) -> bool:
+    """Returns True for a function that is cached or assigns a global, also in a library."""
+    is_cached = type(frame.f_globals.get(frame.f_code.co_name)) is _lru_cache_wrapper
+    return is_cached or opmap["STORE_GLOBAL"] in frame.f_code.co_code[::2]
 
 
 def _set(name: bytes, value: bytes | None) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import gc
 import io
+import os
 import random
 import sys
 import threading
@@ -18,7 +19,7 @@ from _queue import SimpleQueue
 from _thread import _local
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
@@ -93,7 +94,7 @@ class ProjectGlobals:
         self._observed_calls = Counter[tuple[str, int]]()
         self._is_observing: Callable[[], bool] = lambda: False
         #: The caches with a result whose call wasn't observed, and those that an import or another
-        #: cached function has filled, which may have kept the result.
+        #: cached function has used, which may have kept the result.
         self._unobserved, self._lasting = WeakSet[Any](), WeakSet[Any]()
 
     def watch_caches(
@@ -145,6 +146,7 @@ class ProjectGlobals:
                     # Not `with`: it would assign to an exception, which may be frozen.
                     observer = ExitStack()
                     observer.enter_context(observe(name))
+                    observer.enter_context(self.noting_used_caches(own_cache()))
                 value = function(*args, **kwargs)
             finally:
                 depth -= 1
@@ -162,6 +164,20 @@ class ProjectGlobals:
         cache = functools.update_wrapper(decorate(fill), function)
         self._cached[cache], own_cache = states, ref(cache)
         return cache
+
+    @contextmanager
+    def noting_used_caches(self, own: object = None) -> Iterator[None]:
+        """Surrounds an import, or a call that fills the cache `own`. It may keep what it finds."""
+        hits = self._count_hits()
+        try:
+            yield
+        finally:
+            changed = self._count_hits().items() - hits.items()
+            self._lasting.update(cache for cache, count in changed if count and cache is not own)
+
+    def _count_hits(self) -> dict[Any, int]:
+        caches = (each() for each in self._cached.keyrefs())  # A thread may add one.
+        return {cache: cache.cache_info().hits for cache in caches if cache is not None}
 
     def clear_unobserved_caches(self) -> str:
         """Makes the next step repeat the calls whose effects aren't known. Returns why that isn't
@@ -414,14 +430,16 @@ def _sqlite_session(value: Any) -> object:
         cursor = sqlite.Cursor(value)
         cursor.row_factory = None
         databases = cursor.execute("pragma database_list").fetchall()
-        tables = [
+        query = """select type = 'table', sql from "{}".sqlite_master"""
+        schema = [
             row
             for _, name, file in databases
             if not file
-            for row in cursor.execute(f'select sql from "{name}".sqlite_master').fetchall()
+            for row in cursor.execute(query.format(os.fsdecode(name))).fetchall()
         ]
-        return value.in_transaction, tables, bool(tables) and value.total_changes
-    except sqlite.Error:  # It is closed, or belongs to another thread.
+        has_tables = any(is_table for is_table, _ in schema)
+        return value.in_transaction, schema, has_tables and value.total_changes
+    except Exception:  # It is closed, belongs to another thread, or its `text_factory` has failed.
         return None
 
 

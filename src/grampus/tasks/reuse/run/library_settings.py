@@ -90,11 +90,12 @@ def _options_in(top: Any) -> list[object]:
 
 def _python_settings(folder: str) -> dict[str, object]:
     found: dict[str, object] = {"the locale": _locale.setlocale(_locale.LC_ALL)}
-    if decimal := sys.modules.get("decimal"):
-        context = decimal.getcontext()
+    # Another thread may still be importing these.
+    if get_context := getattr(sys.modules.get("decimal"), "getcontext", None):
+        context = get_context()
         found["the decimal context"] = context.prec, context.rounding, dict(context.traps)
-    if socket := sys.modules.get("socket"):
-        found["the default timeout of sockets"] = socket.getdefaulttimeout()
+    if get_timeout := getattr(sys.modules.get("socket"), "getdefaulttimeout", None):
+        found["the default timeout of sockets"] = get_timeout()
     found["sys.path"] = chosen_import_path(folder)
     found["logging.disable"] = logging.root.manager.disable
     found["the warnings that are errors"] = [x for x in warnings.filters if x[0] == "error"]

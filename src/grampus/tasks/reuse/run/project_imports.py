@@ -79,7 +79,7 @@ class ProjectImports:
             return
         try:
             self.seeds.before_import()
-            with self._watching(f"importing {name}"):
+            with self._watching(f"importing {name}"), self.globals.noting_used_caches():
                 yield
             if self.seeds.after_import():
                 self.settings += 1

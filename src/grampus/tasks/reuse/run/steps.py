@@ -11,6 +11,7 @@ import ctypes
 import gc
 import os
 import sys
+import tempfile
 from collections.abc import Coroutine
 from contextlib import suppress
 from types import ModuleType
@@ -127,6 +128,7 @@ class Steps:
             self._descriptors = len(os.listdir("/proc/self/fd"))
         if self._imports.settings == self._settings:  # Otherwise this would undo a new import.
             self._state.on_import()
+        self._libraries.add([os, tempfile])  # Later, our own wrappers may be in them.
         self._libraries.add([*self._imports.globals.imported(), *self._new_libraries])
         self._new_libraries.clear()
         self._loggers.on_import()
