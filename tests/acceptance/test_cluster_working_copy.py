@@ -76,6 +76,13 @@ class Bench:
         with self.status_socket() as socket:
             return next_status(socket, holds)
 
+    def receive(self):
+        """Returns when the disk has the notes. A cell only waits a second for a slow server, and
+        then the status says so until the answer has come."""
+        self.wait_for_status(lambda status: not status["unsaved_since"])
+        self.run("")
+        self.wait_for_status(lambda status: not status["unsaved_since"])
+
     def texts(self, start):
         """Returns the contents of the notes in `p` whose names begin like this, sorted by name."""
         with suppress(GrampusError):
@@ -112,16 +119,20 @@ def two_writers_of_one_file_lose_nothing(bench):
     with person_copy(bench.cluster.folder / "other", "bob", notes.sync) as elsewhere:
         elsewhere.include("p/n.ipynb")
         elsewhere.pull()
+        bench.receive()
         bench.run("file = open('both.txt', 'w'); file.write('of the cell')")
         elsewhere.local("p/both.txt").write_text("of bob")
         elsewhere.push()
+    bench.receive()
     assert bench.run("file.close(); print(open('both.txt').read())") == "of bob\n"
     bench.wait_for("both", "of the cell", "of bob")
     assert bench.wait_for_status(lambda s: s["conflicts"])["conflicts"][0]["path"] == "p/both.txt"
 
     notes.put("p/read.txt", "0")
+    bench.receive()
     bench.run("text = open('read.txt').read()")
     typed = notes.put("p/read.txt", "typed", replace=True)
+    bench.receive()
     bench.run("open('read.txt', 'w').write(text + '1')")
     (replaced,) = bench.wait_for_status(lambda s: s["replaced"])["replaced"]
     assert (replaced["version"], bench.texts("read")) == (typed.version, ["01"])
@@ -130,10 +141,11 @@ def two_writers_of_one_file_lose_nothing(bench):
 
 def the_kernel_follows_its_note(bench):
     bench.client.notes.move("p", "moved")
+    bench.receive()
     assert bench.run("import os; os.path.basename(os.getcwd())") == "'moved'"
     bench.client.notes.move("moved", "p")
     bench.client.notes.put("p/n.ipynb", '{"nbformat": 4}')
-    bench.run("")
+    bench.receive()
     bench.client.notes.move("p/n.ipynb", "p/sub/n.ipynb")
     url = f"http://127.0.0.1:{bench.cluster.ports['a'] + 2}/workbench/api/kernels/{bench.id}"
     httpx.post(f"{url}/restart", headers=bench.headers, timeout=PATIENCE).raise_for_status()
@@ -217,6 +229,7 @@ def the_next_interpreter_sends_the_rest_and_the_old_credential_nothing(bench):
 def a_machine_that_comes_back_replaces_no_note(bench):
     for name in ("emptied", "missing", "unsent"):
         bench.client.notes.put(f"p/back-{name}.txt", name)
+    bench.receive()
     bench.run("file = open('back-unsent.txt', 'a'); file.write(' more'); file.flush()")
     bench.kill_interpreter()
     (bench.copy / "files/p/back-emptied.txt").write_text("")
@@ -224,6 +237,7 @@ def a_machine_that_comes_back_replaces_no_note(bench):
     with closing(Journal(bench.copy / "sync")) as journal, journal.locked():
         journal.record(Update(boot="the boot before the power cut"))
     bench.start()
+    bench.receive()
     assert bench.run("print(open('back-emptied.txt').read())") == "emptied\n"
     bench.wait_for("back", "emptied", "missing", "unsent more", "unsent")
 
@@ -240,6 +254,7 @@ def test_no_failure_loses_a_file(tmp_path):
             for node in [cluster.join(name) for name in "bc"]:
                 node.ready(PATIENCE)
             cluster.settled(3)
+            bench.receive()
             assert bench.run("import helpers; helpers.x + 1") == "42"
             two_writers_of_one_file_lose_nothing(bench)
             files_that_the_notes_have_no_room_for_are_listed(bench)
