@@ -23,8 +23,8 @@ NAMED = (
     "import tempfile\nwith tempfile.NamedTemporaryFile(dir=OUTSIDE, delete=False) as f: T = f.name"
 )
 PATCH = "old, {0} = {0}, len; return old is len"
-MANY = "@functools.cache\ndef get(n): n == 9 and Path('a').touch()\n"
-FILL_MANY = "list(map(get, range(10))); return os.path.exists('a')"
+MANY = "@functools.cache\ndef get(n): n == 19 and Path('a').touch()\n"
+FILL_MANY = "list(map(get, range(20))); return os.path.exists('a')"
 WAIT = "(OUTSIDE / 'up').touch()\nwhile not (OUTSIDE / 'go').exists(): time.sleep(0.02)"
 
 
@@ -132,7 +132,7 @@ def test_finished_work_keeps_the_process(user):
         ("", f"from csv import Sniffer; {PATCH.format('Sniffer.sniff')}", [False, False]),
         ("", f"import xml.sax, json.tool; {PATCH.format('json.load')}", [False, False]),
         ("import xml.sax", PATCH.format("xml.sax.parse"), [False, False]),
-        (f"{MANY}get(0)", FILL_MANY, [True, True]),
+        (MANY, FILL_MANY, [True, True]),
         ("", "sys.path.append('/a'); return sys.path.count('/a')", [1, 1]),
     ],
 )
@@ -152,13 +152,18 @@ def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):
     assert (chain.results(), chain.counts()) == (["a", "a"], [0, 1])
 
 
-def test_the_calls_of_a_cached_function_that_were_not_observed_are_repeated(user):
-    top = f"{MANY}@functools.cache\ndef model(): return os.urandom(8).hex()"
-    step = "list(map(get, range(10))); return [os.path.exists('a'), model()]"
-    chain = user.run(step, step, step, top=top)
-    first, second, third = chain.results()
-    assert (first, first[0], chain.counts()) == (second, True, [0, 1, 2])
-    assert third == first
+@pytest.mark.parametrize(
+    ("top", "step"),
+    [
+        (MANY, "list(map(get, range(99))); get.cache_clear()"),
+        (MANY, "list(map(get, range(8)))"),
+        (f"{MANY}list(map(get, range(19)))", "get(18), get(50)"),
+        ("@functools.cache\ndef fib(n): return n < 2 or fib(n - 1) + fib(n - 2)", "fib(50)"),
+        ("", "list(map(functools.cache(lambda n: n), range(99)))"),
+    ],
+)
+def test_a_cache_keeps_the_process_if_it_has_no_unobserved_results(user, top, step):
+    assert user.run(step, step, top=top).counts() == [0, 1]
 
 
 def test_a_library_is_imported_as_usual_and_may_be_patched_at_the_top(user):
@@ -175,7 +180,7 @@ def test_a_cache_is_not_emptied_while_one_of_its_results_is_kept(user, use):
     top = (
         "@functools.cache\ndef unit(n): return object()\ndefault = functools.cache(lambda: unit(9))"
     )
-    step = f"list(map(unit, range(10))); return {use} is unit(9)"
+    step = f"list(map(unit, range(20))); return {use} is unit(9)"
     files = {"helper.py": "import flow; DEFAULT = flow.unit(9)"}
     assert user.run(step, step, top=top, files=files).results() == [True, True]
 

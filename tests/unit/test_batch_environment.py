@@ -81,6 +81,7 @@ ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return ol
         ("", "return os.environ.pop('GIVEN')", ["given"] * 3),
         ("", "os.environ['GIVEN'] += x; return os.environ['GIVEN'][-2:]", ["na", "nb", "nc"]),
         ("", "x == 'a' and put(); return subprocess.getoutput('echo $SHOP')", ["a", "", ""]),
+        ("import shop_client", "shop_client.prepare(); os.environ.pop('SHOP', 0)", [None] * 3),
         ("", ZONE, ["UTC"] * 3),
         ("", "import shop_library; return get()", ["library"] * 3),
         ("", "import shop_library; old = get(); put(); return old", ["library"] * 3),
@@ -114,6 +115,7 @@ Path('large').write_bytes(DATA := os.urandom(200_000))
 with tarfile.open('all.tgz', 'w:gz') as made: [made.add('large', name) for name in 'abc']
 F = open('all.tgz', 'rb'); G = tarfile.open(fileobj=F); G.getmembers()
 """
+LARGE = "F.execute('insert into t values (zeroblob(20000000))')"
 VIEW = f"{ON_DISK}; F.execute('create temp view v as select * from t')"
 FOLDER = (
     "@functools.cache\ndef folder():\n"
@@ -133,6 +135,7 @@ FOLDER = (
         ("import shop_client", "shop_client.prepare(); return get()", "SHOP, which"),
         ("import shop_client", "shop_client.connect(); return get()", "SHOP, which"),
         (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "file in batched.F"),
+        (IN_MEMORY, f"{INSERT}; F.rollback(); return 'a'", "file in batched.F"),
         (VIEW, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
         (IN_MEMORY, "return F.execute(\"select 'a'\").fetchone()[0]", "file in batched.F"),
         (ON_DISK, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
@@ -155,6 +158,8 @@ def test_the_log_names_what_correct_code_may_share(run, top, body, shared):
     ("top", "body", "text"),
     [
         ("load = functools.cache(lambda x: put(x))", "load(x)", "variable SHOP"),
+        ("import shop_client", "x == 'b' and shop_client.prepare()", "variable SHOP"),
+        (f"{IN_MEMORY}; {LARGE}; F.commit()", f"{INSERT}; F.commit()", "global batched.F"),
         (IN_MEMORY, f"{INSERT}; F.commit()", "global batched.F"),
         (f"{IN_MEMORY}; F.row_factory = lambda *row: 1", f"{INSERT}; F.commit()", "batched.F"),
         (f"{IN_MEMORY}; F.text_factory = bytes", f"{INSERT}; F.commit()", "batched.F"),
@@ -168,3 +173,9 @@ def test_a_change_that_cannot_be_undone_gets_a_warning(run, top, body, text):
     _, (warning,), log = run(top, body)
     assert text in warning
     assert not log
+
+
+def test_a_variable_stays_with_the_flag_that_keeps_it_from_being_set_again(run):
+    results, (warning,), _ = run("MODEL = False", "MODEL = MODEL or put() or True; return get()")
+    assert results == ["a"] * 3
+    assert "global batched.MODEL" in warning

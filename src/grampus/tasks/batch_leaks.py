@@ -46,8 +46,8 @@ class _Leaks:
         folders = filter(None, (spec.bundle, spec.scratch, start, *temporary_paths()))
         self.files = LeftFiles(folders, spec.bundle)
         self._globals = BatchGlobals(spec.bundle)
-        self.variables = BatchVariables(self._globals.cached_functions)
-        #: The globals and variables that the first element has set for the others.
+        self.variables = BatchVariables(spec.bundle, self._globals.cached_functions)
+        #: The globals and variables that the first element, or one that imports, has set up.
         self._set_up: list[str] = []
         #: A variable that a later element has left.
         self._changed_variable = ""
@@ -56,29 +56,34 @@ class _Leaks:
         self.files.begin_turn()
         if self.files.turn <= 2:  # The first element may set a global that was None, as to a model.
             self._globals.add_new()
-        self.variables.begin_turn(is_first=self.files.turn == 1)
+        self.variables.begin_turn()
         try:
             return self._call(item)
         finally:
-            self._end_turn()
+            if self.files.turn == 1:
+                self._set_up = self._globals.find_filled()
+            if self.variables.has_changed:
+                self._undo_variables()
+            self._globals.rewind_files()
+            os.chdir(self._folder)
+            self.files.end_turn()
 
-    def _end_turn(self) -> None:
-        if self.files.turn == 1:
-            filled = self._globals.find_filled()
-            self._set_up = filled + self.variables.end_turn(has_set_up=bool(filled))
-        elif kept := self.variables.end_turn(has_set_up=False):
+    def _undo_variables(self) -> None:
+        is_first = self.files.turn == 1
+        has_set_up = is_first and bool(self._set_up or self._globals.describe_change())
+        kept = self.variables.undo(has_set_up=has_set_up)
+        if is_first or self.variables.new_modules():
+            self._set_up += kept
+        elif kept:
             self._changed_variable = kept[0]
-        self._globals.rewind_files()
-        os.chdir(self._folder)
-        self.files.end_turn()
 
     def describe_changes(self) -> Iterator[str]:
         if finding := self.files.finding:
             yield f"{finding}, {_DIFFERS}: give each element its own temporary folder"
         if name := self._changed_variable:
             yield (
-                f"a cached function changed the environment variable {name}, which the elements of"
-                f" a batch share, {_DIFFERS}: set it outside the cached function"
+                f"it changed the environment variable {name}, which the elements of"
+                f" a batch share, {_DIFFERS}: change it back, or set it at the top of your module"
             )
         if self.files.turn > 1 and (change := self._globals.describe_change()):
             yield (
@@ -88,7 +93,7 @@ class _Leaks:
 
     def describe_shared(self) -> Iterator[str]:
         if self._set_up:
-            yield f"{', '.join(self._set_up)}, which the first one set"
+            yield f"{', '.join(self._set_up)}, which one of them set up"
         if names := sorted(self._globals.unchecked):
             yield f"the connection or file in {', '.join(names)}"
         if self.files.has_shown_files_to_program:

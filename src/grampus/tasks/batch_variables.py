@@ -1,5 +1,6 @@
 """Undoes what an element of a batch does to the environment variables, as the end of its own
-process would. Code that runs only once can't set its variables again, so those stay."""
+process would. Code that may run only once can't set its variables again, so those stay: that of
+imports, cached functions and libraries."""
 
 from __future__ import annotations
 
@@ -8,25 +9,28 @@ import sys
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from functools import _lru_cache_wrapper
-from opcode import opmap
 from types import CodeType, FrameType
 from typing import Any
 
 _CHANGES = ("putenv", "unsetenv")
+#: These change a variable for their caller.
+_GO_BETWEENS = ("os", "collections.abc", "_collections_abc")
+#: Values by name. None is a removal.
+_Changes = dict[bytes, bytes | None]
 
 
 class BatchVariables:
-    def __init__(self, cached_functions: Callable[[], Collection[CodeType]]) -> None:
-        self._cached_functions = cached_functions
+    def __init__(
+        self, bundle: str | None, cached_functions: Callable[[], Collection[CodeType]]
+    ) -> None:
+        self._bundle, self._cached_functions = bundle, cached_functions
         # Comparing `os.environ` itself would take longer than a tiny element.
         self._now: dict[bytes, bytes] = getattr(os.environ, "_data", {})
         self._before: dict[bytes, bytes] = {}
-        #: What imports and cached functions have set during this element. None is a removal.
-        self._imported: dict[bytes, bytes | None] = {}
-        self._cached: dict[bytes, bytes | None] = {}
-        #: The code that calls the elements, or None after the first one.
-        self._first_caller: CodeType | None = None
+        self._module_count = 0
+        #: What imports, and what cached functions or libraries, have set during this element.
+        self._imported: _Changes = {}
+        self._set_once: _Changes = {}
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -43,49 +47,52 @@ class BatchVariables:
     def _noting(self, change: Callable[..., None]) -> Callable[..., None]:
         def noting(name: Any, /, *value: Any) -> None:
             change(name, *value)
-            if (kept := self._find_reason_to_keep()) is not None:
+            if (kept := self._choose_changes(sys._getframe(1))) is not None:
                 kept[os.fsencode(name)] = os.fsencode(value[0]) if value else None
 
         return noting
 
-    def _find_reason_to_keep(self) -> dict[bytes, bytes | None] | None:
-        frame: FrameType | None = sys._getframe(1)
+    def _choose_changes(self, caller: FrameType) -> _Changes | None:
+        """Returns the changes to which one by this caller belongs, or None if it can be undone."""
+        while caller.f_globals.get("__name__") in _GO_BETWEENS and caller.f_back is not None:
+            caller = caller.f_back
+        frame: FrameType | None = caller
         cached_functions = self._cached_functions()
-        may_set_up, sets_up = self._first_caller is not None, False
         while frame is not None:
             if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
                 return self._imported
             if frame.f_code in cached_functions:
-                return self._cached
-            may_set_up &= frame.f_code is not self._first_caller
-            sets_up |= may_set_up and _remembers_its_call(frame)
+                return self._set_once
             frame = frame.f_back
-        return self._cached if sets_up else None
+        is_project = self._bundle and caller.f_code.co_filename.startswith(f"{self._bundle}/")
+        # A module that this element has imported may remember the call in a global.
+        is_new = caller.f_globals.get("__name__") in self.new_modules()
+        return None if is_project and not is_new else self._set_once
 
-    def begin_turn(self, *, is_first: bool) -> None:
-        self._first_caller = sys._getframe(1).f_code if is_first else None
-        self._before = self._now.copy()
+    def new_modules(self) -> list[str]:
+        """Returns those that the element has imported."""
+        has_more = len(sys.modules) > self._module_count
+        return list(sys.modules)[self._module_count :] if has_more else []
+
+    def begin_turn(self) -> None:
+        self._before, self._module_count = self._now.copy(), len(sys.modules)
         self._imported.clear()
-        self._cached.clear()
+        self._set_once.clear()
 
-    def end_turn(self, *, has_set_up: bool) -> list[str]:
+    @property
+    def has_changed(self) -> bool:
+        return self._now != self._before
+
+    def undo(self, *, has_set_up: bool) -> list[str]:
         """Returns the variables that stay, except those of imports. `has_set_up` says whether the
         element has done something else that the next ones won't repeat."""
-        if self._now == self._before:
-            return []
         usual = self._before | self._imported
-        wanted = self._now.copy() if has_set_up else usual | self._cached
+        wanted = self._now.copy() if has_set_up else usual | self._set_once
         names = sorted(self._now.keys() | wanted.keys() | usual.keys())
         for name in names:
-            if self._now.get(name) != wanted.get(name):
+            if self._now.get(name) not in (wanted.get(name), usual.get(name)):
                 _set(name, wanted.get(name))
-        return [os.fsdecode(name) for name in names if wanted.get(name) != usual.get(name)]
-
-
-def _remembers_its_call(frame: FrameType) -> bool:
-    """Returns True for a function that is cached or assigns a global, also in a library."""
-    is_cached = type(frame.f_globals.get(frame.f_code.co_name)) is _lru_cache_wrapper
-    return is_cached or opmap["STORE_GLOBAL"] in frame.f_code.co_code[::2]
+        return [os.fsdecode(name) for name in names if self._now.get(name) != usual.get(name)]
 
 
 def _set(name: bytes, value: bytes | None) -> None:

@@ -19,7 +19,7 @@ from _queue import SimpleQueue
 from _thread import _local
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
@@ -52,9 +52,10 @@ _MAX_LISTED = 1_000
 _MAX_SAMPLE = 10
 _MAX_CACHED = 10_000
 #: How many calls of a cached function are observed like an import, which takes milliseconds.
-_OBSERVED_CALLS = 3
+_OBSERVED_CALLS = 8
 #: How long the results of one cache may take to read, in seconds of CPU time.
 _MAX_CACHE_CHECK_S = 0.5
+_MAX_SQLITE_PAGES = 4_000
 _SCALARS = (str, bytes, int, float, bool, NoneType)
 _CONTAINERS = (dict, list, tuple, set, frozenset, deque)
 #: Takes the name of a cached function, and surrounds a call that fills its cache.
@@ -92,21 +93,19 @@ class ProjectGlobals:
         self._cached = WeakKeyDictionary[Any, dict[tuple[int, type], _State]]()
         #: By name and line, because a function may define a cached one anew in each call.
         self._observed_calls = Counter[tuple[str, int]]()
-        self._is_observing: Callable[[], bool] = lambda: False
-        #: The caches with a result whose call wasn't observed, and those that an import or another
-        #: cached function has used, which may have kept the result.
-        self._unobserved, self._lasting = WeakSet[Any](), WeakSet[Any]()
+        self._is_importing: Callable[[], bool] = lambda: False
+        #: The caches with a result whose call wasn't observed.
+        self._unobserved = WeakSet[Any]()
 
     def watch_caches(
         self,
         folder: str,
         observe: Observer = nullcontext,
-        is_observing: Callable[[], bool] = lambda: False,
+        is_importing: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Wraps `lru_cache`, because the step that fills a cache may also change the value.
-        `is_observing` says whether the caller is an import or an observed call."""
+        """Wraps `lru_cache`, because the step that fills a cache may also change the value."""
         original: Any = functools.lru_cache
-        self._is_observing = is_observing
+        self._is_importing = is_importing
 
         @functools.wraps(original)
         def lru_cache(maxsize: Any = 128, typed: bool = False) -> Any:
@@ -126,31 +125,30 @@ class ProjectGlobals:
         states: dict[tuple[int, type], _State] = {}
         name = f"{function.__module__}.{function.__qualname__}"
         definition, calls = (name, function.__code__.co_firstlineno), self._observed_calls
-        depth, deepest, spent = 0, 1, 0.0
+        depth, deepest, spent, is_observed = 0, 1, 0.0, False
 
         def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest, spent
+            nonlocal depth, deepest, spent, is_observed
             depth += 1
             if depth > deepest:  # These frames must not count against a recursive function.
                 deepest = depth
                 sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
             observer = None
             try:
-                if self._is_observing():
-                    if depth == 1:
-                        self._lasting.add(own_cache())
+                if is_observed or self._is_importing():
+                    pass  # That covers this call too.
                 elif calls[definition] >= _OBSERVED_CALLS:
                     self._unobserved.add(own_cache())
                 else:
                     calls[definition] += 1
                     # Not `with`: it would assign to an exception, which may be frozen.
-                    observer = ExitStack()
+                    observer, is_observed = ExitStack(), True
                     observer.enter_context(observe(name))
-                    observer.enter_context(self.noting_used_caches(own_cache()))
                 value = function(*args, **kwargs)
             finally:
                 depth -= 1
                 if observer is not None:
+                    is_observed = False
                     observer.close()
             if len(states) <= _MAX_CACHED and not _is_constant(value):
                 modules = {*self._modules, function.__module__}
@@ -165,38 +163,11 @@ class ProjectGlobals:
         self._cached[cache], own_cache = states, ref(cache)
         return cache
 
-    @contextmanager
-    def noting_used_caches(self, own: object = None) -> Iterator[None]:
-        """Surrounds an import, or a call that fills the cache `own`. It may keep what it finds."""
-        hits = self._count_hits()
-        try:
-            yield
-        finally:
-            changed = self._count_hits().items() - hits.items()
-            self._lasting.update(cache for cache, count in changed if count and cache is not own)
-
-    def _count_hits(self) -> dict[Any, int]:
-        caches = (each() for each in self._cached.keyrefs())  # A thread may add one.
-        return {cache: cache.cache_info().hits for cache in caches if cache is not None}
-
-    def clear_unobserved_caches(self) -> str:
-        """Makes the next step repeat the calls whose effects aren't known. Returns why that isn't
-        possible, or ""."""
-        for cache in list(self._unobserved):
-            if cache in self._lasting:
-                name = f"{cache.__module__}.{cache.__qualname__}"
-                return f"it added many results to the cache of {name}, which can't be emptied"
-            cache.cache_clear()
-            self._cached[cache].clear()
-        if self._unobserved:
-            self._unobserved.clear()
-            gc.collect()  # The destructors of the results belong to this step.
-            self._states = self._read(self._modules)
-        return ""
-
     def _find_changed_cache(self) -> str:
         for cache, states in list(self._cached.items()):
             name = f"{cache.__module__}.{cache.__qualname__}"
+            if cache in self._unobserved and cache.cache_info().currsize:
+                return f"it filled the cache of {name} too often to check the effects of each call"
             if len(states) > _MAX_CACHED:
                 return f"the cache of {name} is too large to check for changes"
             for value in cached_values(cache) if states else ():
@@ -430,17 +401,21 @@ def _sqlite_session(value: Any) -> object:
         cursor = sqlite.Cursor(value)
         cursor.row_factory = None
         databases = cursor.execute("pragma database_list").fetchall()
-        query = """select type = 'table', sql from "{}".sqlite_master"""
-        schema = [
-            row
-            for _, name, file in databases
-            if not file
-            for row in cursor.execute(query.format(os.fsdecode(name))).fetchall()
-        ]
-        has_tables = any(is_table for is_table, _ in schema)
-        return value.in_transaction, schema, has_tables and value.total_changes
+        names = (os.fsdecode(name) for _, name, file in databases if not file)
+        contents = {name: _sqlite_content(cursor, name) for name in names}
+        return value.in_transaction, {name: x for name, x in contents.items() if x is not None}
     except Exception:  # It is closed, belongs to another thread, or its `text_factory` has failed.
         return None
+
+
+def _sqlite_content(cursor: Any, database: str) -> int | None:
+    """Returns None for an empty one. A large one isn't copied, so any write counts as a change."""
+    if not cursor.execute(f'select 1 from "{database}".sqlite_master').fetchall():
+        return None
+    ((pages,),) = cursor.execute(f'pragma "{database}".page_count').fetchall()
+    if pages > _MAX_SQLITE_PAGES or not hasattr(cursor.connection, "serialize"):
+        return int(cursor.connection.total_changes)
+    return zlib.crc32(cursor.connection.serialize(name=database))
 
 
 def describe_opaque(kind: type) -> str:

@@ -34,7 +34,6 @@ class ProjectImports:
     def __init__(self, folder: str) -> None:
         self._folder = folder
         self.seeds, self.globals = Seeds(), ProjectGlobals()
-        self.globals.watch_caches(folder, self._filling, self._is_observing)
         #: The folders of the running step's datasets, and its `Spec.scratch`.
         self.datasets: list[str] = []
         self.scratch = ""
@@ -48,6 +47,7 @@ class ProjectImports:
         #: What each temporary file or folder held when it was new.
         self._temporary: dict[str, object] = {}
         self._outermost, self._outermost_call = allocate_lock(), allocate_lock()
+        self.globals.watch_caches(folder, self._filling, self._outermost.locked)
         self._new: dict[str, ModuleType] = {}
         sys.path_hooks.insert(0, self._make_finder)
 
@@ -79,7 +79,7 @@ class ProjectImports:
             return
         try:
             self.seeds.before_import()
-            with self._watching(f"importing {name}"), self.globals.noting_used_caches():
+            with self._watching(f"importing {name}"):
                 yield
             if self.seeds.after_import():
                 self.settings += 1
@@ -87,9 +87,6 @@ class ProjectImports:
             new, self._new = self._new, {}
             self.globals.add(new)
             self._outermost.release()
-
-    def _is_observing(self) -> bool:
-        return self._outermost.locked() or self._outermost_call.locked()
 
     @contextmanager
     def _filling(self, function: str) -> Iterator[None]:

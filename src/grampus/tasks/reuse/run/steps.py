@@ -203,7 +203,7 @@ class Steps:
             return f"it changed {name}"
         if path := imports.find_used_temporary_path():
             return f"it wrote to the temporary path {path}, which the next step would share"
-        return changes.reason or imports.globals.clear_unobserved_caches()
+        return changes.reason
 
     def _clean_up(self, step: Begin) -> str:
         """Prepares the process to wait. Returns why it can't, or ""."""
