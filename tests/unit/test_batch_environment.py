@@ -69,6 +69,7 @@ def run(tmp_path, monkeypatch, capsys):
 
 MAPPED = "with open('lines', 'r+') as G: F = mmap.mmap(G.fileno(), 0)"
 OWN_FOLDER = "Path(T := tempfile.mkdtemp(dir=OUTSIDE), 'a').touch(); return os.listdir(T)"
+PATCHED = "os.environ.setdefault('SHOP', x)\n with patch.dict(os.environ, A='1'): return get()"
 ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return old"
 
 
@@ -82,6 +83,7 @@ ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return ol
         ("", "os.environ['GIVEN'] += x; return os.environ['GIVEN'][-2:]", ["na", "nb", "nc"]),
         ("", "x == 'a' and put(); return subprocess.getoutput('echo $SHOP')", ["a", "", ""]),
         ("import shop_client", "shop_client.prepare(); os.environ.pop('SHOP', 0)", [None] * 3),
+        ("from unittest.mock import patch", PATCHED, list("abc")),
         ("", ZONE, ["UTC"] * 3),
         ("", "import shop_library; return get()", ["library"] * 3),
         ("", "import shop_library; old = get(); put(); return old", ["library"] * 3),
@@ -109,6 +111,7 @@ ON_DISK = "F = sqlite3.connect(OUTSIDE / 'db'); F.execute('create table t(a)')"
 IN_MEMORY = "F = sqlite3.connect(':memory:'); F.execute('create table t(a)')"
 INSERT = "F.execute('insert into t values (1)')"
 WRAPPED = "G = open('lines', 'rb'); F = io.TextIOWrapper(G)"
+NAMED = "F = tempfile.NamedTemporaryFile('w+', dir=OUTSIDE)"
 ARCHIVE = """
 import tarfile
 Path('large').write_bytes(DATA := os.urandom(200_000))
@@ -142,6 +145,7 @@ FOLDER = (
         (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "batched.F, batched.G"),
         ("F = open('lines'); next(F)", "return 'a'", "file in batched.F"),
         ("F = open('lines', 'r+')", "return 'a'", "file in batched.F"),
+        (NAMED, "F.write(x); F.seek(0); return F.read()[0]", "file in batched.F"),
         ("", "subprocess.run(['touch', x]); return 'a'", "a program could see"),
         ("", "os.system(f'test -e done || touch done'); return 'a'", "a program could see"),
         (FOLDER, "return (folder() / 'model').read_text()", ""),

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from functools import _lru_cache_wrapper, cached_property, lru_cache
 from itertools import islice
+from tempfile import _TemporaryFileWrapper
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
@@ -76,6 +77,7 @@ class BatchGlobals:
         return kind.__module__ in self._modules and bool(cached_attributes(kind))
 
     def _sort_out(self, opaque: list[tuple[str, Any]]) -> None:
+        opaque = [(name, x.file if type(x) is _TemporaryFileWrapper else x) for name, x in opaque]
         files = {id(value): (name, value) for name, value in opaque if _is_open_file(value)}
         users = Counter(_descriptor_of(file) for _, file in files.values())
         held = {id(part) for _, value in opaque for part in _parts_of(value)} if files else set()

@@ -31,6 +31,8 @@ class BatchVariables:
         #: What imports, and what cached functions or libraries, have set during this element.
         self._imported: _Changes = {}
         self._set_once: _Changes = {}
+        #: What the rest of the project has set.
+        self._own: _Changes = {}
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -47,13 +49,13 @@ class BatchVariables:
     def _noting(self, change: Callable[..., None]) -> Callable[..., None]:
         def noting(name: Any, /, *value: Any) -> None:
             change(name, *value)
-            if (kept := self._choose_changes(sys._getframe(1))) is not None:
-                kept[os.fsencode(name)] = os.fsencode(value[0]) if value else None
+            changes = self._choose_changes(sys._getframe(1))
+            changes[os.fsencode(name)] = os.fsencode(value[0]) if value else None
 
         return noting
 
-    def _choose_changes(self, caller: FrameType) -> _Changes | None:
-        """Returns the changes to which one by this caller belongs, or None if it can be undone."""
+    def _choose_changes(self, caller: FrameType) -> _Changes:
+        """Returns the changes to which one by this caller belongs."""
         while caller.f_globals.get("__name__") in _GO_BETWEENS and caller.f_back is not None:
             caller = caller.f_back
         frame: FrameType | None = caller
@@ -67,7 +69,7 @@ class BatchVariables:
         is_project = self._bundle and caller.f_code.co_filename.startswith(f"{self._bundle}/")
         # A module that this element has imported may remember the call in a global.
         is_new = caller.f_globals.get("__name__") in self.new_modules()
-        return None if is_project and not is_new else self._set_once
+        return self._own if is_project and not is_new else self._set_once
 
     def new_modules(self) -> list[str]:
         """Returns those that the element has imported."""
@@ -78,6 +80,7 @@ class BatchVariables:
         self._before, self._module_count = self._now.copy(), len(sys.modules)
         self._imported.clear()
         self._set_once.clear()
+        self._own.clear()
 
     @property
     def has_changed(self) -> bool:
@@ -87,7 +90,9 @@ class BatchVariables:
         """Returns the variables that stay, except those of imports. `has_set_up` says whether the
         element has done something else that the next ones won't repeat."""
         usual = self._before | self._imported
-        wanted = self._now.copy() if has_set_up else usual | self._set_once
+        # A library that saves and restores all variables writes the element's own values again.
+        set_once = dict(self._set_once.items() - self._own.items())
+        wanted = self._now.copy() if has_set_up else usual | set_once
         names = sorted(self._now.keys() | wanted.keys() | usual.keys())
         for name in names:
             if self._now.get(name) not in (wanted.get(name), usual.get(name)):
