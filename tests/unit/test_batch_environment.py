@@ -48,13 +48,13 @@ def run(tmp_path, monkeypatch, capsys):
     module.__file__, module.OUTSIDE = str(bundle / "batched.py"), tmp_path
     monkeypatch.setitem(sys.modules, "batched", module)
 
-    def run(top, body):
+    def run(top, body, items="abc"):
         source = f"{TOP}{top}\ndef each(x):\n global MODEL\n {body}"
         exec(compile(source, module.__file__, "exec"), vars(module))
         warnings, putenv = [], os.putenv
         spec = Mock(bundle=str(bundle), scratch="")
         with watching_leaks(spec, module.each, warnings.append) as call:
-            results = [call(item) for item in "abc"]
+            results = [call(item) for item in items]
         assert os.putenv is putenv
         return results, warnings, capsys.readouterr().err
 
@@ -119,6 +119,7 @@ with tarfile.open('all.tgz', 'w:gz') as made: [made.add('large', name) for name 
 F = open('all.tgz', 'rb'); G = tarfile.open(fileobj=F); G.getmembers()
 """
 LARGE = "F.execute('insert into t values (zeroblob(20000000))')"
+SCRATCH_TABLE = "F.executescript('create temp table s(a); drop table s')"
 VIEW = f"{ON_DISK}; F.execute('create temp view v as select * from t')"
 FOLDER = (
     "@functools.cache\ndef folder():\n"
@@ -139,13 +140,16 @@ FOLDER = (
         ("import shop_client", "shop_client.connect(); return get()", "SHOP, which"),
         (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "file in batched.F"),
         (IN_MEMORY, f"{INSERT}; F.rollback(); return 'a'", "file in batched.F"),
+        (NAMED, "F.seek(0); F.write(x * ord(x)); return 'a'", "file in batched.F"),
+        (NAMED, "F.seek(0); F.write('a' * (200 - ord(x))); return 'a'", "file in batched.F"),
+        ("F = open(OUTSIDE / 'log', 'a+')", "F.write(x); return 'a'", "file in batched.F"),
+        ("F = sqlite3.connect(':memory:')", f"{SCRATCH_TABLE}; return 'a'", "file in batched.F"),
         (VIEW, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
         (IN_MEMORY, "return F.execute(\"select 'a'\").fetchone()[0]", "file in batched.F"),
         (ON_DISK, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
         (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "batched.F, batched.G"),
         ("F = open('lines'); next(F)", "return 'a'", "file in batched.F"),
         ("F = open('lines', 'r+')", "return 'a'", "file in batched.F"),
-        (NAMED, "F.write(x); F.seek(0); return F.read()[0]", "file in batched.F"),
         ("", "subprocess.run(['touch', x]); return 'a'", "a program could see"),
         ("", "os.system(f'test -e done || touch done'); return 'a'", "a program could see"),
         (FOLDER, "return (folder() / 'model').read_text()", ""),
@@ -167,6 +171,13 @@ def test_the_log_names_what_correct_code_may_share(run, top, body, shared):
         (IN_MEMORY, f"{INSERT}; F.commit()", "global batched.F"),
         (f"{IN_MEMORY}; F.row_factory = lambda *row: 1", f"{INSERT}; F.commit()", "batched.F"),
         (f"{IN_MEMORY}; F.text_factory = bytes", f"{INSERT}; F.commit()", "batched.F"),
+        (NAMED, "F.write(x); F.seek(0); F.read()", "in the file batched.F"),
+        (
+            "F = tempfile.TemporaryFile(dir=OUTSIDE)",
+            "x == 'b' or F.write(b'a')",
+            "the file batched.F",
+        ),
+        ("F = open('lines', 'r+')", "F.readline()", "in the file batched.F"),
         (ON_DISK, INSERT, "global batched.F"),
         (ON_DISK, "F.execute(f'create temp table {x}(a)')", "global batched.F"),
         (FOLDER, "(folder() / x).touch(); os.listdir(folder())", "listed a folder"),
@@ -183,3 +194,8 @@ def test_a_variable_stays_with_the_flag_that_keeps_it_from_being_set_again(run):
     results, (warning,), _ = run("MODEL = False", "MODEL = MODEL or put() or True; return get()")
     assert results == ["a"] * 3
     assert "global batched.MODEL" in warning
+
+
+@pytest.mark.parametrize("top", ["MODEL = None", "MODEL = 0"])
+def test_a_single_element_shares_nothing(run, top):
+    assert run(top, "MODEL = 1", items="a") == ([None], [], "")

@@ -17,6 +17,7 @@ from tempfile import _TemporaryFileWrapper
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
+from grampus.tasks.batch_streams import SharedStream
 from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
 from grampus.tasks.shared_state.project_globals import (
     ProjectGlobals,
@@ -44,6 +45,7 @@ class BatchGlobals:
         self._positions: list[tuple[Any, int]] = []
         #: The globals with a connection, or with a file that can't be rewound.
         self.unchecked: set[str] = set()
+        self._streams: list[SharedStream] = []
         self._cached_functions: set[CodeType] = set()
         self._searched_modules = 0
 
@@ -89,9 +91,14 @@ class BatchGlobals:
                 self._positions.append((file, position))
             else:
                 self.unchecked.add(name)
+                if "+" in (mode := str(getattr(file, "mode", ""))) and "a" not in mode:
+                    self._streams.append(SharedStream(name, file))
         self.unchecked.update(name for name, value in opaque if describe_opaque(type(value)))
 
-    def rewind_files(self) -> None:
+    def reset_files(self) -> None:
+        """Rewinds those that are only read, and notes the positions of the others."""
+        for stream in self._streams:
+            stream.look()
         for file, position in self._positions:
             with suppress(Exception):  # An element has closed it, so the next read fails.
                 if _position_of(file) != position:
@@ -125,6 +132,9 @@ class BatchGlobals:
                 vars(stand_in).update({key: current.get(key) for key in keys})
             if changed := group.find_changed():
                 return f"it changed the global {changed}"
+        for stream in self._streams:
+            if stream.is_continued:
+                return f"it continued after an earlier element in the file {stream.name}"
         return ""
 
 

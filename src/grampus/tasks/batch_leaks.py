@@ -64,7 +64,7 @@ class _Leaks:
                 self._set_up = self._globals.find_filled()
             if self.variables.has_changed:
                 self._undo_variables()
-            self._globals.rewind_files()
+            self._globals.reset_files()
             os.chdir(self._folder)
             self.files.end_turn()
 
