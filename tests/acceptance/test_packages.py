@@ -57,7 +57,8 @@ class Installed(Site):
         assert manual.is_relative_to(self.bin.parent)
         for source in (ROOT / "docs").rglob("*.md"):
             page = manual / source.relative_to(ROOT / "docs")
-            for link in re.findall(r"\]\(([^:#)\s]+\.\w+)[#)]", page.read_text()):
+            without_code = re.sub(r"`[^`\n]*`", "", page.read_text())
+            for link in re.findall(r"\]\(([^:#)\s]+\.\w+)[#)]", without_code):
                 assert (page.parent / link).exists(), (page, link)
 
     def install_what_is_named(self) -> str:
