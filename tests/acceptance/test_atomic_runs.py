@@ -103,10 +103,11 @@ def test_dbt_gives_the_rows_of_a_plain_run_through_a_backfill_and_a_late_repair(
         assert [2, 99] in stored(run=failed)["orders BASE TABLE"]
         (tmp_path / f"{DATES[1]}.csv").write_text("id,amount\n2,20\n")
         assert "repeats the writers" in said(ground, "run", "retry", failed, "--wait")
-        repaired, warnings = stored(), client.run(failed).warnings
+        repaired, (warning,) = stored(), client.run(failed).warnings
+        assert warning.text.endswith(f"grampus dataset get shop --run {failed}@1")
+        assert [2, 99] in stored(run=f"{failed}@1")["orders BASE TABLE"]
 
     (project / "data").mkdir()
     for date in DATES:
         subprocess.run([DBT, "build"], cwd=project, env=os.environ | {"RUN_DATE": date}, check=True)
     assert repaired == tables(project / "data" / "shop.duckdb")
-    assert not warnings
