@@ -54,7 +54,7 @@ class _Leaks:
 
     def call(self, item: Any) -> Any:
         self.files.begin_turn()
-        if self.files.turn <= 2:  # The first element may set a global that was None, as to a model.
+        if self.files.turn <= 2:  # The first element may set a global that was None, like a model.
             self._globals.add_new()
         self.variables.begin_turn()
         try:

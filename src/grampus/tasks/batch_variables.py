@@ -1,6 +1,6 @@
 """Undoes what an element of a batch does to the environment variables, as the end of its own
-process would. Code that may run only once can't set its variables again, so those stay: that of
-imports, cached functions and libraries."""
+process would. Code that may run only once can't set its variables again, so variables stay if
+an import, a cached function or a library has set them."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class BatchVariables:
         return self._now != self._before
 
     def undo(self, *, has_set_up: bool) -> list[str]:
-        """Returns the variables that stay, except those of imports. `has_set_up` says whether the
+        """Returns the variables that stay, unless an import set them. `has_set_up` says whether the
         element has done something else that the next ones won't repeat."""
         usual = self._before | self._imported
         # A library that saves and restores all variables writes the element's own values again.
