@@ -20,6 +20,10 @@ def test_everything_ends_well_whatever_fails(first: int) -> None:
     SEEDS.end_well(range(first, first + BATCH))
 
 
+def test_a_late_run_whose_task_timed_out_is_reported_once_for_its_duration() -> None:
+    SEEDS.end_well([1798980226011])
+
+
 def test_a_seed_is_one_history() -> None:
     SEEDS.is_one_history(7)
 

@@ -29,7 +29,7 @@ def check_deadlines(ledger: Ledger) -> None:
         assert late or ended <= started + deadline.after, f"{run} was late, and nobody was told"
     rounds = db.query(
         "SELECT run, sum(kind = 'run.started'), sum(kind = 'run.late'"
-        " AND instr(data, 'longer than') > 0) FROM event WHERE run != ''"
+        " AND instr(data, '\"text\":\"longer than') > 0) FROM event WHERE run != ''"
         " AND kind IN ('run.started', 'run.late') GROUP BY run ORDER BY run"
     )
     for run, started, told in rounds:
