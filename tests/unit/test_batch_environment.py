@@ -25,6 +25,10 @@ def prepare():
         _is_ready, os.environ["SHOP"] = True, "a"
 @functools.cache
 def connect(): os.environ["SHOP"] = "a"
+_shop, SEEN = None, []
+def shop(name):
+    global _shop
+    return (_shop := _shop or name)
 """
 
 
@@ -35,6 +39,7 @@ def run(tmp_path, monkeypatch, capsys):
     (bundle / "lines").write_text("x\ny\nz\nend\n")
     (bundle / "shop_library.py").write_text("import os; os.environ['SHOP'] = 'library'")
     (bundle / "shop_setup.py").write_text(SETUP)
+    (bundle / "shop_plugin.py").write_text("import shop_setup; shop_setup.SEEN.append(1)")
     (tmp_path / "shop_client.py").write_text(SETUP)
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.chdir(bundle)
@@ -48,20 +53,21 @@ def run(tmp_path, monkeypatch, capsys):
     module.__file__, module.OUTSIDE = str(bundle / "batched.py"), tmp_path
     monkeypatch.setitem(sys.modules, "batched", module)
 
-    def run(top, body, items="abc"):
+    def run(top, body, items="abc", reuse=False):
         source = f"{TOP}{top}\ndef each(x):\n global MODEL\n {body}"
         exec(compile(source, module.__file__, "exec"), vars(module))
         warnings, putenv = [], os.putenv
         spec = Mock(bundle=str(bundle), scratch="")
+        spec.task.reuse, finders = reuse, sys.meta_path.copy()
         with watching_leaks(spec, module.each, warnings.append) as call:
             results = [call(item) for item in items]
-        assert os.putenv is putenv
+        assert (os.putenv, sys.meta_path) == (putenv, finders)
         return results, warnings, capsys.readouterr().err
 
     yield run
     for name in {"F", "G"} & vars(module).keys():
         vars(module)[name].close()
-    for name in ("shop_library", "shop_setup", "shop_client"):
+    for name in ("shop_library", "shop_setup", "shop_plugin", "shop_client"):
         sys.modules.pop(name, None)
     monkeypatch.undo()
     time.tzset()
@@ -70,6 +76,12 @@ def run(tmp_path, monkeypatch, capsys):
 MAPPED = "with open('lines', 'r+') as G: F = mmap.mmap(G.fileno(), 0)"
 OWN_FOLDER = "Path(T := tempfile.mkdtemp(dir=OUTSIDE), 'a').touch(); return os.listdir(T)"
 PATCHED = "os.environ.setdefault('SHOP', x)\n with patch.dict(os.environ, A='1'): return get()"
+SETTINGS = """
+class Settings:
+    rate = functools.cached_property(lambda self: 2)
+    def __init__(self): self.shop = None
+S = Settings()
+"""
 ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return old"
 
 
@@ -98,6 +110,9 @@ ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return ol
         ("F = open(OUTSIDE / 'log', 'w')", "F.write(x); return F.tell()", [1, 2, 3]),
         ("", "subprocess.run(['touch', 't']); os.remove('t')", [None] * 3),
         ("", OWN_FOLDER, [["a"]] * 3),
+        ("", "import shop_plugin, shop_setup; return shop_setup.SEEN", [[1]] * 3),
+        ("", "x > 'a' and __import__('shop_plugin'); return x", list("abc")),
+        (SETTINGS, "return S.rate", [2] * 3),
     ],
 )  # fmt: skip
 def test_nothing_passes_between_elements_and_nothing_is_said(run, top, body, results):
@@ -128,38 +143,78 @@ FOLDER = (
 
 
 @pytest.mark.parametrize(
+    ("top", "body"),
+    [
+        (IN_MEMORY, f"{INSERT}; F.rollback(); return 'a'"),
+        ("F = sqlite3.connect(':memory:')", f"{SCRATCH_TABLE}; return 'a'"),
+        (VIEW, f"{INSERT}; F.commit(); return 'a'"),
+        (IN_MEMORY, "return F.execute(\"select 'a'\").fetchone()[0]"),
+        (ON_DISK, f"{INSERT}; F.commit(); return 'a'"),
+        (FOLDER, "return (folder() / 'model').read_text()"),
+    ],
+)
+def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body):
+    assert run(top, body) == (["a"] * 3, [], "")
+
+
+@pytest.mark.parametrize("reuse", [False, "run", True])
+@pytest.mark.parametrize(
     ("top", "body", "shared"),
     [
-        ("load = functools.cache(lambda: put())", "load(); return get()", "SHOP, which"),
-        (METHOD, "Shop.load(); return get()", "SHOP, which"),
-        (PROPERTY, "S.load; return get()", "batched.S, SHOP, which"),
-        ("MODEL = None", "MODEL = MODEL or put() or 1; return get()", "batched.MODEL, SHOP"),
-        ("L = threading.local()", LOCAL, "batched.L, SHOP"),
-        ("", "import shop_setup; shop_setup.prepare(); return get()", "SHOP, which"),
-        ("import shop_client", "shop_client.prepare(); return get()", "SHOP, which"),
-        ("import shop_client", "shop_client.connect(); return get()", "SHOP, which"),
-        (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "file in batched.F"),
-        (IN_MEMORY, f"{INSERT}; F.rollback(); return 'a'", "file in batched.F"),
-        (NAMED, "F.seek(0); F.write(x * ord(x)); return 'a'", "file in batched.F"),
-        (NAMED, "F.seek(0); F.write('a' * (200 - ord(x))); return 'a'", "file in batched.F"),
-        ("F = open(OUTSIDE / 'log', 'a+')", "F.write(x); return 'a'", "file in batched.F"),
-        ("F = sqlite3.connect(':memory:')", f"{SCRATCH_TABLE}; return 'a'", "file in batched.F"),
-        (VIEW, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
-        (IN_MEMORY, "return F.execute(\"select 'a'\").fetchone()[0]", "file in batched.F"),
-        (ON_DISK, f"{INSERT}; F.commit(); return 'a'", "file in batched.F"),
-        (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "batched.F, batched.G"),
-        ("F = open('lines'); next(F)", "return 'a'", "file in batched.F"),
-        ("F = open('lines', 'r+')", "return 'a'", "file in batched.F"),
-        ("", "subprocess.run(['touch', x]); return 'a'", "a program could see"),
-        ("", "os.system(f'test -e done || touch done'); return 'a'", "a program could see"),
-        (FOLDER, "return (folder() / 'model').read_text()", ""),
+        ("MODEL = None", "MODEL = MODEL or x; return MODEL", "global batched.MODEL"),
+        ("L = threading.local()", "return vars(L).setdefault('shop', x)", "global batched.L"),
+        (SETTINGS, "S.shop = S.shop or x; return S.shop", "global batched.S"),
+        ("", "import shop_setup; return shop_setup.shop(x)", "global shop_setup._shop"),
+        (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "in batched.F"),
+        (NAMED, "F.seek(0); F.write(x * ord(x)); return 'a'", "in batched.F"),
+        (NAMED, "F.seek(0); F.write('a' * (200 - ord(x))); return 'a'", "in batched.F"),
+        ("F = open(OUTSIDE / 'log', 'a+')", "F.write(x); return 'a'", "in batched.F"),
+        (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "in batched.F"),
+        ("F = open('lines'); next(F)", "return 'a'", "in batched.F"),
+        ("F = open('lines', 'r+')", "return 'a'", "in batched.F"),
+        ("import duckdb; F = duckdb.connect()", "return 'a'", "in batched.F"),
+    ],
+)
+def test_a_global_that_may_pass_something_on_needs_reuse(run, top, body, shared, reuse):
+    if "duckdb" in top:
+        pytest.importorskip("duckdb")
+    results, warnings, log = run(top, body, reuse=reuse)
+    assert (results, log) == (["a"] * 3, "")
+    assert [shared in each for each in warnings] == ([] if reuse is True else [True])
+
+
+@pytest.mark.parametrize(
+    ("top", "body", "shared"),
+    [
+        ("load = functools.cache(lambda: put())", "load(); return get()", "variable SHOP"),
+        (METHOD, "Shop.load(); return get()", "variable SHOP"),
+        (PROPERTY, "S.load; return get()", "variable SHOP"),
+        ("MODEL = None", "MODEL = MODEL or put() or 1; return get()", "variable SHOP"),
+        ("L = threading.local()", LOCAL, "variable SHOP"),
+        ("", "import shop_setup; shop_setup.prepare(); return get()", "variable SHOP"),
+        ("import shop_client", "shop_client.prepare(); return get()", "variable SHOP"),
+        ("import shop_client", "shop_client.connect(); return get()", "variable SHOP"),
+        ("", "subprocess.run(['touch', x]); return 'a'", "started a program"),
+        ("", "os.system(f'test -e done || touch done'); return 'a'", "started a program"),
     ],
 )  # fmt: skip
-def test_the_log_names_what_correct_code_may_share(run, top, body, shared):
-    results, warnings, log = run(top, body)
-    assert (results, warnings) == (["a"] * 3, [])
-    assert shared in log
-    assert bool(log) == bool(shared)
+def test_variables_and_files_that_stay_get_a_warning_even_with_reuse(run, top, body, shared):
+    results, (warning,), log = run(top, body, reuse=True)
+    assert (results, log) == (["a"] * 3, "")
+    assert shared in warning
+
+
+@pytest.mark.parametrize(
+    ("top", "body"),
+    [
+        ("model = functools.cache(lambda: ['a'])", "return model()[0]"),
+        ("import shop_client; put()", "shop_client.prepare(); return get()"),
+        ("", "with open('lines') as file: return file.read(1) == 'x' and 'a'"),
+        ("", "subprocess.run(['touch', x]); os.remove(x); return 'a'"),
+    ],
+)
+def test_the_advice_of_those_warnings_works(run, top, body):
+    assert run(top, body) == (["a"] * 3, [], "")
 
 
 @pytest.mark.parametrize(
@@ -179,6 +234,8 @@ def test_the_log_names_what_correct_code_may_share(run, top, body, shared):
         ),
         ("F = open('lines', 'r+')", "F.readline()", "in the file batched.F"),
         (ON_DISK, INSERT, "global batched.F"),
+        ("", "import shop_setup as s; s.SEEN or s.SEEN.append(x)", "global shop_setup.SEEN"),
+        ("", "x > 'a' and __import__('shop_setup').shop(x)", "global shop_setup._shop"),
         (ON_DISK, "F.execute(f'create temp table {x}(a)')", "global batched.F"),
         (FOLDER, "(folder() / x).touch(); os.listdir(folder())", "listed a folder"),
         (FOLDER, "os.system(f'echo a >> {folder()}/t; cat {folder()}/t >/dev/null')", "read t"),

@@ -245,7 +245,7 @@ def each(n):
         ("n < 2 and os.system(f'mkdir -p s; seq {n} -1 0 > s/f; cat s/f')", ""),
         ("QUEUE.empty()", ""),
         ("QUEUE.put(n); QUEUE.get()", ""),
-        ("vars(LOCAL).setdefault('client', {})", ""),
+        ("vars(LOCAL).setdefault('client', {})", "set the global batched.LOCAL"),
         ("LOCAL.user = n", "batched.LOCAL"),
         ("globals()['append'] = lambda: n", "batched.append"),
         ("os.system(f'touch {n}.csv'); glob.glob('*.csv')", "listed a folder"),
@@ -291,10 +291,10 @@ def each(n):
         ("n and (bounded(n), unbounded(n))", ""),
         ("square(n)", ""),
         ("os.chdir('..'); assert os.path.isdir('bundle')", ""),
-        ("MODEL = MODEL or {'weights': [1]}", ""),
+        ("MODEL = MODEL or {'weights': [1]}", "set the global batched.MODEL"),
     ],
 )
-def test_only_elements_that_affect_each_other_get_a_warning(tmp_path, monkeypatch, body, text):
+def test_only_elements_that_may_affect_each_other_get_a_warning(tmp_path, monkeypatch, body, text):
     (bundle := tmp_path / "bundle").mkdir()
     (bundle / "old").mkdir()
     (bundle / "old/old.txt").write_text("deployed")

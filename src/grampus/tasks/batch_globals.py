@@ -9,7 +9,7 @@ import os
 import sys
 from _thread import _local
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import _lru_cache_wrapper, cached_property, lru_cache
 from itertools import islice
@@ -23,11 +23,38 @@ from grampus.tasks.shared_state.project_globals import (
     ProjectGlobals,
     cached_values,
     describe_opaque,
+    read_known_state,
 )
 
 _MAX_DECORATORS = 20
 #: How many parts of an object are searched for a file that it reads.
 _MAX_PARTS = 1_000
+#: By module and name.
+_Values = dict[str, dict[str, Any]]
+
+
+class _Group:
+    """Globals that were added together. `compared` returns the part of a value that counts."""
+
+    def __init__(
+        self,
+        modules: dict[str, ModuleType],
+        values: _Values,
+        compared: Callable[[Any], object] = lambda value: value,
+    ) -> None:
+        self._modules, self._compared = modules, compared
+        self._stand_ins = {name: ModuleType(name) for name in modules}
+        for name, own in values.items():
+            vars(self._stand_ins[name]).update({key: compared(own[key]) for key in own})
+        self._globals = ProjectGlobals()
+        self.opaque = self._globals.add(self._stand_ins)
+
+    def find_changed(self) -> str:
+        for name, stand_in in self._stand_ins.items():
+            current = vars(self._modules[name])
+            keys = filter(str.isidentifier, vars(stand_in))
+            vars(stand_in).update({key: self._compared(current.get(key)) for key in keys})
+        return self._globals.find_changed()
 
 
 class BatchGlobals:
@@ -36,11 +63,10 @@ class BatchGlobals:
     def __init__(self, bundle: str | None) -> None:
         self._bundle = bundle
         self._added: dict[str, set[str]] = {}
-        #: Each has stand-ins for the modules, with only the globals that were added together.
-        self._groups: list[tuple[ProjectGlobals, dict[str, ModuleType]]] = []
+        self._groups: list[_Group] = []
         self._modules: dict[str, ModuleType] = {}
-        #: By module and name, the size of each global that the first element may fill.
-        self._lazy: dict[tuple[str, str], int | None] = {}
+        #: The globals that the first element may fill, without their cached properties.
+        self._lazy: list[_Group] = []
         #: The files that the import has opened for reading, and where it has left them.
         self._positions: list[tuple[Any, int]] = []
         #: The globals with a connection, or with a file that can't be rewound.
@@ -49,28 +75,40 @@ class BatchGlobals:
         self._cached_functions: set[CodeType] = set()
         self._searched_modules = 0
 
-    def add_new(self) -> None:
-        """Adds the globals that have a value by now. The second call adds all others."""
-        if self._bundle is None:
-            return
-        self._modules |= _project_modules(self._bundle, len(sys.modules))
-        stand_ins = {name: ModuleType(name) for name in self._modules}
-        for name, module in self._modules.items():
-            added = self._added.setdefault(name, set())
+    def add_imported(self, *, is_first_turn: bool) -> None:
+        """Adds the modules that have just been imported."""
+        modules = self._find_new_modules()
+        plain: _Values = {name: {} for name in modules}
+        lazy: _Values = {name: {} for name in modules}
+        for name, module in modules.items():
             for key, value in vars(module).copy().items():
-                if self._groups and type(value) is _lru_cache_wrapper:
-                    if getattr(value, "__module__", None) == name:
-                        vars(stand_ins[name])[f"{key}()"] = cached_values(value)
-                if key in added:
-                    continue
-                if self._groups or not self._is_lazy(value):
-                    added.add(key)
-                    vars(stand_ins[name])[key] = value
-                elif not key.startswith("__"):
-                    self._lazy[name, key] = _count_attributes(value)
-        group = ProjectGlobals()
-        self._sort_out(group.add(stand_ins))
-        self._groups.append((group, stand_ins))
+                (lazy if is_first_turn and self._is_lazy(value) else plain)[name][key] = value
+        self._add(plain, can_rewind=True)
+        self._lazy.append(_Group(self._modules, lazy, _without_cached_properties))
+
+    def add_filled(self) -> None:
+        """Adds what the first element has put into lazy globals and caches."""
+        self._find_new_modules()
+        values: _Values = {name: {} for name in self._modules}
+        for name, module in self._modules.items():
+            for key, value in vars(module).copy().items():
+                if type(value) is _lru_cache_wrapper and getattr(value, "__module__", "") == name:
+                    values[name][f"{key}()"] = cached_values(value)
+                if key not in self._added.get(name, ()):
+                    values[name][key] = value
+        self._add(values, can_rewind=False)
+
+    def _find_new_modules(self) -> dict[str, ModuleType]:
+        found = _project_modules(self._bundle, len(sys.modules)) if self._bundle else {}
+        new = {name: module for name, module in found.items() if name not in self._modules}
+        self._modules |= new
+        return new
+
+    def _add(self, values: _Values, *, can_rewind: bool) -> None:
+        for name, own in values.items():
+            self._added.setdefault(name, set()).update(own)
+        self._groups.append(group := _Group(self._modules, values))
+        self._sort_out(group.opaque, can_rewind)
 
     def _is_lazy(self, value: object) -> bool:
         kind: Any = type(value)
@@ -78,22 +116,21 @@ class BatchGlobals:
             return True
         return kind.__module__ in self._modules and bool(cached_attributes(kind))
 
-    def _sort_out(self, opaque: list[tuple[str, Any]]) -> None:
+    def _sort_out(self, opaque: list[tuple[str, Any]], can_rewind: bool) -> None:
         opaque = [(name, x.file if type(x) is _TemporaryFileWrapper else x) for name, x in opaque]
         files = {id(value): (name, value) for name, value in opaque if _is_open_file(value)}
         users = Counter(_descriptor_of(file) for _, file in files.values())
         held = {id(part) for _, value in opaque for part in _parts_of(value)} if files else set()
         for name, file in files.values():
             # What wraps a file, such as an archive, has a buffer that must stay in step with it.
-            can_rewind = not self._groups and (is_mmap(file) or users[_descriptor_of(file)] == 1)
-            can_rewind &= id(file) not in held
-            if can_rewind and (position := _position_of(file)) is not None:
+            is_alone = (is_mmap(file) or users[_descriptor_of(file)] == 1) and id(file) not in held
+            if can_rewind and is_alone and (position := _position_of(file)) is not None:
                 self._positions.append((file, position))
             else:
                 self.unchecked.add(name)
                 if "+" in (mode := str(getattr(file, "mode", ""))) and "a" not in mode:
                     self._streams.append(SharedStream(name, file))
-        self.unchecked.update(name for name, value in opaque if describe_opaque(type(value)))
+        self.unchecked.update(name for name, value in opaque if _is_unchecked(value))
 
     def reset_files(self) -> None:
         """Rewinds those that are only read, and notes the positions of the others."""
@@ -104,13 +141,9 @@ class BatchGlobals:
                 if _position_of(file) != position:
                     file.seek(position)
 
-    def find_filled(self) -> list[str]:
-        """Returns the globals that were empty at the start, and aren't now."""
-        return [
-            f"{module}.{key}"
-            for (module, key), size in self._lazy.items()
-            if _count_attributes(vars(self._modules[module]).get(key)) != size
-        ]
+    def find_filled(self) -> str:
+        """Returns a lazy global that the first element has filled, or ""."""
+        return next(filter(None, map(_Group.find_changed, self._lazy)), "")
 
     def cached_functions(self) -> set[CodeType]:
         """Returns the code of the project's cached functions, methods and properties."""
@@ -125,25 +158,23 @@ class BatchGlobals:
         return self._cached_functions
 
     def describe_change(self) -> str:
-        for group, stand_ins in self._groups:
-            for name, stand_in in stand_ins.items():
-                current = vars(self._modules[name])
-                keys = filter(str.isidentifier, vars(stand_in))
-                vars(stand_in).update({key: current.get(key) for key in keys})
-            if changed := group.find_changed():
-                return f"it changed the global {changed}"
+        if changed := next(filter(None, map(_Group.find_changed, self._groups)), ""):
+            return f"it changed the global {changed}"
         for stream in self._streams:
             if stream.is_continued:
                 return f"it continued after an earlier element in the file {stream.name}"
         return ""
 
 
-def _count_attributes(value: object) -> int | None:
-    if value is None:
-        return None
-    if issubclass(type(value), _local):
-        return len(vars(value))
-    return len(object.__getattribute__(value, "__dict__")) if type(value).__dictoffset__ else 0
+def _without_cached_properties(value: Any) -> object:
+    """A cached property has no arguments, so it is the same for all elements."""
+    kind: Any = type(value)
+    if issubclass(kind, _local):
+        return dict(vars(value))
+    if not kind.__dictoffset__:
+        return value
+    attributes = object.__getattribute__(value, "__dict__").items()
+    return {name: part for name, part in attributes if name not in cached_attributes(kind)}
 
 
 def _cached_code(value: Any) -> Iterator[CodeType]:
@@ -173,6 +204,11 @@ def _parts_of(top: object) -> list[object]:
             seen.update(new)
             parts += new.values()
     return parts[1:]
+
+
+def _is_unchecked(value: Any) -> bool:
+    """Returns True for a connection or an iterator whose state can't be compared."""
+    return bool(describe_opaque(type(value))) and read_known_state(value) == (None, None)
 
 
 def _is_open_file(value: Any) -> bool:

@@ -1,19 +1,19 @@
 """Keeps the elements of a batch from affecting each other, or says that they may have.
 
-It undoes what it can, and warns about a change that it can't undo. Where it can't tell whether
-something has passed between them, the log says what they shared.
+It undoes what it can. It warns about a change that it can't undo, and about what they share if it
+can't tell whether something has passed that way.
 """
 
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
 from grampus.tasks.batch_files import LeftFiles
 from grampus.tasks.batch_globals import BatchGlobals
+from grampus.tasks.batch_imports import watching_imports
 from grampus.tasks.batch_variables import BatchVariables
 from grampus.tasks.shared_state.temporary_paths import temporary_paths
 from grampus.tasks.spec import Spec
@@ -29,14 +29,13 @@ def watching_leaks(
     each of them once."""
     leaks = _Leaks(spec, call)
     try:
-        with leaks.files.watching(), leaks.variables.watching():
+        imports = watching_imports(spec.bundle, leaks.add_imported)
+        with leaks.files.watching(), leaks.variables.watching(), imports:
             yield leaks.call
     finally:
         warnings = list(leaks.describe_changes())
-        for text in warnings:
+        for text in warnings or leaks.describe_shared():
             warn(text)
-        if leaks.files.turn > 1 and not warnings and (shared := list(leaks.describe_shared())):
-            print(f"the elements of this batch shared {'; '.join(shared)}", file=sys.stderr)
 
 
 class _Leaks:
@@ -47,21 +46,30 @@ class _Leaks:
         self.files = LeftFiles(folders, spec.bundle)
         self._globals = BatchGlobals(spec.bundle)
         self.variables = BatchVariables(spec.bundle, self._globals.cached_functions)
-        #: The globals and variables that the first element, or one that imports, has set up.
-        self._set_up: list[str] = []
+        #: With `reuse=True`, elements share their globals without `batch` too.
+        self._may_share_globals = spec.task.reuse is True
+        #: A global that the first element has filled.
+        self._filled = ""
+        #: The variables that the first element, or one that imports, has set up.
+        self._set_up_variables: list[str] = []
         #: A variable that a later element has left.
         self._changed_variable = ""
 
+    def add_imported(self) -> None:
+        self._globals.add_imported(is_first_turn=self.files.turn == 1)
+
     def call(self, item: Any) -> Any:
         self.files.begin_turn()
-        if self.files.turn <= 2:  # The first element may set a global that was None, like a model.
-            self._globals.add_new()
+        if self.files.turn == 1:
+            self.add_imported()
+        elif self.files.turn == 2:
+            self._globals.add_filled()
         self.variables.begin_turn()
         try:
             return self._call(item)
         finally:
             if self.files.turn == 1:
-                self._set_up = self._globals.find_filled()
+                self._filled = self._globals.find_filled()
             if self.variables.has_changed:
                 self._undo_variables()
             self._globals.reset_files()
@@ -70,10 +78,10 @@ class _Leaks:
 
     def _undo_variables(self) -> None:
         is_first = self.files.turn == 1
-        has_set_up = is_first and bool(self._set_up or self._globals.describe_change())
+        has_set_up = is_first and bool(self._filled or self._globals.describe_change())
         kept = self.variables.undo(has_set_up=has_set_up)
         if is_first or self.variables.new_modules():
-            self._set_up += kept
+            self._set_up_variables += kept
         elif kept:
             self._changed_variable = kept[0]
 
@@ -92,9 +100,28 @@ class _Leaks:
             )
 
     def describe_shared(self) -> Iterator[str]:
-        if self._set_up:
-            yield f"{', '.join(self._set_up)}, which one of them set up"
-        if names := sorted(self._globals.unchecked):
-            yield f"the connection or file in {', '.join(names)}"
+        if self.files.turn < 2:
+            return
+        if self._filled and not self._may_share_globals:
+            yield (
+                f"the first element of a batch set the global {self._filled} for the others,"
+                f" {_DIFFERS}: use a function with `functools.cache` instead, or `reuse=True` if"
+                " the value doesn't depend on the element"
+            )
+        if self._set_up_variables:
+            yield (
+                f"an element of a batch set the environment variable {self._set_up_variables[0]}"
+                f" for the next ones, {_DIFFERS}: set it at the top of your module, or remove"
+                " `batch` if its value depends on the element"
+            )
+        if self._globals.unchecked and not self._may_share_globals:
+            yield (
+                "the elements of a batch share the connection, file or iterator in"
+                f" {min(self._globals.unchecked)}, {_DIFFERS}: open it in the function, or add"
+                " `reuse=True` if they may share it"
+            )
         if self.files.has_shown_files_to_program:
-            yield "their folder, so a program could see the files of earlier ones"
+            yield (
+                "an element started a program that could see the files of earlier ones,"
+                f" {_DIFFERS}: delete each element's files before it returns, or remove `batch`"
+            )

@@ -356,7 +356,7 @@ def _walk(top: object, modules: Collection[str], note_opaque: Callable[[Any], No
                 for name, part in _public_data(value):
                     compared = progress if type(part) in (int, float) else data
                     compared += name, fingerprint(part)
-                data += _checksum_of_memory(value), _lines_read(value), _sqlite_session(value)
+                data += _checksum_of_memory(value), read_known_state(value)
                 hazard = hazard or describe_opaque(kind)
         todo += parts
         if len(todo) > MAX_OBJECTS:
@@ -383,6 +383,11 @@ def _checksum_of_memory(value: Any) -> int | None:
             return None if view.readonly or is_cut_off(view) else zlib.crc32(view)
     except (BufferError, TypeError, ValueError):
         return None
+
+
+def read_known_state(value: Any) -> tuple[object, object]:
+    """Returns `(None, None)` unless the standard library tells us the state of the object."""
+    return _lines_read(value), _sqlite_session(value)
 
 
 def _lines_read(value: Any) -> object:
