@@ -3,12 +3,15 @@
 import os
 import sys
 import time
+from functools import partial
+from pathlib import Path
 from types import ModuleType
 from unittest.mock import Mock
 
 import pytest
 
 from grampus.tasks.batch_leaks import watching_leaks
+from grampus.tasks.shared_state.project_globals import ProjectGlobals
 
 TOP = """
 import functools, gzip, io, mmap, os, sqlite3, subprocess, tempfile, threading, time
@@ -82,6 +85,8 @@ class Settings:
     def __init__(self): self.shop = None
 S = Settings()
 """
+TABLE = "class Table(dict): rate = functools.cached_property(len)\nS = Table()"
+SLOTS = f"{SETTINGS}class Slots(Settings): __slots__ = ['shop']\nS = Slots()"
 ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return old"
 
 
@@ -164,6 +169,8 @@ def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body
         ("MODEL = None", "MODEL = MODEL or x; return MODEL", "global batched.MODEL"),
         ("L = threading.local()", "return vars(L).setdefault('shop', x)", "global batched.L"),
         (SETTINGS, "S.shop = S.shop or x; return S.shop", "global batched.S"),
+        (SLOTS, "S.shop = S.shop or x; return S.shop", "global batched.S"),
+        (TABLE, "return S.setdefault('shop', x)", "global batched.S"),
         ("", "import shop_setup; return shop_setup.shop(x)", "global shop_setup._shop"),
         (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "in batched.F"),
         (NAMED, "F.seek(0); F.write(x * ord(x)); return 'a'", "in batched.F"),
@@ -256,3 +263,56 @@ def test_a_variable_stays_with_the_flag_that_keeps_it_from_being_set_again(run):
 @pytest.mark.parametrize("top", ["MODEL = None", "MODEL = 0"])
 def test_a_single_element_shares_nothing(run, top):
     assert run(top, "MODEL = 1", items="a") == ([None], [], "")
+
+
+def test_a_failed_import_doesnt_hide_the_modules_that_it_has_imported(run):
+    Path("shop_plugin.py").write_text("import shop_setup, shop_missing")
+    body = "with suppress(ImportError): import shop_plugin\n import shop_setup; shop_setup.shop(x)"
+    _, (warning,), _ = run("from contextlib import suppress", body)
+    assert "global shop_setup._shop" in warning
+
+
+def test_the_warning_of_an_import_names_the_importing_line(run):
+    Path("shop_plugin.py").write_text("import warnings; warnings.warn('old', stacklevel=2)")
+    with pytest.warns(UserWarning, match="old") as caught:
+        run("", "import shop_plugin")
+    assert Path(caught[0].filename).name == "batched.py"
+
+
+@pytest.fixture
+def plugins(run):
+    names = [f"shop_{number}" for number in range(300)]
+    for name in names:
+        Path(f"{name}.py").write_text("import time; SEEN = []; time.sleep(0); SEEN += range(9)")
+    yield f"NAMES = {names}"
+    for name in names:
+        sys.modules.pop(name, None)
+
+
+def test_an_element_can_import_while_a_thread_does(run):
+    Path("shop_plugin.py").write_text(
+        "import batched; SEEN = []; batched.STARTED.set(); batched.DONE.wait(60); SEEN.append(1)"
+    )
+    top = "STARTED, DONE = threading.Event(), threading.Event()"
+    body = """(thread := threading.Thread(target=__import__, args=['shop_plugin'])).start()
+ x > 'a' or STARTED.wait(60); import shop_setup; shop_setup.shop(x)
+ DONE.set(); thread.join(); STARTED.clear(); DONE.clear()"""
+    _, (warning,), _ = run(top, body)
+    assert "global shop_setup._shop" in warning
+
+
+def test_threads_can_import_at_the_same_time(run, plugins, request):
+    request.addfinalizer(partial(sys.setswitchinterval, sys.getswitchinterval()))
+    sys.setswitchinterval(1e-5)
+    top = f"{plugins}; from concurrent.futures import ThreadPoolExecutor"
+    body = "with ThreadPoolExecutor(4) as pool: return len(list(pool.map(__import__, NAMES)))"
+    assert run(top, body) == ([300] * 3, [], "")
+
+
+def test_an_import_doesnt_copy_the_modules_before_it(run, plugins, monkeypatch):
+    distinct, add = set(), ProjectGlobals.add
+    monkeypatch.setattr(
+        ProjectGlobals, "add", lambda self, new: distinct.update(new.values()) or add(self, new)
+    )
+    assert run(plugins, "for name in NAMES: __import__(name)") == ([None] * 3, [], "")
+    assert len(distinct) < 10 * 300

@@ -31,6 +31,8 @@ _MAX_DECORATORS = 20
 _MAX_PARTS = 1_000
 #: By module and name.
 _Values = dict[str, dict[str, Any]]
+#: Stands in for the modules that have no global in a group. Only their names count.
+_EMPTY = ModuleType("empty")
 
 
 class _Group:
@@ -43,11 +45,11 @@ class _Group:
         compared: Callable[[Any], object] = lambda value: value,
     ) -> None:
         self._modules, self._compared = modules, compared
-        self._stand_ins = {name: ModuleType(name) for name in modules}
+        self._stand_ins = {name: ModuleType(name) for name in values}
         for name, own in values.items():
             vars(self._stand_ins[name]).update({key: compared(own[key]) for key in own})
         self._globals = ProjectGlobals()
-        self.opaque = self._globals.add(self._stand_ins)
+        self.opaque = self._globals.add(dict.fromkeys(modules, _EMPTY) | self._stand_ins)
 
     def find_changed(self) -> str:
         for name, stand_in in self._stand_ins.items():
@@ -75,9 +77,11 @@ class BatchGlobals:
         self._cached_functions: set[CodeType] = set()
         self._searched_modules = 0
 
-    def add_imported(self, *, is_first_turn: bool) -> None:
-        """Adds the modules that have just been imported."""
-        modules = self._find_new_modules()
+    def add_imported(self, imported: dict[str, ModuleType], *, is_first_turn: bool) -> None:
+        """Adds the modules that have just been imported. Several threads may call it at once."""
+        modules = self._keep_new(imported)
+        if not modules:
+            return
         plain: _Values = {name: {} for name in modules}
         lazy: _Values = {name: {} for name in modules}
         for name, module in modules.items():
@@ -88,9 +92,10 @@ class BatchGlobals:
 
     def add_filled(self) -> None:
         """Adds what the first element has put into lazy globals and caches."""
-        self._find_new_modules()
-        values: _Values = {name: {} for name in self._modules}
-        for name, module in self._modules.items():
+        self._keep_new(self.find_modules())
+        modules = self._modules.copy()
+        values: _Values = {name: {} for name in modules}
+        for name, module in modules.items():
             for key, value in vars(module).copy().items():
                 if type(value) is _lru_cache_wrapper and getattr(value, "__module__", "") == name:
                     values[name][f"{key}()"] = cached_values(value)
@@ -98,8 +103,10 @@ class BatchGlobals:
                     values[name][key] = value
         self._add(values, can_rewind=False)
 
-    def _find_new_modules(self) -> dict[str, ModuleType]:
-        found = _project_modules(self._bundle, len(sys.modules)) if self._bundle else {}
+    def find_modules(self) -> dict[str, ModuleType]:
+        return _project_modules(self._bundle, len(sys.modules)) if self._bundle else {}
+
+    def _keep_new(self, found: dict[str, ModuleType]) -> dict[str, ModuleType]:
         new = {name: module for name, module in found.items() if name not in self._modules}
         self._modules |= new
         return new
@@ -171,10 +178,11 @@ def _without_cached_properties(value: Any) -> object:
     kind: Any = type(value)
     if issubclass(kind, _local):
         return dict(vars(value))
-    if not kind.__dictoffset__:
+    if not kind.__dictoffset__ or issubclass(kind, type):
         return value
-    attributes = object.__getattribute__(value, "__dict__").items()
-    return {name: part for name, part in attributes if name not in cached_attributes(kind)}
+    attributes, cached = object.__getattribute__(value, "__dict__"), cached_attributes(kind)
+    slots_and_items = [x for x in gc.get_referents(value) if x is not attributes and x is not kind]
+    return slots_and_items, {name: x for name, x in attributes.copy().items() if name not in cached}
 
 
 def _cached_code(value: Any) -> Iterator[CodeType]:

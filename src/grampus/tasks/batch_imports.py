@@ -4,16 +4,20 @@ the module's globals."""
 from __future__ import annotations
 
 import sys
+from _thread import get_ident
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 from typing import Any
 
+#: Takes modules by name.
+_OnImport = Callable[[dict[str, ModuleType]], None]
+
 
 @contextmanager
-def watching_imports(bundle: str | None, on_import: Callable[[], None]) -> Iterator[None]:
-    """Calls `on_import` once for a module and all those that it imports."""
+def watching_imports(bundle: str | None, on_import: _OnImport) -> Iterator[None]:
+    """Calls `on_import` once for a module and all those that it imports, in their thread."""
     finder = _Finder(f"{bundle}/", on_import)
     if bundle is not None and PathFinder in sys.meta_path:
         sys.meta_path.insert(sys.meta_path.index(PathFinder), finder)
@@ -27,10 +31,10 @@ def watching_imports(bundle: str | None, on_import: Callable[[], None]) -> Itera
 class _Finder:
     """Comes right before `PathFinder`, and finds the same modules."""
 
-    def __init__(self, prefix: str, on_import: Callable[[], None]) -> None:
+    def __init__(self, prefix: str, on_import: _OnImport) -> None:
         self._prefix, self._on_import = prefix, on_import
-        #: The modules of the project that are being imported.
-        self._running: list[ModuleType] = []
+        #: By thread, the modules that its outermost import has completed so far.
+        self._completed: dict[int, dict[str, ModuleType]] = {}
 
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
@@ -38,18 +42,24 @@ class _Finder:
         spec = PathFinder.find_spec(name, path, target)
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
             if spec.loader.path.startswith(self._prefix):
-                self._follow(spec.loader)
+                self._follow(name, spec.loader)
         return spec
 
-    def _follow(self, loader: Any) -> None:
+    def _follow(self, name: str, loader: Any) -> None:
         def exec_module(module: ModuleType) -> None:
             vars(loader).pop("exec_module", None)
-            self._running.append(module)
+            is_outermost = get_ident() not in self._completed
+            completed = self._completed.setdefault(get_ident(), {})
             try:
                 loader.exec_module(module)
+                completed[name] = module
             finally:
-                self._running.remove(module)
-            if not self._running:
-                self._on_import()
+                if is_outermost:
+                    self._completed.pop(get_ident(), None)
+                    self._on_import(completed)
 
+        # `warnings` skips frames with such a file name, so it names the user's line, not ours.
+        exec_module.__code__ = exec_module.__code__.replace(
+            co_filename=f"{__file__} (importlib._bootstrap)"
+        )
         loader.exec_module = exec_module

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import ModuleType
 from typing import Any
 
 from grampus.tasks.batch_files import LeftFiles
@@ -55,13 +56,13 @@ class _Leaks:
         #: A variable that a later element has left.
         self._changed_variable = ""
 
-    def add_imported(self) -> None:
-        self._globals.add_imported(is_first_turn=self.files.turn == 1)
+    def add_imported(self, modules: dict[str, ModuleType]) -> None:
+        self._globals.add_imported(modules, is_first_turn=self.files.turn == 1)
 
     def call(self, item: Any) -> Any:
         self.files.begin_turn()
         if self.files.turn == 1:
-            self.add_imported()
+            self.add_imported(self._globals.find_modules())
         elif self.files.turn == 2:
             self._globals.add_filled()
         self.variables.begin_turn()
