@@ -118,6 +118,7 @@ ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return ol
         ("", "import shop_plugin, shop_setup; return shop_setup.SEEN", [[1]] * 3),
         ("", "x > 'a' and __import__('shop_plugin'); return x", list("abc")),
         (SETTINGS, "return S.rate", [2] * 3),
+        ("import enum; E = enum.Flag('E', 'a b c')", "return (~E[x] | E[x]).value", [7] * 3),
     ],
 )  # fmt: skip
 def test_nothing_passes_between_elements_and_nothing_is_said(run, top, body, results):
@@ -241,6 +242,8 @@ def test_the_advice_of_those_warnings_works(run, top, body):
         ),
         ("F = open('lines', 'r+')", "F.readline()", "in the file batched.F"),
         (ON_DISK, INSERT, "global batched.F"),
+        ("import enum; E = enum.Enum('E', {'a': []})", "E.a.value.append(x)", "global batched.E"),
+        ("import enum; E = enum.Enum('E', 'a')", "E.a.shop = x", "global batched.E"),
         ("", "import shop_setup as s; s.SEEN or s.SEEN.append(x)", "global shop_setup.SEEN"),
         ("", "x > 'a' and __import__('shop_setup').shop(x)", "global shop_setup._shop"),
         (ON_DISK, "F.execute(f'create temp table {x}(a)')", "global batched.F"),

@@ -181,7 +181,9 @@ def _without_cached_properties(value: Any) -> object:
     if not kind.__dictoffset__ or issubclass(kind, type):
         return value
     attributes, cached = object.__getattribute__(value, "__dict__"), cached_attributes(kind)
-    slots_and_items = [x for x in gc.get_referents(value) if x is not attributes and x is not kind]
+    # Since Python 3.13, an object also refers to the values in its `__dict__`.
+    others = {id(attributes), id(kind), *map(id, attributes.copy().values())}
+    slots_and_items = [part for part in gc.get_referents(value) if id(part) not in others]
     return slots_and_items, {name: x for name, x in attributes.copy().items() if name not in cached}
 
 

@@ -21,6 +21,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from contextvars import ContextVar
+from enum import Flag
 from functools import _lru_cache_wrapper
 from itertools import chain, count, islice, takewhile
 from types import (
@@ -328,6 +329,8 @@ def _walk(top: object, modules: Collection[str], note_opaque: Callable[[Any], No
                 parts = [value.__self__]
         elif kind is functools.partial:
             parts = [value.func, value.args, value.keywords]
+        elif is_own and issubclass(kind, Flag):  # A member remembers the result of `~`.
+            parts = [kind, {key: x for key, x in vars(value).items() if key != "_inverted_"}]
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):
             if kind.__dictoffset__:
                 object.__getattribute__(value, "__dict__")  # Python makes it on first use.
