@@ -28,6 +28,7 @@ def prepare():
         _is_ready, os.environ["SHOP"] = True, "a"
 @functools.cache
 def connect(): os.environ["SHOP"] = "a"
+def put_directly(): os.putenv("SHOP", "a"); os.environ._data[b"SHOP"] = b"a"
 _shop, SEEN = None, []
 def shop(name):
     global _shop
@@ -139,6 +140,10 @@ Path('large').write_bytes(DATA := os.urandom(200_000))
 with tarfile.open('all.tgz', 'w:gz') as made: [made.add('large', name) for name in 'abc']
 F = open('all.tgz', 'rb'); G = tarfile.open(fileobj=F); G.getmembers()
 """
+BY_HAND = (
+    "import sys; M = sys.modules.setdefault('shop_plugin', types.ModuleType('shop_plugin'))"
+    "; M.__file__, M.shop = __file__, 0"
+)
 LARGE = "F.execute('insert into t values (zeroblob(20000000))')"
 SCRATCH_TABLE = "F.executescript('create temp table s(a); drop table s')"
 VIEW = f"{ON_DISK}; F.execute('create temp view v as select * from t')"
@@ -175,6 +180,7 @@ def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body
         ("", "import shop_setup; return shop_setup.shop(x)", "global shop_setup._shop"),
         (ARCHIVE, "return G.extractfile(x).read() == DATA and 'a'", "in batched.F"),
         (NAMED, "F.seek(0); F.write(x * ord(x)); return 'a'", "in batched.F"),
+        (NAMED, "x == 'a' and F.write(x); return 'a'", "in batched.F"),
         (NAMED, "F.seek(0); F.write('a' * (200 - ord(x))); return 'a'", "in batched.F"),
         ("F = open(OUTSIDE / 'log', 'a+')", "F.write(x); return 'a'", "in batched.F"),
         (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "in batched.F"),
@@ -230,6 +236,7 @@ def test_the_advice_of_those_warnings_works(run, top, body):
     [
         ("load = functools.cache(lambda x: put(x))", "load(x)", "variable SHOP"),
         ("import shop_client", "x == 'b' and shop_client.prepare()", "variable SHOP"),
+        ("import shop_client", "x == 'b' and shop_client.put_directly()", "variable SHOP"),
         (f"{IN_MEMORY}; {LARGE}; F.commit()", f"{INSERT}; F.commit()", "global batched.F"),
         (IN_MEMORY, f"{INSERT}; F.commit()", "global batched.F"),
         (f"{IN_MEMORY}; F.row_factory = lambda *row: 1", f"{INSERT}; F.commit()", "batched.F"),
@@ -243,7 +250,8 @@ def test_the_advice_of_those_warnings_works(run, top, body):
         ("F = open('lines', 'r+')", "F.readline()", "in the file batched.F"),
         (ON_DISK, INSERT, "global batched.F"),
         ("import enum; E = enum.Enum('E', {'a': []})", "E.a.value.append(x)", "global batched.E"),
-        ("import enum; E = enum.Enum('E', 'a')", "E.a.shop = x", "global batched.E"),
+        ("import enum; E = enum.Flag('E', 'a')", "E.a.shop = x", "global batched.E"),
+        ("import types", f"{BY_HAND}; return M.__dict__.update(shop=x)", "global shop_plugin.shop"),
         ("", "import shop_setup as s; s.SEEN or s.SEEN.append(x)", "global shop_setup.SEEN"),
         ("", "x > 'a' and __import__('shop_setup').shop(x)", "global shop_setup._shop"),
         (ON_DISK, "F.execute(f'create temp table {x}(a)')", "global batched.F"),
