@@ -17,7 +17,6 @@ from tempfile import _TemporaryFileWrapper
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
-from grampus.tasks.batch_streams import SharedStream
 from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
 from grampus.tasks.shared_state.project_globals import (
     ProjectGlobals,
@@ -73,7 +72,6 @@ class BatchGlobals:
         self._positions: list[tuple[Any, int]] = []
         #: The globals with a connection, or with a file that can't be rewound.
         self.unchecked: set[str] = set()
-        self._streams: list[SharedStream] = []
         self._cached_functions: set[CodeType] = set()
         self._searched_modules = 0
 
@@ -135,14 +133,10 @@ class BatchGlobals:
                 self._positions.append((file, position))
             else:
                 self.unchecked.add(name)
-                if "+" in (mode := str(getattr(file, "mode", ""))) and "a" not in mode:
-                    self._streams.append(SharedStream(name, file))
         self.unchecked.update(name for name, value in opaque if _is_unchecked(value))
 
     def reset_files(self) -> None:
-        """Rewinds those that are only read, and notes the positions of the others."""
-        for stream in self._streams:
-            stream.look()
+        """Rewinds those that are only read."""
         for file, position in self._positions:
             with suppress(Exception):  # An element has closed it, so the next read fails.
                 if _position_of(file) != position:
@@ -167,9 +161,6 @@ class BatchGlobals:
     def describe_change(self) -> str:
         if changed := next(filter(None, map(_Group.find_changed, self._groups)), ""):
             return f"it changed the global {changed}"
-        for stream in self._streams:
-            if stream.is_continued:
-                return f"it continued after an earlier element in the file {stream.name}"
         return ""
 
 
