@@ -197,6 +197,14 @@ def test_a_global_that_may_pass_something_on_needs_reuse(run, top, body, shared,
     assert [shared in each for each in warnings] == ([] if reuse is True else [True])
 
 
+def test_a_global_that_is_too_large_to_check_needs_reuse(run, monkeypatch):
+    monkeypatch.setattr("grampus.tasks.shared_state.project_globals.MAX_OBJECTS", 100)
+    large = ("ROWS = [[n] for n in range(200)]", "return ROWS[0].pop() if x == 'a' else ROWS[0]")
+    _, (warning,), _ = run(*large)
+    assert "batched.ROWS, which is too large" in warning
+    assert run(*large, reuse=True)[1] == []
+
+
 @pytest.mark.parametrize(
     ("top", "body", "shared"),
     [

@@ -49,6 +49,7 @@ class _Group:
             vars(self._stand_ins[name]).update({key: compared(own[key]) for key in own})
         self._globals = ProjectGlobals()
         self.opaque = self._globals.add(dict.fromkeys(modules, _EMPTY) | self._stand_ins)
+        self.too_large = self._globals.find_too_large()
 
     def find_changed(self) -> str:
         for name, stand_in in self._stand_ins.items():
@@ -72,6 +73,7 @@ class BatchGlobals:
         self._positions: list[tuple[Any, int]] = []
         #: The globals with a connection, or with a file that can't be rewound.
         self.unchecked: set[str] = set()
+        self.too_large: set[str] = set()
         self._cached_functions: set[CodeType] = set()
         self._searched_modules = 0
 
@@ -114,6 +116,7 @@ class BatchGlobals:
             self._added.setdefault(name, set()).update(own)
         self._groups.append(group := _Group(self._modules, values))
         self._sort_out(group.opaque, can_rewind)
+        self.too_large.update(group.too_large)
 
     def _is_lazy(self, value: object) -> bool:
         kind: Any = type(value)

@@ -121,6 +121,11 @@ class _Leaks:
                 f" {min(self._globals.unchecked)}, {_DIFFERS}: open it in the function, or add"
                 " `reuse=True` if they may share it"
             )
+        if self._globals.too_large and not self._may_share_globals:
+            yield (
+                f"the elements of a batch share {min(self._globals.too_large)}, which is too large"
+                f" to check for changes, {_DIFFERS}: add `reuse=True` if they only read it"
+            )
         if self.files.has_shown_files_to_program:
             yield (
                 "an element started a program that could see the files of earlier ones,"

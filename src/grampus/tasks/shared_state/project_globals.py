@@ -196,6 +196,10 @@ class ProjectGlobals:
         self._states |= self._read(modules, lambda name, value: opaque.append((name, value)))
         return opaque
 
+    def find_too_large(self) -> list[str]:
+        """Returns the globals whose changes can't be seen."""
+        return [name for name, state in self._states.items() if state is _TOO_LARGE]
+
     def compare(self) -> Changes:
         """Returns what has changed since the import, or since the last call."""
         before, self._states = self._states, self._read(self._modules)
