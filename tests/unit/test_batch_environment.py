@@ -197,6 +197,25 @@ def test_a_global_that_may_pass_something_on_needs_reuse(run, top, body, shared,
     assert [shared in each for each in warnings] == ([] if reuse is True else [True])
 
 
+ITEMS = """
+class Rates(dict):
+    top = functools.cached_property(lambda self: self['mode'])
+S = Rates(mode='low'); S.low, S.high = 'low', 'high'
+"""
+
+
+def test_items_count_as_changes_whatever_the_attributes_hold(run):
+    assert run(ITEMS, "return S.top")[1] == []
+    (warning,) = run(ITEMS, "x == 'a' and S.update(mode=S.high)")[1]
+    assert "global batched.S" in warning
+
+
+def test_a_recursion_limit_that_prevents_the_check_is_named(run, monkeypatch):
+    monkeypatch.setattr(sys, "getrecursionlimit", lambda: 100_000)
+    (warning,) = run("HERE = Path('a')", "return x")[1]
+    assert "recursion limit is above 10,000" in warning
+
+
 def test_a_global_that_is_too_large_to_check_needs_reuse(run, monkeypatch):
     monkeypatch.setattr("grampus.tasks.shared_state.project_globals.MAX_OBJECTS", 100)
     large = ("ROWS = [[n] for n in range(200)]", "return ROWS[0].pop() if x == 'a' else ROWS[0]")

@@ -8,13 +8,13 @@ import io
 import os
 import sys
 from _thread import _local
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import _lru_cache_wrapper, cached_property, lru_cache
 from itertools import islice
 from tempfile import _TemporaryFileWrapper
-from types import CodeType, FrameType, FunctionType, ModuleType
+from types import CodeType, FrameType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any
 
 from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
@@ -175,10 +175,20 @@ def _without_cached_properties(value: Any) -> object:
     if not kind.__dictoffset__ or issubclass(kind, type):
         return value
     attributes, cached = object.__getattribute__(value, "__dict__"), cached_attributes(kind)
-    # Since Python 3.13, an object also refers to the values in its `__dict__`.
-    others = {id(attributes), id(kind), *map(id, attributes.copy().values())}
-    slots_and_items = [part for part in gc.get_referents(value) if id(part) not in others]
-    return slots_and_items, {name: x for name, x in attributes.copy().items() if name not in cached}
+    plain = {name: part for name, part in attributes.copy().items() if name not in cached}
+    return plain, list(_slots_and_items(value))
+
+
+def _slots_and_items(value: Any) -> Iterator[object]:
+    for base in type(value).__mro__:
+        if base is dict:
+            yield from dict.items(value)
+        elif base in (list, set, deque):
+            yield from vars(base)["__iter__"](value)
+        for name, slot in vars(base).items():
+            if type(slot) is MemberDescriptorType:
+                with suppress(AttributeError):  # It is empty.
+                    yield name, slot.__get__(value)
 
 
 def _cached_code(value: Any) -> Iterator[CodeType]:

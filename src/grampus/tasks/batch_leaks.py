@@ -7,6 +7,7 @@ can't tell whether something has passed that way.
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import ModuleType
@@ -16,6 +17,7 @@ from grampus.tasks.batch_files import LeftFiles
 from grampus.tasks.batch_globals import BatchGlobals
 from grampus.tasks.batch_imports import watching_imports
 from grampus.tasks.batch_variables import BatchVariables
+from grampus.tasks.shared_state.fingerprints import MAX_RECURSION
 from grampus.tasks.shared_state.temporary_paths import temporary_paths
 from grampus.tasks.spec import Spec
 
@@ -123,11 +125,17 @@ class _Leaks:
             )
         if self._globals.too_large and not self._may_share_globals:
             yield (
-                f"the elements of a batch share {min(self._globals.too_large)}, which is too large"
-                f" to check for changes, {_DIFFERS}: add `reuse=True` if they only read it"
+                f"the elements of a batch share {min(self._globals.too_large)}, which"
+                f" {_explain_too_large()}, {_DIFFERS}: add `reuse=True` if they only read it"
             )
         if self.files.has_shown_files_to_program:
             yield (
                 "an element started a program that could see the files of earlier ones,"
                 f" {_DIFFERS}: delete each element's files before it returns, or remove `batch`"
             )
+
+
+def _explain_too_large() -> str:
+    if sys.getrecursionlimit() > MAX_RECURSION:
+        return f"can't be checked while the recursion limit is above {MAX_RECURSION:,}"
+    return "is too large to check for changes"

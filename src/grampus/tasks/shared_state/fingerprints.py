@@ -18,7 +18,7 @@ from typing import Any
 MAX_BYTES = 1 << 30
 MAX_OBJECTS = 200_000
 #: With a higher limit, a long chain of objects would overflow the stack of Python 3.11's pickler.
-_MAX_RECURSION = 10_000
+MAX_RECURSION = 10_000
 _BY_IDENTITY = (type, FunctionType, BuiltinFunctionType, MethodType, ModuleType, type(os.environ))
 
 
@@ -28,7 +28,7 @@ class TooLargeError(Exception):
 
 def fingerprint(value: object) -> int | None:
     """Returns None if it can't be pickled, as when it holds a lock or a connection."""
-    if sys.getrecursionlimit() > _MAX_RECURSION:
+    if sys.getrecursionlimit() > MAX_RECURSION:
         raise TooLargeError
     checksum = _Checksum()
     try:
