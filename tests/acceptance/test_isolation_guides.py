@@ -2,6 +2,8 @@
 
 import shlex
 import shutil
+import tempfile
+from pathlib import Path
 
 import httpx
 import pytest
@@ -106,9 +108,11 @@ def test_the_feedback_loop(tmp_path, containment):
         until(lambda: "(rent@2) answers" in reader.type("grampus service history rent"))
 
 
-def test_a_gang(tmp_path, containment):
+def test_a_gang(containment):
+    # `tmp_path` may be in /dev/shm. With a node's folder there, Landlock forbids Dask's semaphores.
     with (
-        two_workers(tmp_path, GRAMPUS_CONTAINMENT=containment) as ground,
+        tempfile.TemporaryDirectory(dir="/var/tmp", ignore_cleanup_errors=True) as folder,
+        two_workers(Path(folder), GRAMPUS_CONTAINMENT=containment) as ground,
         ground.client() as client,
     ):
         ground.wait_for_version()
