@@ -60,6 +60,15 @@ def test_a_daemon_that_does_not_start_is_reported_with_its_last_error(end, text)
         daemon.kill()
 
 
+def test_the_log_of_a_failed_start_has_the_cause_of_a_long_traceback(capfd):
+    script = "echo PermissionError; seq -f '  frame %g' 150; echo failed; exit 1"
+    daemon = daemons.Daemon(Program("the head", ["sh", "-c", script], "ready"), {}, "/")
+    until(lambda: "failed" in daemon._last_lines.copy())
+    with pytest.raises(TaskFailure, match=r"failed$"):
+        until(daemon.check)
+    assert "PermissionError" in capfd.readouterr().err
+
+
 def test_a_start_is_repeated_only_as_often_as_allowed(tmp_path):
     program = Program("the head", ["sh", "-c", "printf x >>starts"], "ready", restarts=2)
     with pytest.raises(TaskFailure, match="the head ended"):

@@ -17,7 +17,7 @@ from grampus.tasks.engines.member import Program
 from grampus.tasks.failure import TaskFailure
 
 START_TIMEOUT_S = 180.0
-_KEPT_LINES, _MAX_LINE_BYTES = 40, 1 << 16
+_KEPT_LINES, _MAX_LINE_BYTES = 200, 1 << 16
 _KILL_TIMEOUT_S = 10.0
 
 
