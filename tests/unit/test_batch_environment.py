@@ -20,7 +20,10 @@ def put(value="a"): os.environ["SHOP"] = value
 def get(): return os.getenv("SHOP")
 """
 SETUP = """
-import functools, os
+import functools, os, threading
+class Connection:
+    def __init__(self): self._lock = threading.Lock()
+    def rollback(self): pass
 _is_ready = None
 def prepare():
     global _is_ready
@@ -186,12 +189,10 @@ def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body
         (WRAPPED, "F.seek(0); return len(F.read()) == 10 and 'a'", "in batched.F"),
         ("F = open('lines'); next(F)", "return 'a'", "in batched.F"),
         ("F = open('lines', 'r+')", "return 'a'", "in batched.F"),
-        ("import duckdb; F = duckdb.connect()", "return 'a'", "in batched.F"),
+        ("import shop_client; DB = shop_client.Connection()", "return 'a'", "in batched.DB"),
     ],
 )
 def test_a_global_that_may_pass_something_on_needs_reuse(run, top, body, shared, reuse):
-    if "duckdb" in top:
-        pytest.importorskip("duckdb")
     results, warnings, log = run(top, body, reuse=reuse)
     assert (results, log) == (["a"] * 3, "")
     assert [shared in each for each in warnings] == ([] if reuse is True else [True])
