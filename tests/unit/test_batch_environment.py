@@ -218,7 +218,7 @@ def test_a_recursion_limit_that_prevents_the_check_is_named(run, monkeypatch):
 
 
 def test_a_global_that_is_too_large_to_check_needs_reuse(run, monkeypatch):
-    monkeypatch.setattr("grampus.tasks.shared_state.project_globals.MAX_OBJECTS", 100)
+    monkeypatch.setattr("grampus.tasks.shared_state.value_states.MAX_OBJECTS", 100)
     large = ("ROWS = [[n] for n in range(200)]", "return ROWS[0].pop() if x == 'a' else ROWS[0]")
     _, (warning,), _ = run(*large)
     assert "batched.ROWS, which is too large" in warning

@@ -18,12 +18,8 @@ from types import CodeType, FrameType, FunctionType, MemberDescriptorType, Modul
 from typing import Any
 
 from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
-from grampus.tasks.shared_state.project_globals import (
-    ProjectGlobals,
-    cached_values,
-    describe_opaque,
-    read_known_state,
-)
+from grampus.tasks.shared_state.project_globals import ProjectGlobals, cached_values
+from grampus.tasks.shared_state.value_states import describe_opaque, read_known_state
 
 _MAX_DECORATORS = 20
 #: How many parts of an object are searched for a file that it reads.
