@@ -11,7 +11,7 @@ from tests.acceptance.node import until
 from tests.acceptance.test_cluster_leases import Town
 from tests.acceptance.test_datasets import deploy
 from tests.unit.dataset_oracle import Oracle, Step
-from tests.unit.test_dataset_model import DATASETS, OF_SUB_RUN, STALE, History
+from tests.unit.test_dataset_model import DATASETS, OF_SUB_RUN, REPLACED_DRAFT, STALE, History
 
 pytestmark = [pytest.mark.raft, pytest.mark.more_seeds, pytest.mark.timeout(1500)]
 
@@ -99,6 +99,13 @@ def play(town, client, seed, victim):
     assert client.wait(runs[0], 120).state == "SUCCEEDED"
     for date, run in zip(DATES, runs, strict=True):
         for text in warnings_of(client, run):
+            if text.startswith(REPLACED_DRAFT):
+                assert history.is_atomic
+                assert date == DATES[0], "only the repaired date starts over"
+                *_, dataset, _, draft = text.split()
+                client.datasets.get(dataset, town.folder / draft, run=draft)
+                assert date in (town.folder / draft / "rows").read_text()
+                continue
             assert STALE in text
             assert has_read_too_early(town, seed, history.oracle, date), text
     until(lambda: [x.state for x in client.runs(workflow=f"mail{seed}")] == ["SUCCEEDED"] * 3, 120)
