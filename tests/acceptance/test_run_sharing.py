@@ -23,6 +23,8 @@ NAMED = (
     "import tempfile\nwith tempfile.NamedTemporaryFile(dir=OUTSIDE, delete=False) as f: T = f.name"
 )
 PATCH = "old, {0} = {0}, len; return old is len"
+READ_GIVEN = f"{CACHED} return Path('given.txt').read_text()"
+CHAINED = ["0!", "0!!"]
 MANY = "@functools.cache\ndef get(n): n == 19 and Path('a').touch()\n"
 FILL_MANY = "list(map(get, range(20))); return os.path.exists('a')"
 WAIT = "(OUTSIDE / 'up').touch()\nwhile not (OUTSIDE / 'go').exists(): time.sleep(0.02)"
@@ -118,6 +120,10 @@ def test_finished_work_keeps_the_process(user):
         ("from logging import *\nroot = getLogger()", ADD_HANDLER, [2, 2]),
         ("import json", "old, json.load = json.load, len; return old is len", [False, False]),
         ("@functools.cache\ndef get(): return []", "get().append(1); return get()", [[1], [1]]),
+        ("get = functools.cache(list)", "get().append(1); return get()", [[1], [1]]),
+        (f"{CACHED} return os.getenv('A')", "os.environ['A'] = f'{x}!'; return get()", CHAINED),
+        (READ_GIVEN, "Path('given.txt').write_text(f'{x}!'); return get()", CHAINED),
+        (f"{CACHED} return min(os.listdir())", "Path(f'{x}!').touch(); return get()", CHAINED),
         ("os.mkdir('out')", "return os.listdir('out')", [[], []]),
         ("TASK = os.getenv('GRAMPUS_TASK')", "return TASK", ["s0", "s1"]),
         (f"{CACHED} return os.environ['GRAMPUS_TASK']", "return get()", ["s0", "s1"]),
@@ -140,6 +146,22 @@ def test_a_step_sees_its_module_as_a_fresh_import_leaves_it(user, top, body, res
     chain = user.run(body, body, top=top)
     assert chain.results() == results
     assert chain.process("s0").why_ended
+
+
+@pytest.mark.parametrize(
+    ("top", "change", "use", "text"),
+    [
+        (f"{CACHED} return os.getenv('A')", "os.environ['A'] = 'a'", "get()", "value of A"),
+        (READ_GIVEN, "Path('given.txt').write_text('new')", "get()", "version of given.txt"),
+        ("", "os.environ['A'] = 'a'", "import helper", "import of helper"),
+    ],
+)
+def test_a_step_is_warned_if_it_changes_what_a_kept_result_has_read(user, top, change, use, text):
+    files = {"helper.py": "import os; A = os.getenv('A')"}
+    chain = user.run(use, f"{use}; {change}", change, f"{change}; {use}", top=top, files=files)
+    assert chain.counts() == [0, 1, 2, 3]
+    assert [text in chain.log(name, "stderr") for name in chain.names] == [False] * 3 + [True]
+    assert [text in each for each in chain.warnings() if "stale" in each] == [True]
 
 
 def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):

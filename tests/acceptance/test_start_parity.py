@@ -118,7 +118,7 @@ ELSEWHERE = {
         "endpoint model nodes engine image mounts"
     ),
     "it starts like `writes` (test_datasets.py)": "reads",
-    "it only repeats the call of the function (test_map_batches.py)": "batch",
+    "it starts like `stall`, and repeats the call (test_map_batches.py)": "batch",
     "they only add variables or secrets": "spark connections",
     "they call another function (test_dynamic_workflows.py, test_airflow_*.py)": "dynamic airflow",
 }

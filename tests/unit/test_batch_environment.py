@@ -1,5 +1,6 @@
 """Each element of a batch gets the variables and files that its own process would have."""
 
+import functools
 import os
 import sys
 import time
@@ -11,6 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.tasks.batch_leaks import watching_leaks
+from grampus.tasks.shared_state import process_watch
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 
 TOP = """
@@ -59,14 +61,17 @@ def run(tmp_path, monkeypatch, capsys):
     module = ModuleType("batched")
     module.__file__, module.OUTSIDE = str(bundle / "batched.py"), tmp_path
     monkeypatch.setitem(sys.modules, "batched", module)
+    monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
+    monkeypatch.setattr(process_watch, "current", None)
+    process_watch.start(str(bundle))
 
     def run(top, body, items="abc", reuse=False):
         source = f"{TOP}{top}\ndef each(x):\n global MODEL\n {body}"
         exec(compile(source, module.__file__, "exec"), vars(module))
         warnings, putenv = [], os.putenv
         spec = Mock(bundle=str(bundle), scratch="")
-        spec.task.reuse, finders = reuse, sys.meta_path.copy()
-        with watching_leaks(spec, module.each, warnings.append) as call:
+        finders = sys.meta_path.copy()
+        with watching_leaks(spec, module.each, warnings.append, keeps_globals=reuse) as call:
             results = [call(item) for item in items]
         assert (os.putenv, sys.meta_path) == (putenv, finders)
         return results, warnings, capsys.readouterr().err
@@ -86,11 +91,18 @@ PATCHED = "os.environ.setdefault('SHOP', x)\n with patch.dict(os.environ, A='1')
 SETTINGS = """
 class Settings:
     rate = functools.cached_property(lambda self: 2)
+    table = functools.cached_property(lambda self: {})
     def __init__(self): self.shop = None
 S = Settings()
 """
 TABLE = "class Table(dict): rate = functools.cached_property(len)\nS = Table()"
 SLOTS = f"{SETTINGS}class Slots(Settings): __slots__ = ['shop']\nS = Slots()"
+CACHED = "@functools.cache\ndef load(*key): return "
+LAST = "@functools.lru_cache(1)\ndef load(key): return {}"
+OF_METHOD = "class Shop:\n @functools.cache\n def load(self): return {}\nS = Shop()"
+CONNECTING = f"import shop_client\n{CACHED}shop_client.Connection()"
+WRITE = "Path('in').write_text(x * (ord(x) - 96))"
+OWN_FILE = "Path(x).write_text(x); load(x); os.remove(x); return load(x)"
 ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return old"
 
 
@@ -122,6 +134,22 @@ ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return ol
         ("", "import shop_plugin, shop_setup; return shop_setup.SEEN", [[1]] * 3),
         ("", "x > 'a' and __import__('shop_plugin'); return x", list("abc")),
         (SETTINGS, "return S.rate", [2] * 3),
+        (SETTINGS, "return x > 'a' and S.table", [False, {}, {}]),
+        (SETTINGS, "return Settings().table.setdefault(1, x)", list("abc")),
+        (SETTINGS + CACHED + "Settings()", "return load().rate, load().table", [(2, {})] * 3),
+        (CACHED + "{}", "return load(x).setdefault(1, x)", list("abc")),
+        (CACHED + "{}", "return load().copy().setdefault(1, x)", list("abc")),
+        (CACHED + "os.getenv('GIVEN')", "put(x); return load()", ["given"] * 3),
+        (CACHED + "get()", "put(); return load()", ["a"] * 3),
+        (CACHED + "get()", "load(); put(x); return load()", [None] * 3),
+        (CACHED + "get()", "put(x); load.cache_clear(); return load() and load()", list("abc")),
+        (CACHED + "get()", "put(x); return load(x)", list("abc")),
+        (CACHED + "Path('lines').read_text()[0]", f"{WRITE}; return load()", ["x"] * 3),
+        (CACHED + "os.path.isdir('.')", "Path(x).touch(); return load()", [True] * 3),
+        (CACHED + "Path(*key).read_text()", OWN_FILE, list("abc")),
+        (f"import random\n{CACHED}random.seed(1)", "load(); return x", list("abc")),
+        ("", "global json; import json; return x", list("abc")),
+        ("", "x == 'b' and globals().update(__a__={}, M=type('M', (), {})); return 1", [1] * 3),
         ("import enum; E = enum.Flag('E', 'a b c')", "return (~E[x] | E[x]).value", [7] * 3),
     ],
 )  # fmt: skip
@@ -171,11 +199,23 @@ def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body
     assert run(top, body) == (["a"] * 3, [], "")
 
 
-@pytest.mark.parametrize("reuse", [False, "run", True])
+@pytest.mark.parametrize("reuse", [False, True])
 @pytest.mark.parametrize(
     ("top", "body", "shared"),
     [
         ("MODEL = None", "MODEL = MODEL or x; return MODEL", "global batched.MODEL"),
+        ("", "return globals().setdefault('NEW', x)", "global batched.NEW"),
+        ("", "return globals().setdefault('no name', x)", "global batched.no name"),
+        (SETTINGS, "x > 'a' or setattr(S, 'rate', x); return S.rate", "global batched.S"),
+        (SETTINGS, "return S.table.setdefault(1, x)", "value batched.Settings.table"),
+        (CACHED + "{}", "return load().setdefault(1, x)", "value batched.load()"),
+        (CACHED + "{}\nload()", "return load().setdefault(1, x)", "value batched.load()"),
+        (CACHED + "{}", "return load(x > 'a').setdefault(1, 'a')", "value batched.load()"),
+        (SETTINGS + CACHED + "Settings()", "return load().table.setdefault(1, x)", ".table"),
+        (LAST, "return load(x == 'c').setdefault(1, x) if x < 'c' else load(1) or 'a'", "load()"),
+        ("load = functools.cache(dict)", "return load().setdefault(1, x)", "builtins.dict()"),
+        (OF_METHOD, "return S.load().setdefault(1, x)", "value batched.Shop.load()"),
+        (CONNECTING, "x > 'a' and load(); return 'a'", "in batched.load()"),
         ("L = threading.local()", "return vars(L).setdefault('shop', x)", "global batched.L"),
         (SETTINGS, "S.shop = S.shop or x; return S.shop", "global batched.S"),
         (SLOTS, "S.shop = S.shop or x; return S.shop", "global batched.S"),
@@ -276,6 +316,8 @@ def test_the_advice_of_those_warnings_works(run, top, body):
             "in batched.F",
         ),
         ("F = open('lines', 'r+')", "F.readline()", "in batched.F"),
+        ("", "x > 'a' and globals().setdefault('NEW', x)", "global batched.NEW"),
+        (f"import random\n{CACHED}random.seed(1)", "load(); random.random()", "load set a seed"),
         (ON_DISK, INSERT, "global batched.F"),
         ("import enum; E = enum.Enum('E', {'a': []})", "E.a.value.append(x)", "global batched.E"),
         ("import enum; E = enum.Flag('E', 'a')", "E.a.shop = x", "global batched.E"),
@@ -291,6 +333,38 @@ def test_a_change_that_cannot_be_undone_gets_a_warning(run, top, body, text):
     _, (warning,), log = run(top, body)
     assert text in warning
     assert not log
+
+
+SHOP = "class Shop: name = functools.cached_property(lambda self: get())\nS = Shop()"
+PATCHING = "from unittest.mock import patch\n with patch.dict(os.environ, SHOP=x): return load()"
+READ = CACHED + "Path('in').read_text()"
+TOUCH = "Path(x).touch(); found = load(); time.sleep(0.02); os.remove(x); return found"
+
+
+@pytest.mark.parametrize(
+    ("top", "body", "text"),
+    [
+        (CACHED + "get()", "put(x); return load()", "value of SHOP"),
+        (CACHED + "get()", "x == 'a' and put(); return load()", "value of SHOP"),
+        (CACHED + "get() or 'a'", "x == 'c' and put(x); return load()", "value of SHOP"),
+        (CACHED + "dict(os.environ)", "x > 'a' and put(x); return load().get('SHOP', 'a')", "SHOP"),
+        (CACHED + "get()", PATCHING, "value of SHOP"),
+        (SHOP, "put(x); return S.name", "property batched.Shop.name"),
+        ("", "put(x); import shop_plugin; return shop_plugin.SHOP", "import of shop_plugin"),
+        (READ, f"{WRITE}; return load()", "version of in"),
+        (READ, f"{WRITE}; text = load(); os.remove('in'); return text", "version of in"),
+        (CACHED + "subprocess.getoutput('cat in')", f"{WRITE}; return load()", "version of in"),
+        (CACHED + "min(os.listdir())", TOUCH, "version of the task's folder"),
+        (CACHED + "os.path.exists('b') or 'a'", TOUCH, "version of b"),
+        (CACHED + "os.getcwd()[-1]", "os.mkdir(x); os.chdir(x); return load()", "directory"),
+    ],
+)
+def test_a_result_that_was_made_for_another_element_gets_a_warning(run, top, body, text):
+    Path("shop_plugin.py").write_text("import os; SHOP = os.environ['SHOP']")
+    results, (warning,), _ = run(top, body)
+    assert results == ["a"] * 3
+    assert "may be stale" in warning
+    assert text in warning
 
 
 def test_a_variable_stays_with_the_flag_that_keeps_it_from_being_set_again(run):

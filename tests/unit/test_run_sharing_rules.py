@@ -26,7 +26,8 @@ from grampus.tasks.reuse.run.library_settings import LibrarySettings
 from grampus.tasks.reuse.run.messages import Memory
 from grampus.tasks.reuse.run.open_files import find_open_file
 from grampus.tasks.seeds import Seeds
-from grampus.tasks.shared_state import fingerprints, project_globals
+from grampus.tasks.shared_state import cached_results, fingerprints
+from grampus.tasks.shared_state.cached_calls import CachedCalls
 from grampus.tasks.shared_state.origin import chosen_import_path
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.worker.process.warden_messages import Ended, Launch, Limits, RunStep, StepDataset
@@ -204,7 +205,7 @@ HARMLESS = [
 def test_changed_globals_are_found(code, monkeypatch):
     module, watched = types.ModuleType("flow"), ProjectGlobals()
     monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
-    watched.watch_caches("/project")
+    watched.watch_caches(CachedCalls("/project"))
     exec(compile(MODULE, "/project/flow.py", "exec"), vars(module))
     watched.add({"flow": module})
     exec(code, vars(module))
@@ -282,10 +283,10 @@ def test_nothing_is_pickled_if_that_could_overflow_the_stack(monkeypatch):
 
 
 def test_a_cache_that_is_slow_to_check_ends_the_process_instead(monkeypatch):
-    monkeypatch.setattr(project_globals, "_MAX_CACHE_CHECK_S", -1, raising=False)
+    monkeypatch.setattr(cached_results, "_MAX_CHECK_S", -1)
     monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
     module, watched = types.ModuleType("flow"), ProjectGlobals()
-    watched.watch_caches("/project")
+    watched.watch_caches(CachedCalls("/project"))
     exec(compile(MODULE, "/project/flow.py", "exec"), vars(module))
     watched.add({"flow": module})
     module.settings()
@@ -295,7 +296,9 @@ def test_a_cache_that_is_slow_to_check_ends_the_process_instead(monkeypatch):
 def test_a_cache_that_a_function_makes_in_each_call_is_not_observed_each_time(monkeypatch):
     monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
     observed = []
-    ProjectGlobals().watch_caches("/project", lambda name: nullcontext(observed.append(name)))
+    ProjectGlobals().watch_caches(
+        CachedCalls("/project"), lambda name: nullcontext(observed.append(name))
+    )
     source = "for n in range(100): functools.cache(lambda a: a)(n)"
     exec(compile(source, "/project/flow.py", "exec"), {"functools": functools})
     assert 0 < len(observed) < 10

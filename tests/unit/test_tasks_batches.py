@@ -1,5 +1,6 @@
 """Splitting a list, running its batches and joining them gives what a plain `map` gives."""
 
+import functools
 import json
 import os
 import pickle
@@ -33,7 +34,7 @@ from grampus.tasks.batches import run_batch
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.arguments import Batch, OwnFolders, encode_arguments
 from grampus.tasks.failure import BatchFailure, TaskFailure
-from grampus.tasks.shared_state import temporary_paths
+from grampus.tasks.shared_state import process_watch, temporary_paths
 from grampus.tasks.value import encode
 
 SCOPE = Scope("r", "w", 1, {}, 0, "UTC", {}, {})
@@ -197,7 +198,10 @@ import csv, functools, glob, os, queue, sqlite3, tempfile, threading
 from pathlib import Path
 SEEN, IS_FIRST, MODEL, T = [], True, None, Path("t.txt")
 square = functools.lru_cache(lambda n: n * n)
-bounded, unbounded = functools.lru_cache(lambda n: [n]), functools.cache(lambda n: [n])
+@functools.lru_cache
+def bounded(n): return [n]
+@functools.cache
+def unbounded(n): return [n]
 class Settings:
     rate = functools.cached_property(lambda self: 2)
 class Closing:
@@ -302,8 +306,11 @@ def test_only_elements_that_may_affect_each_other_get_a_warning(tmp_path, monkey
     module.__file__, spec.bundle = str(bundle / "batched.py"), str(bundle)
     module.OUTSIDE, stat = tmp_path, os.stat
     monkeypatch.setattr(temporary_paths, "_made", [])
+    monkeypatch.setattr(functools, "lru_cache", functools.lru_cache)
+    monkeypatch.setattr(process_watch, "current", None)
+    process_watch.start(str(bundle))
     with temporary_paths.noting_temporary_paths(str(bundle)):
-        exec(PROJECT + body, vars(module))
+        exec(compile(PROJECT + body, module.__file__, "exec"), vars(module))
     monkeypatch.setitem(sys.modules, "batched", module)
     monkeypatch.chdir(bundle)
     calls = BatchCalls(spec, module.each, None, Checks(b"", warnings.append))

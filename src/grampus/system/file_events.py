@@ -6,6 +6,7 @@ import ctypes
 import os
 import struct
 from contextlib import suppress
+from itertools import islice
 from typing import NamedTuple
 
 from grampus.system.portable import unread_bytes
@@ -43,6 +44,21 @@ class FileEvents:
             number = self._libc.inotify_add_watch(self._fd, os.fsencode(folder), self._mask)
             if number >= 0:
                 self._folders[number] = folder
+
+    def watch_tree(self, top: str) -> list[str]:
+        """Returns its files."""
+        files: list[str] = []
+        folders = [top]
+        for folder in islice(folders, MAX_FOLDERS):
+            self.watch(folder)
+            # Not `os.walk`, whose listings the cache would take for the task's.
+            with suppress(OSError), os.scandir(folder) as entries:
+                for entry in entries:
+                    if not entry.is_dir(follow_symlinks=False):
+                        files.append(entry.path)
+                    elif entry.name != "__pycache__":
+                        folders.append(entry.path)
+        return files
 
     def unwatch_all(self) -> None:
         """Unlike `close`, it doesn't wait milliseconds for the kernel."""

@@ -32,6 +32,7 @@ class BatchCalls:
         self, spec: Spec, function: Callable[..., Any], hooks: Hooks | None, checks: Checks
     ) -> None:
         self._spec, self._function, self._checks = spec, function, checks
+        self._keeps_globals = hooks is not None and hooks.keeps_globals
         self._finish = partial(awaited, hooks=hooks)
 
     def run_in_graph(self, action: Python, scope: Mapping[str, Any]) -> list[list[Any]]:
@@ -77,7 +78,9 @@ class BatchCalls:
         return results
 
     def _run(self, first: int, items: list[Any], call: Callable[[Any], Any]) -> list[list[Any]]:
-        with watching_leaks(self._spec, call, self._checks.warn) as watched:
+        with watching_leaks(
+            self._spec, call, self._checks.warn, keeps_globals=self._keeps_globals
+        ) as watched:
             return run_batch(self._spec, first, items, watched)
 
     @contextmanager

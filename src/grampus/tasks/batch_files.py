@@ -10,26 +10,15 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
-from types import FrameType
 from typing import Any
 
 from grampus.tasks.batch_programs import ProgramFiles
-from grampus.tasks.shared_state import temporary_paths
 from grampus.tasks.shared_state.folder_events import noting_lookups
+from grampus.tasks.shared_state.origin import calling_module, is_searching_for_itself
 
 _STARTS = frozenset({"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"})
 _MAKERS = frozenset({"tempfile.mkdtemp", "tempfile.mkstemp"})
 _EVENTS = {"open", "sqlite3.connect", "os.rename", "os.listdir", "os.scandir"} | _STARTS | _MAKERS
-#: These list a folder only to find modules, or to observe an import or a cached function.
-_IMPORTERS = ("importlib", "_frozen_importlib", "pkgutil", "grampus.tasks.reuse.run.")
-#: These look at files for their caller.
-_GO_BETWEENS = (
-    "os",
-    "genericpath",
-    "tempfile",
-    noting_lookups.__module__,
-    temporary_paths.__name__,
-)
 #: How many files are remembered.
 _MAX_FILES = 10_000
 #: How many temporary files and folders that elements have kept are watched.
@@ -131,7 +120,7 @@ class LeftFiles:
             self._on_open(path, os.O_RDONLY if os.path.exists(path) else os.O_RDWR)
         elif event == "os.rename":
             self._record(os.path.abspath(os.fsdecode(arguments[1])), self._writer_of(path))
-        elif not module.startswith(_IMPORTERS):
+        elif not is_searching_for_itself(module):
             self._on_listing(path)
 
     def _on_open(self, path: str, flags: int) -> None:
@@ -146,7 +135,7 @@ class LeftFiles:
 
     def _on_lookup(self, path: str) -> None:
         if self._programs.is_added(path):
-            if not _calling_module(sys._getframe(1)).startswith(_IMPORTERS):
+            if not is_searching_for_itself(calling_module(sys._getframe(1))):
                 self._sought.add(path)
 
     def _on_listing(self, folder: str) -> None:
@@ -187,10 +176,4 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
         for files in _watching:
             with suppress(TypeError, ValueError, OSError):  # Such as a descriptor for a path.
                 if not files.finding:
-                    files.on_event(event, arguments, _calling_module(sys._getframe(1)))
-
-
-def _calling_module(frame: FrameType) -> str:
-    while frame.f_globals.get("__name__") in _GO_BETWEENS and frame.f_back is not None:
-        frame = frame.f_back
-    return str(frame.f_globals.get("__name__"))
+                    files.on_event(event, arguments, calling_module(sys._getframe(1)))

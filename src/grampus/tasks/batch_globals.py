@@ -8,17 +8,17 @@ import io
 import os
 import sys
 from _thread import _local
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import _lru_cache_wrapper, cached_property, lru_cache
 from itertools import islice
 from tempfile import _TemporaryFileWrapper
-from types import CodeType, FrameType, FunctionType, MemberDescriptorType, ModuleType
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from grampus.tasks.shared_state.fingerprints import cached_attributes, is_mmap
-from grampus.tasks.shared_state.project_globals import ProjectGlobals, cached_values
+from grampus.tasks.shared_state.project_globals import ProjectGlobals
 from grampus.tasks.shared_state.value_states import describe_opaque, read_known_state
 
 _MAX_DECORATORS = 20
@@ -37,7 +37,7 @@ class _Group:
         self,
         modules: dict[str, ModuleType],
         values: _Values,
-        compared: Callable[[Any], object] = lambda value: value,
+        compared: Callable[[Any], object],
     ) -> None:
         self._modules, self._compared = modules, compared
         self._stand_ins = {name: ModuleType(name) for name in values}
@@ -50,7 +50,7 @@ class _Group:
     def find_changed(self) -> str:
         for name, stand_in in self._stand_ins.items():
             current = vars(self._modules[name])
-            keys = filter(str.isidentifier, vars(stand_in))
+            keys = vars(stand_in)
             vars(stand_in).update({key: self._compared(current.get(key)) for key in keys})
         return self._globals.find_changed()
 
@@ -58,12 +58,14 @@ class _Group:
 class BatchGlobals:
     """Compares each global of the project with how it was when it was added."""
 
-    def __init__(self, bundle: str | None) -> None:
-        self._bundle = bundle
+    def __init__(self, bundle: str | None, compared: Callable[[Any], object]) -> None:
+        self._bundle, self._compared = bundle, compared
+        #: By module, all known globals, and those in `_groups`.
+        self._defined: dict[str, set[str]] = {}
         self._added: dict[str, set[str]] = {}
         self._groups: list[_Group] = []
         self._modules: dict[str, ModuleType] = {}
-        #: The globals that the first element may fill, without their cached properties.
+        #: The globals that the first element may fill.
         self._lazy: list[_Group] = []
         #: The files that the import has opened for reading, and where it has left them.
         self._positions: list[tuple[Any, int]] = []
@@ -83,18 +85,17 @@ class BatchGlobals:
         for name, module in modules.items():
             for key, value in vars(module).copy().items():
                 (lazy if is_first_turn and self._is_lazy(value) else plain)[name][key] = value
+            self._defined[name] = {*plain[name], *lazy[name]}
         self._add(plain, can_rewind=True)
-        self._lazy.append(_Group(self._modules, lazy, _without_cached_properties))
+        self._lazy.append(_Group(self._modules, lazy, self._compared))
 
     def add_filled(self) -> None:
-        """Adds what the first element has put into lazy globals and caches."""
+        """Adds what the first element has put into lazy and new globals."""
         self._keep_new(self.find_modules())
         modules = self._modules.copy()
         values: _Values = {name: {} for name in modules}
         for name, module in modules.items():
             for key, value in vars(module).copy().items():
-                if type(value) is _lru_cache_wrapper and getattr(value, "__module__", "") == name:
-                    values[name][f"{key}()"] = cached_values(value)
                 if key not in self._added.get(name, ()):
                     values[name][key] = value
         self._add(values, can_rewind=False)
@@ -110,8 +111,9 @@ class BatchGlobals:
     def _add(self, values: _Values, *, can_rewind: bool) -> None:
         for name, own in values.items():
             self._added.setdefault(name, set()).update(own)
-        self._groups.append(group := _Group(self._modules, values))
-        self._sort_out(group.opaque, can_rewind)
+            self._defined.setdefault(name, set()).update(own)
+        self._groups.append(group := _Group(self._modules, values, self._compared))
+        self.add_opaque(group.opaque, can_rewind=can_rewind)
         self.too_large.update(group.too_large)
 
     def _is_lazy(self, value: object) -> bool:
@@ -120,7 +122,7 @@ class BatchGlobals:
             return True
         return kind.__module__ in self._modules and bool(cached_attributes(kind))
 
-    def _sort_out(self, opaque: list[tuple[str, Any]], can_rewind: bool) -> None:
+    def add_opaque(self, opaque: list[tuple[str, Any]], *, can_rewind: bool) -> None:
         opaque = [(name, x.file if type(x) is _TemporaryFileWrapper else x) for name, x in opaque]
         files = {id(value): (name, value) for name, value in opaque if _is_open_file(value)}
         users = Counter(_descriptor_of(file) for _, file in files.values())
@@ -142,8 +144,16 @@ class BatchGlobals:
                     file.seek(position)
 
     def find_filled(self) -> str:
-        """Returns a lazy global that the first element has filled, or ""."""
-        return next(filter(None, map(_Group.find_changed, self._lazy)), "")
+        """Returns a global that the first element has filled or created, or ""."""
+        filled = next(filter(None, map(_Group.find_changed, self._lazy)), "")
+        return filled or self._find_new()
+
+    def _find_new(self) -> str:
+        for name, keys in self._defined.copy().items():
+            for key, value in vars(self._modules[name]).copy().items():
+                if key not in keys and _is_state(key, value):
+                    return f"{name}.{key}"
+        return ""
 
     def cached_functions(self) -> set[CodeType]:
         """Returns the code of the project's cached functions, methods and properties."""
@@ -158,33 +168,18 @@ class BatchGlobals:
         return self._cached_functions
 
     def describe_change(self) -> str:
-        if changed := next(filter(None, map(_Group.find_changed, self._groups)), ""):
+        changed = next(filter(None, map(_Group.find_changed, self._groups)), "")
+        if changed := changed or self._find_new():
             return f"it changed the global {changed}"
         return ""
 
 
-def _without_cached_properties(value: Any) -> object:
-    """A cached property has no arguments, so it is the same for all elements."""
-    kind: Any = type(value)
-    if issubclass(kind, _local):
-        return dict(vars(value))
-    if not kind.__dictoffset__ or issubclass(kind, type):
-        return value
-    attributes, cached = object.__getattribute__(value, "__dict__"), cached_attributes(kind)
-    plain = {name: part for name, part in attributes.copy().items() if name not in cached}
-    return plain, list(_slots_and_items(value))
-
-
-def _slots_and_items(value: Any) -> Iterator[object]:
-    for base in type(value).__mro__:
-        if base is dict:
-            yield from dict.items(value)
-        elif base in (list, set, deque):
-            yield from vars(base)["__iter__"](value)
-        for name, slot in vars(base).items():
-            if type(slot) is MemberDescriptorType:
-                with suppress(AttributeError):  # It is empty.
-                    yield name, slot.__get__(value)
+def _is_state(key: object, value: Any) -> bool:
+    """Imports add modules, Python its own records, and libraries classes for `pickle` to find."""
+    name = str(key)
+    if type(value) is ModuleType or (name.startswith("__") and name.endswith("__")):
+        return False
+    return not (issubclass(type(value), type) and value.__name__ in name)
 
 
 def _cached_code(value: Any) -> Iterator[CodeType]:

@@ -6,19 +6,21 @@ from __future__ import annotations
 import sys
 from _thread import get_ident
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 from typing import Any
+
+from grampus.tasks.batch_caches import Observer
 
 #: Takes modules by name.
 _OnImport = Callable[[dict[str, ModuleType]], None]
 
 
 @contextmanager
-def watching_imports(bundle: str | None, on_import: _OnImport) -> Iterator[None]:
-    """Calls `on_import` once for a module and all those that it imports, in their thread."""
-    finder = _Finder(f"{bundle}/", on_import)
+def watching_imports(bundle: str | None, observe: Observer, on_import: _OnImport) -> Iterator[None]:
+    """Calls `observe` and `on_import` once for a module and its imports, in their thread."""
+    finder = _Finder(f"{bundle}/", observe, on_import)
     if bundle is not None and PathFinder in sys.meta_path:
         sys.meta_path.insert(sys.meta_path.index(PathFinder), finder)
     try:
@@ -31,8 +33,8 @@ def watching_imports(bundle: str | None, on_import: _OnImport) -> Iterator[None]
 class _Finder:
     """Comes right before `PathFinder`, and finds the same modules."""
 
-    def __init__(self, prefix: str, on_import: _OnImport) -> None:
-        self._prefix, self._on_import = prefix, on_import
+    def __init__(self, prefix: str, observe: Observer, on_import: _OnImport) -> None:
+        self._prefix, self._observe, self._on_import = prefix, observe, on_import
         #: By thread, the modules that its outermost import has completed so far.
         self._completed: dict[int, dict[str, ModuleType]] = {}
 
@@ -50,10 +52,14 @@ class _Finder:
             vars(loader).pop("exec_module", None)
             is_outermost = get_ident() not in self._completed
             completed = self._completed.setdefault(get_ident(), {})
+            observer = ExitStack()
             try:
+                if is_outermost:
+                    observer.enter_context(self._observe(f"the import of {name}"))
                 loader.exec_module(module)
                 completed[name] = module
             finally:
+                observer.close()
                 if is_outermost:
                     self._completed.pop(get_ident(), None)
                     self._on_import(completed)

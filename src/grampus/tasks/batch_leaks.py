@@ -9,14 +9,17 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from types import ModuleType
 from typing import Any
 
+from grampus.tasks.batch_caches import BatchCaches
 from grampus.tasks.batch_files import LeftFiles
 from grampus.tasks.batch_globals import BatchGlobals
 from grampus.tasks.batch_imports import watching_imports
+from grampus.tasks.batch_seeds import BatchSeeds
 from grampus.tasks.batch_variables import BatchVariables
+from grampus.tasks.shared_state import process_watch
 from grampus.tasks.shared_state.fingerprints import MAX_RECURSION
 from grampus.tasks.shared_state.temporary_paths import temporary_paths
 from grampus.tasks.spec import Spec
@@ -26,37 +29,69 @@ _DIFFERS = "so the results can depend on `batch`"
 
 @contextmanager
 def watching_leaks(
-    spec: Spec, call: Callable[[Any], Any], warn: Callable[[str], object]
+    spec: Spec, call: Callable[[Any], Any], warn: Callable[[str], object], *, keeps_globals: bool
 ) -> Iterator[Callable[[Any], Any]]:
     """Yields the function to use instead of `call`. The warnings name no element, so that a run has
-    each of them once."""
-    leaks = _Leaks(spec, call)
-    try:
-        imports = watching_imports(spec.bundle, leaks.add_imported)
-        with leaks.files.watching(), leaks.variables.watching(), imports:
-            yield leaks.call
-    finally:
-        warnings = list(leaks.describe_changes())
-        for text in warnings or leaks.describe_shared():
-            warn(text)
+    each of them once. With `keeps_globals`, elements share their globals without `batch` too."""
+    leaks = _Leaks(spec, call, keeps_globals)
+    with closing(leaks.caches), closing(leaks.seeds):
+        try:
+            imports = watching_imports(spec.bundle, leaks.observing, leaks.add_imported)
+            with (
+                leaks.watching_caches(),
+                leaks.files.watching(),
+                leaks.variables.watching(),
+                imports,
+            ):
+                yield leaks.call
+        finally:
+            warnings = list(leaks.describe_changes())
+            for text in warnings or leaks.describe_shared():
+                warn(text)
 
 
 class _Leaks:
-    def __init__(self, spec: Spec, call: Callable[[Any], Any]) -> None:
+    def __init__(self, spec: Spec, call: Callable[[Any], Any], keeps_globals: bool) -> None:
         self._call, self._folder = call, os.getcwd()
         start = self._folder if spec.task.cwd is None else None
         folders = filter(None, (spec.bundle, spec.scratch, start, *temporary_paths()))
         self.files = LeftFiles(folders, spec.bundle)
-        self._globals = BatchGlobals(spec.bundle)
+        self._process = None if keeps_globals else process_watch.current
+        self.seeds = BatchSeeds()
+        self.caches = BatchCaches(spec.bundle, self.seeds.observing, self.observing)
+        self._globals = BatchGlobals(spec.bundle, self.caches.without_properties)
         self.variables = BatchVariables(spec.bundle, self._globals.cached_functions)
-        #: With `reuse=True`, elements share their globals without `batch` too.
-        self._may_share_globals = spec.task.reuse is True
+        self._may_share_globals = keeps_globals
+        self._stale_result = ""
         #: A global that the first element has filled.
         self._filled = ""
         #: The variables that the first element, or one that imports, has set up.
         self._set_up_variables: list[str] = []
         #: A variable that a later element has left.
         self._changed_variable = ""
+
+    @contextmanager
+    def watching_caches(self) -> Iterator[None]:
+        if self._process is None:
+            yield
+            return
+        self._process.stale.begin_step()
+        try:
+            with self.caches.watching(self._process.calls):
+                yield
+        finally:
+            self._stale_result = self._process.stale.end_step()
+            self._globals.add_opaque(self.caches.opaque, can_rewind=False)
+            self._globals.too_large |= self.caches.too_large
+
+    @contextmanager
+    def observing(self, subject: str) -> Iterator[None]:
+        """Surrounds an import or a cached property, which the next elements won't repeat."""
+        if self._process is None:
+            yield
+            return
+        with self._process.stale.observing(subject), self.seeds.observing(subject):
+            yield
 
     def add_imported(self, modules: dict[str, ModuleType]) -> None:
         self._globals.add_imported(modules, is_first_turn=self.files.turn == 1)
@@ -68,9 +103,14 @@ class _Leaks:
         elif self.files.turn == 2:
             self._globals.add_filled()
         self.variables.begin_turn()
+        if self._process:
+            self._process.stale.begin_turn()
         try:
             return self._call(item)
         finally:
+            if self._process:
+                self._process.stale.end_element()
+            self.seeds.end_turn()
             if self.files.turn == 1:
                 self._filled = self._globals.find_filled()
             if self.variables.has_changed:
@@ -101,6 +141,18 @@ class _Leaks:
                 f"{change}, which the elements of a batch share, {_DIFFERS}: use a local variable,"
                 " or `functools.cache` for a value that never changes"
             )
+        if self.files.turn > 1 and self.caches.changed:
+            yield (
+                f"it changed the cached value {min(self.caches.changed)}, which the elements of a"
+                f" batch share, {_DIFFERS}: change a copy, or add `reuse=True` if they may share it"
+            )
+        if self.files.turn > 1 and self.seeds.subject:
+            yield (
+                f"{self.seeds.subject} set a seed or drew from a seeded generator, but runs only"
+                f" once in a batch, {_DIFFERS}: run it at the top of your module"
+            )
+        if self._stale_result:
+            yield self._stale_result
 
     def describe_shared(self) -> Iterator[str]:
         if self.files.turn < 2:

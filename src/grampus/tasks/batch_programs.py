@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Iterable
 from contextlib import suppress
-from itertools import islice
 from pathlib import Path
 
 from grampus.system import file_events
@@ -115,18 +114,7 @@ class ProgramFiles:
 
     def watch_tree(self, top: str) -> list[str]:
         """Returns its files."""
-        files: list[str] = []
-        folders = [top]
-        for folder in islice(folders, file_events.MAX_FOLDERS):
-            self._events.watch(folder)
-            # Not `os.walk`, whose listings the cache would take for the task's.
-            with suppress(OSError), os.scandir(folder) as entries:
-                for entry in entries:
-                    if not entry.is_dir(follow_symlinks=False):
-                        files.append(entry.path)
-                    elif entry.name != "__pycache__":
-                        folders.append(entry.path)
-        return files
+        return self._events.watch_tree(top)
 
 
 def _read_end(path: str, size: int) -> bytes | None:

@@ -40,7 +40,7 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.installer.variables import SETTINGS
 from grampus.tasks.kinds import shell, sleep, wait
 from grampus.tasks.secret_values import SecretValues
-from grampus.tasks.spec import Input, Spec, encode_spec, scope_of
+from grampus.tasks.spec import Input, Spec, encode_spec, runs_batch, scope_of
 
 _BOOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "boot.py")
 #: Linux limits the size of a new program's variables, so the runner sets longer ones.
@@ -473,7 +473,17 @@ def _with_runner(
     )
     # A notebook is executed by the worker's own Jupyter; only its kernel is in the environment.
     argv = _interpreter(task_plan.task, env, cwd, None if is_notebook else environment)
-    return Process(argv, env, cwd, encode_spec(spec), is_shared=task_plan.is_shared, python=argv[0])
+    # A batch has to watch the import, to know the module's caches and seeds.
+    why_no_module = "it sets `batch`" if runs_batch(spec) else ""
+    return Process(
+        argv,
+        env,
+        cwd,
+        encode_spec(spec),
+        is_shared=task_plan.is_shared,
+        python=argv[0],
+        why_no_module=why_no_module,
+    )
 
 
 def _boot(environment: PythonEnvironment | None) -> list[str]:

@@ -245,9 +245,13 @@ def _import_module(host: Host, action: Python) -> None:
         host.import_module(action)
         return
     from grampus.tasks.seeds import noting_seeds
+    from grampus.tasks.shared_state import process_watch
     from grampus.tasks.shared_state.temporary_paths import noting_temporary_paths
 
-    with noting_seeds(), noting_temporary_paths(host.spec.bundle or os.getcwd()):
+    folder = host.spec.bundle or os.getcwd()
+    if host.owns_process:
+        process_watch.start(folder)
+    with noting_seeds(), noting_temporary_paths(folder):
         host.import_module(action)
 
 

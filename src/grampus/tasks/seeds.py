@@ -21,11 +21,6 @@ def restore_seeds() -> None:
         restore()
 
 
-def note_seeded_torch() -> None:
-    generator = _torch_generator()
-    _seeded["torch"] = partial(generator.set_state, generator.get_state())
-
-
 @contextmanager
 def noting_seeds() -> Iterator[None]:
     """Surrounds the import of a task's module, so that `restore_seeds` knows its seeds."""
@@ -84,7 +79,9 @@ class Seeds:
         if _is_numpy_seeded():
             found["numpy"] = _numpy_state()
         torch = _torch_generator()
-        if torch is not None and torch.initial_seed() != self._random_torch_seed:
+        if "torch" in _seeded or (
+            torch is not None and torch.initial_seed() != self._random_torch_seed
+        ):
             found["torch"] = torch.get_state().tolist()
         return found
 

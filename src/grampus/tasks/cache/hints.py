@@ -18,7 +18,7 @@ INSTALLED_PROJECT = "/project"
 #: lists its folders to watch them.
 _IMPORTERS = frozenset({
     "importlib._bootstrap_external", "_frozen_importlib_external", "importlib.metadata",
-    "importlib_metadata", "tokenize", "grampus.tasks.batch_programs",
+    "importlib_metadata", "tokenize", "grampus.system.file_events",
 })  # fmt: skip
 #: In a batch, it stands between `os.listdir` and its caller.
 _GO_BETWEEN = "grampus.tasks.shared_state.folder_events"
@@ -53,7 +53,7 @@ def watch_imports(folder: str) -> None:
         path = arguments[0]
         if isinstance(path, str) and path.startswith(folders):
             caller = sys._getframe().f_back
-            if caller is not None and caller.f_globals.get("__name__") == _GO_BETWEEN:
+            while caller is not None and caller.f_globals.get("__name__") == _GO_BETWEEN:
                 caller = caller.f_back
             if caller is not None and caller.f_globals.get("__name__") in _IMPORTERS:
                 os.access(f"{HINT}importing/", os.F_OK)

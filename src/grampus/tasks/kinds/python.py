@@ -23,6 +23,8 @@ class Hooks(Protocol):
 
     #: True if `sys.path` has to stay as it is, because an import may have put a folder first.
     has_import_path: bool
+    #: True for `reuse=True`, where attempts are meant to share their globals.
+    keeps_globals: bool
 
     def on_import(self) -> None:
         """Called between the import of the module and the call."""

@@ -35,6 +35,7 @@ class ProcessState:
     """The state of this process. Make it once, before any code of the user runs."""
 
     has_import_path = False
+    keeps_globals = True
 
     def __init__(self) -> None:
         self._cwd = os.getcwd()

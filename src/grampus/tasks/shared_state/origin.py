@@ -7,6 +7,23 @@ import sys
 from _thread import get_native_id
 from types import FrameType
 
+#: These list a folder only to find modules, or to observe an import or a cached function.
+_SEARCHERS = (
+    "importlib",
+    "_frozen_importlib",
+    "pkgutil",
+    "grampus.tasks.reuse.run.",
+    "grampus.system.file_events",
+)
+#: These look at files for their caller.
+_GO_BETWEENS = (
+    "os",
+    "genericpath",
+    "tempfile",
+    f"{__package__}.folder_events",
+    f"{__package__}.temporary_paths",
+)
+
 
 def is_within(path: str, folder: str) -> bool:
     return f"{os.path.normpath(path)}/".startswith(f"{folder}/")
@@ -48,3 +65,14 @@ def is_called_by(project: str) -> bool:
     while frame is not None and not frame.f_code.co_filename.startswith(f"{project}/"):
         frame = frame.f_back
     return frame is not None or get_native_id() != os.getpid()
+
+
+def calling_module(frame: FrameType) -> str:
+    """Returns the module for which this frame uses a file."""
+    while frame.f_globals.get("__name__") in _GO_BETWEENS and frame.f_back is not None:
+        frame = frame.f_back
+    return str(frame.f_globals.get("__name__"))
+
+
+def is_searching_for_itself(module: str) -> bool:
+    return module.startswith(_SEARCHERS)

@@ -3,28 +3,18 @@
 from __future__ import annotations
 
 import functools
-import gc
-import sys
-import time
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, nullcontext
-from itertools import takewhile
+from collections.abc import Callable, Container, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from types import (
-    FunctionType,
     ModuleType,
 )
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary, WeakSet, ref
+from weakref import WeakKeyDictionary
 
-from grampus.tasks.shared_state.origin import is_within
-from grampus.tasks.shared_state.value_states import TOO_LARGE, State, is_constant, state_of
+from grampus.tasks.shared_state.cached_calls import CachedCalls, cached_values, name_of
+from grampus.tasks.shared_state.cached_results import CachedResults
+from grampus.tasks.shared_state.value_states import TOO_LARGE, State, state_of
 
-_MAX_CACHED = 10_000
-#: How many calls of a cached function are observed like an import, which takes milliseconds.
-_OBSERVED_CALLS = 8
-#: How long the results of one cache may take to read, in seconds of CPU time.
-_MAX_CACHE_CHECK_S = 0.5
 #: Takes the name of a cached function, and surrounds a call that fills its cache.
 Observer = Callable[[str], AbstractContextManager[object]]
 
@@ -42,88 +32,38 @@ class ProjectGlobals:
     def __init__(self) -> None:
         self._modules: dict[str, ModuleType] = {}
         self._states: dict[str, State] = {}
-        #: For each `lru_cache`, by a value's identity and type: its state when it was cached.
-        self._cached = WeakKeyDictionary[Any, dict[tuple[int, type], State]]()
-        #: By name and line, because a function may define a cached one anew in each call.
-        self._observed_calls = Counter[tuple[str, int]]()
-        self._is_importing: Callable[[], bool] = lambda: False
-        #: The caches with a result whose call wasn't observed.
-        self._unobserved = WeakSet[Any]()
+        self._cached = WeakKeyDictionary[Any, CachedResults]()
+        self._unobserved: Container[Any] = ()
+        self._homes: Mapping[Any, str] = {}
+        self._has_filled = False
+        self._observe: Observer = nullcontext
 
-    def watch_caches(
-        self,
-        folder: str,
-        observe: Observer = nullcontext,
-        is_importing: Callable[[], bool] = lambda: False,
-    ) -> None:
-        """Wraps `lru_cache`, because the step that fills a cache may also change the value."""
-        original: Any = functools.lru_cache
-        self._is_importing = is_importing
+    def watch_caches(self, calls: CachedCalls, observe: Observer = nullcontext) -> None:
+        self._homes, self._unobserved, self._observe = calls.caches, calls.unobserved, observe
+        calls.listeners.append(self)
 
-        @functools.wraps(original)
-        def lru_cache(maxsize: Any = 128, typed: bool = False) -> Any:
-            if callable(maxsize):
-                return lru_cache(128, typed)(maxsize)
-            return functools.partial(self._make_cache, folder, observe, original(maxsize, typed))
+    def filling(self, cache: Any) -> AbstractContextManager[object]:
+        self._has_filled = True
+        return self._observe(name_of(cache))
 
-        functools.lru_cache = lru_cache
+    def on_result(self, cache: Any, value: object) -> None:
+        if (results := self._cached.get(cache)) is None:
+            # The module that defines it may still be in the middle of its import.
+            read = functools.partial(self._read_result, self._homes[cache])
+            results = self._cached[cache] = CachedResults(read)
+        results.add(value)
 
-    def _make_cache(
-        self, folder: str, observe: Observer, decorate: Callable[[Any], Any], function: Any
-    ) -> Any:
-        if type(function) is not FunctionType or not is_within(
-            function.__code__.co_filename, folder
-        ):
-            return decorate(function)
-        states: dict[tuple[int, type], State] = {}
-        name = f"{function.__module__}.{function.__qualname__}"
-        definition, calls = (name, function.__code__.co_firstlineno), self._observed_calls
-        depth, deepest, spent, is_observed = 0, 1, 0.0, False
-
-        def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest, spent, is_observed
-            depth += 1
-            if depth > deepest:  # These frames must not count against a recursive function.
-                deepest = depth
-                sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
-            observer = None
-            try:
-                if is_observed or self._is_importing():
-                    pass  # That covers this call too.
-                elif calls[definition] >= _OBSERVED_CALLS:
-                    self._unobserved.add(own_cache())
-                else:
-                    calls[definition] += 1
-                    # Not `with`: it would assign to an exception, which may be frozen.
-                    observer, is_observed = ExitStack(), True
-                    observer.enter_context(observe(name))
-                value = function(*args, **kwargs)
-            finally:
-                depth -= 1
-                if observer is not None:
-                    is_observed = False
-                    observer.close()
-            if len(states) <= _MAX_CACHED and not is_constant(value):
-                modules = {*self._modules, function.__module__}
-                began, has_time = time.thread_time(), spent <= _MAX_CACHE_CHECK_S
-                states[id(value), type(value)] = state_of(value, modules) if has_time else TOO_LARGE
-                spent += time.thread_time() - began
-            return value
-
-        cache = functools.update_wrapper(decorate(fill), function)
-        self._cached[cache], own_cache = states, ref(cache)
-        return cache
+    def _read_result(self, module: str, value: object) -> State:
+        return state_of(value, {*self._modules, module})
 
     def _find_changed_cache(self) -> str:
-        for cache, states in list(self._cached.items()):
-            name = f"{cache.__module__}.{cache.__qualname__}"
+        for cache, results in list(self._cached.items()):
+            name = name_of(cache)
             if cache in self._unobserved and cache.cache_info().currsize:
                 return f"it filled the cache of {name} too often to check the effects of each call"
-            if len(states) > _MAX_CACHED:
+            if results.is_full:
                 return f"the cache of {name} is too large to check for changes"
-            for value in cached_values(cache) if states else ():
-                if (old := states.get((id(value), type(value)))) is None:
-                    continue
+            for value, old in () if results.is_empty else results.with_states(cached_values(cache)):
                 new = old if old is TOO_LARGE else state_of(value, self._modules)
                 if reason := _describe_change(f"a cached result of {name}", old, new):
                     return reason
@@ -153,7 +93,7 @@ class ProjectGlobals:
     def compare(self) -> Changes:
         """Returns what has changed since the import, or since the last call."""
         before, self._states = self._states, self._read(self._modules)
-        has_cached = False
+        has_cached, self._has_filled = self._has_filled, False
         for name in before | self._states:
             old, new = before.get(name, _UNSET), self._states.get(name, _UNSET)
             if old is _UNSET and _may_appear(name, new):
@@ -189,18 +129,6 @@ class ProjectGlobals:
             for key, name in distinct.items()
         }
         return {name: states[id(value)] for name, value in values.items()}
-
-
-def cached_values(cache: Any) -> list[object]:
-    """Returns the results in an `lru_cache`. A bounded one also gives its keys."""
-    info, parts = cache.cache_info(), gc.get_referents(cache)
-    tables = [part for part in parts if type(part) is dict and part is not vars(cache)]
-    if not info.currsize or not tables:
-        return []
-    table = tables[-1]  # A bounded cache lists its entries first.
-    if info.maxsize is None:
-        return list(table.values())
-    return list(takewhile(lambda part: part is not table, parts))
 
 
 def _may_appear(name: str, state: State) -> bool:

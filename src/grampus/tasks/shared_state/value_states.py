@@ -17,7 +17,7 @@ import zlib
 from _queue import SimpleQueue
 from _thread import _local
 from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextvars import ContextVar
 from enum import Flag
 from functools import _lru_cache_wrapper
@@ -79,7 +79,7 @@ def is_constant(value: Any) -> bool:
 
 
 def state_of(
-    top: object, modules: Collection[str], note_opaque: Callable[[Any], None] = lambda value: None
+    top: object, modules: Container[str], note_opaque: Callable[[Any], None] = lambda value: None
 ) -> State:
     try:
         return _walk(top, modules, note_opaque)
@@ -87,7 +87,7 @@ def state_of(
         return TOO_LARGE
 
 
-def _walk(top: object, modules: Collection[str], note_opaque: Callable[[Any], None]) -> State:
+def _walk(top: object, modules: Container[str], note_opaque: Callable[[Any], None]) -> State:
     data: list[object] = []
     caches: list[object] = []
     progress: list[object] = []

@@ -15,7 +15,6 @@ from grampus.system.syscalls import memfd_create
 from grampus.tasks.cache import import_tracer
 from grampus.tasks.cache.stamps import stamp, version
 from grampus.tasks.failure import one_line
-from grampus.tasks.seeds import note_seeded_torch
 from grampus.tasks.startup.libraries import SHARED, package_of
 from grampus.worker.warm_pool.import_watch import ImportWatch, file_state
 from grampus.worker.warm_pool.library_files import LibraryFiles, is_library_importing
@@ -54,7 +53,6 @@ class ModuleImport:
         sys.meta_path[:] = [each for each in sys.meta_path if each is not self]
         if self.watch.has_seeded_torch:
             keep_torch_seed()
-            note_seeded_torch()
         import_tracer.pause(False)
         effect = self._record_files(import_tracer.finish(tracer))
         if self.setting is False:

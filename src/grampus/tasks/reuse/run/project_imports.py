@@ -14,6 +14,7 @@ from typing import Any
 
 from grampus.system.own_changes import is_deployed_time
 from grampus.tasks.seeds import Seeds
+from grampus.tasks.shared_state import process_watch
 from grampus.tasks.shared_state.folder_events import ReadWatch, list_entries, noting_lookups
 from grampus.tasks.shared_state.origin import chosen_import_path, importing_library, is_within
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
@@ -47,7 +48,8 @@ class ProjectImports:
         #: What each temporary file or folder held when it was new.
         self._temporary: dict[str, object] = {}
         self._outermost, self._outermost_call = allocate_lock(), allocate_lock()
-        self.globals.watch_caches(folder, self._filling, self._outermost.locked)
+        calls, self.stale = process_watch.start(folder, self._outermost.locked)
+        self.globals.watch_caches(calls, self._filling)
         self._new: dict[str, ModuleType] = {}
         sys.path_hooks.insert(0, self._make_finder)
 
@@ -79,7 +81,7 @@ class ProjectImports:
             return
         try:
             self.seeds.before_import()
-            with self._watching(f"importing {name}"):
+            with self.stale.observing(f"the import of {name}"), self._watching(f"importing {name}"):
                 yield
             if self.seeds.after_import():
                 self.settings += 1

@@ -43,6 +43,7 @@ from grampus.tasks.reuse.run.messages import (
 )
 from grampus.tasks.reuse.run.open_files import find_open_file
 from grampus.tasks.reuse.run.project_imports import SETTINGS, ProjectImports
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.spec import decode_spec
 
 #: The part of its memory limit that a step may leave to the next one.
@@ -65,6 +66,8 @@ def serve(shim: int) -> int:
 
 
 class Steps:
+    keeps_globals = False
+
     def __init__(self, shim: int, folder: str) -> None:
         self._shim, self._folder, self._pid = shim, folder, os.getpid()
         self._shim_status = os.fstat(shim)
@@ -75,7 +78,7 @@ class Steps:
         self._libraries, self._loggers = LibrarySettings(folder), Loggers(folder)
         #: The libraries that the project has imported since the last function was called.
         self._new_libraries: list[ModuleType] = []
-        ImportStatements(folder, self._on_library)
+        ImportStatements(folder, self._on_library, self._imports.stale.on_import_statement)
         self._count = 0
         self.has_import_path = False
         self._holds_data = False
@@ -116,7 +119,10 @@ class Steps:
             spec = decode_spec(file.read())
         self._imports.datasets = [f"{self._folder}/{each}" for each in step.datasets]
         self._imports.scratch = spec.scratch
-        return runner.main(replace(spec, bundle=spec.bundle and self._folder), hooks=self)
+        code = runner.main(replace(spec, bundle=spec.bundle and self._folder), hooks=self)
+        if text := self._imports.stale.end_step():
+            warn(text)
+        return code
 
     def on_import(self) -> None:
         """Called between the import of a step's module and the call."""
@@ -132,6 +138,7 @@ class Steps:
         self._libraries.add([*self._imports.globals.imported(), *self._new_libraries])
         self._new_libraries.clear()
         self._loggers.on_import()
+        self._imports.stale.begin_step()
         self._handlers.is_in_function = True
         if self._count > 1:
             self._handlers.run_on_sigterm()
@@ -203,7 +210,7 @@ class Steps:
             return f"it changed {name}"
         if path := imports.find_used_temporary_path():
             return f"it wrote to the temporary path {path}, which the next step would share"
-        return changes.reason
+        return changes.reason or imports.stale.find_prepared(imports.datasets)
 
     def _clean_up(self, step: Begin) -> str:
         """Prepares the process to wait. Returns why it can't, or ""."""

@@ -1,0 +1,182 @@
+"""Compares the results of the project's cached functions and properties with how they were made."""
+
+from __future__ import annotations
+
+import sys
+from _thread import _local
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from functools import cached_property, wraps
+from types import MemberDescriptorType, ModuleType
+from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
+
+from grampus.tasks.shared_state.cached_calls import CachedCalls, cached_values, name_of
+from grampus.tasks.shared_state.cached_results import CachedResults
+from grampus.tasks.shared_state.fingerprints import cached_attributes
+from grampus.tasks.shared_state.value_states import TOO_LARGE, State, state_of
+
+#: Surrounds code that the next elements won't repeat. Takes its description.
+Observer = Callable[[str], AbstractContextManager[object]]
+#: `cached_values` has the result that a cache drops next among so many parts.
+_OLDEST_PARTS = 3
+#: How many objects may fill their properties. For further ones, that counts as a change.
+_MAX_OWNERS = 100
+
+
+class _Computed(NamedTuple):
+    name: str
+    value: object
+    state: State
+
+
+class _ProjectModules:
+    """Contains the name of a module as soon as its import has begun."""
+
+    def __init__(self, bundle: str | None) -> None:
+        self._prefix = f"{bundle}/"
+
+    def __contains__(self, name: object) -> bool:
+        module = sys.modules.get(str(name))
+        file = vars(module).get("__file__") if type(module) is ModuleType else None
+        return str(file).startswith(self._prefix)
+
+
+class BatchCaches:
+    def __init__(
+        self, bundle: str | None, observe_function: Observer, observe_property: Observer
+    ) -> None:
+        self._modules = _ProjectModules(bundle)
+        self._observe_function, self._observe_property = observe_function, observe_property
+        self._results = WeakKeyDictionary[Any, CachedResults]()
+        #: The objects in globals and caches that have cached properties, by identity.
+        self._owners: set[int] = set()
+        #: By owner and attribute.
+        self._computed: dict[tuple[int, str], _Computed] = {}
+        self._followed: set[object] = set()
+        self._undo = ExitStack()
+        #: The names of results that have changed, and of those that are too large to tell.
+        self.changed: set[str] = set()
+        self.too_large: set[str] = set()
+        #: Their files, connections and other objects that can't be pickled, with those names.
+        self.opaque: list[tuple[str, Any]] = []
+
+    @contextmanager
+    def watching(self, calls: CachedCalls) -> Iterator[None]:
+        for cache in list(calls.caches):
+            for value in cached_values(cache):
+                self._results_of(cache).add(value)
+        calls.listeners.append(self)
+        try:
+            yield
+        finally:
+            calls.listeners.remove(self)
+            self._compare_all()
+
+    def close(self) -> None:
+        self._undo.close()
+
+    def filling(self, cache: Any) -> AbstractContextManager[object]:
+        return self._observe_function(f"the cached function {name_of(cache)}")
+
+    def on_result(self, cache: Any, value: object) -> None:
+        results = self._results_of(cache)
+        if not results.is_empty and not self.changed and not self.too_large:
+            info = cache.cache_info()
+            if info.hits and info.currsize == info.maxsize:
+                self._compare(cache, cached_values(cache)[:_OLDEST_PARTS])
+        results.add(value)
+
+    def without_properties(self, value: Any) -> object:
+        """Returns what counts of a global or a cached result. It leaves out what its cached
+        properties compute from now on, which is compared by itself."""
+        kind: Any = type(value)
+        if issubclass(kind, _local):
+            return dict(vars(value))
+        has_attributes = kind.__dictoffset__ and not issubclass(kind, type)
+        if (
+            not has_attributes
+            or kind.__module__ not in self._modules
+            or not cached_attributes(kind)
+        ):
+            return value
+        self._follow_properties(value)
+        plain = object.__getattribute__(value, "__dict__").copy()
+        for attribute in cached_attributes(kind) & plain.keys():
+            computed = self._computed.get((id(value), attribute))
+            if computed and computed.value is plain[attribute]:
+                del plain[attribute]
+        return plain, list(_slots_and_items(value))
+
+    def _follow_properties(self, owner: object) -> None:
+        if len(self._owners) < _MAX_OWNERS:
+            self._owners.add(id(owner))
+        for base in type(owner).__mro__:
+            for part in list(vars(base).values()):
+                if type(part) is cached_property and part not in self._followed:
+                    self._follow(part)
+
+    def _follow(self, cached: Any) -> None:
+        compute, attribute = cached.func, cached.attrname
+
+        @wraps(compute)
+        def noting(owner: object) -> object:
+            if id(owner) not in self._owners:
+                return compute(owner)
+            name, observer = f"{name_of(type(owner))}.{attribute}", ExitStack()
+            observer.enter_context(self._observe_property(f"the cached property {name}"))
+            try:  # Not `with`: it would assign to an exception, which may be frozen.
+                value = compute(owner)
+            finally:
+                observer.close()
+            self._computed[id(owner), attribute] = _Computed(name, value, self._read(value))
+            return value
+
+        self._followed.add(cached)
+        cached.func = noting
+        self._undo.callback(setattr, cached, "func", compute)
+
+    def _results_of(self, cache: Any) -> CachedResults:
+        if (results := self._results.get(cache)) is None:
+            results = self._results[cache] = CachedResults(self._read)
+        return results
+
+    def _read(self, value: object, name: str = "") -> State:
+        """With a name, it also notes what the value holds that can't be pickled."""
+        opaque: list[Any] = []
+        state = state_of(self.without_properties(value), self._modules, opaque.append)
+        self.opaque += [(name, each) for each in opaque if name]
+        return state
+
+    def _compare_all(self) -> None:
+        for cache, results in list(self._results.items()):
+            if cache.cache_info().hits and not results.is_empty:
+                self._compare(cache, cached_values(cache))
+        for name, value, old in list(self._computed.values()):
+            self._compare_value(name, value, old)
+
+    def _compare(self, cache: Any, values: Iterable[object]) -> None:
+        name, results = f"{name_of(cache)}()", self._results[cache]
+        if results.is_full:
+            self.too_large.add(name)
+        for value, old in results.with_states(values):
+            self._compare_value(name, value, old)
+
+    def _compare_value(self, name: str, value: object, old: State) -> None:
+        if old is TOO_LARGE:
+            self.too_large.add(name)
+        elif self._read(value, name).data != old.data:
+            self.changed.add(name)
+
+
+def _slots_and_items(value: Any) -> Iterator[object]:
+    for base in type(value).__mro__:
+        if base is dict:
+            yield from dict.items(value)
+        elif base in (list, set, deque):
+            yield from vars(base)["__iter__"](value)
+        for name, slot in vars(base).items():
+            if type(slot) is MemberDescriptorType:
+                with suppress(AttributeError):  # It is empty.
+                    yield name, slot.__get__(value)

@@ -1,0 +1,121 @@
+"""Wraps `functools.lru_cache`, to report the calls that fill the project's caches."""
+
+from __future__ import annotations
+
+import functools
+import gc
+import sys
+from collections import Counter
+from collections.abc import Callable
+from contextlib import AbstractContextManager, ExitStack
+from itertools import takewhile
+from types import FrameType, FunctionType
+from typing import Any, Protocol
+from weakref import WeakKeyDictionary, WeakSet, ref
+
+from grampus.tasks.shared_state.origin import is_within
+
+#: How many calls of a cached function are observed like an import, which takes milliseconds.
+_OBSERVED_CALLS = 8
+
+
+class CacheListener(Protocol):
+    def filling(self, cache: Any) -> AbstractContextManager[object]:
+        """Surrounds each of the first calls that the cache has no result for."""
+
+    def on_result(self, cache: Any, value: object) -> None:
+        """Gets every new result, just before the cache stores it."""
+
+
+class CachedCalls:
+    """Make it once, before the project in `folder` is imported."""
+
+    def __init__(self, folder: str, is_importing: Callable[[], bool] = lambda: False) -> None:
+        self._folder, self._is_importing = folder, is_importing
+        self.listeners: list[CacheListener] = []
+        #: Each with the name of the project's module that it belongs to.
+        self.caches = WeakKeyDictionary[Any, str]()
+        #: The caches with a result whose call wasn't observed.
+        self.unobserved = WeakSet[Any]()
+        #: By name and line, because a function may define a cached one anew in each call.
+        self._observed_calls = Counter[tuple[str, int]]()
+        original: Any = functools.lru_cache
+
+        @functools.wraps(original)
+        def lru_cache(maxsize: Any = 128, typed: bool = False) -> Any:
+            if callable(maxsize):
+                return lru_cache(128, typed)(maxsize)
+            return functools.partial(self._make_cache, original(maxsize, typed))
+
+        functools.lru_cache = lru_cache
+
+    def _find_module(self, function: Any, caller: FrameType) -> str | None:
+        """Returns None for a library's cache. The project may cache a library's function too, such
+        as the wrapper of a decorator."""
+        if type(function) is FunctionType and is_within(
+            function.__code__.co_filename, self._folder
+        ):
+            return str(function.__module__)
+        while caller.f_globals.get("__name__") in (__name__, "functools") and caller.f_back:
+            caller = caller.f_back
+        is_own = callable(function) and is_within(caller.f_code.co_filename, self._folder)
+        return str(caller.f_globals.get("__name__")) if is_own else None
+
+    def _make_cache(self, decorate: Callable[[Any], Any], function: Any) -> Any:
+        if (module := self._find_module(function, sys._getframe())) is None:
+            return decorate(function)
+        line = function.__code__.co_firstlineno if type(function) is FunctionType else 0
+        definition = name_of(function), line
+        depth, deepest, is_observed = 0, 1, False
+
+        def fill(*args: Any, **kwargs: Any) -> Any:
+            nonlocal depth, deepest, is_observed
+            depth += 1
+            if depth > deepest:  # These frames must not count against a recursive function.
+                deepest = depth
+                sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
+            observers = None
+            try:
+                if is_observed or self._is_importing():
+                    pass  # An outer call or an import covers this call too.
+                elif self._observed_calls[definition] >= _OBSERVED_CALLS:
+                    self.unobserved.add(own_cache())
+                else:
+                    self._observed_calls[definition] += 1
+                    # Not `with`: it would assign to an exception, which may be frozen.
+                    observers, is_observed = ExitStack(), True
+                    for listener in self.listeners:
+                        observers.enter_context(listener.filling(own_cache()))
+                value = function(*args, **kwargs)
+            finally:
+                depth -= 1
+                if observers is not None:
+                    is_observed = False
+                    observers.close()
+            for listener in self.listeners:
+                listener.on_result(own_cache(), value)
+            return value
+
+        # Through a `partial`, the cache gets no name from `fill` if the function has none.
+        cache = decorate(fill if type(function) is FunctionType else functools.partial(fill))
+        own_cache = ref(functools.update_wrapper(cache, function))
+        self.caches[cache] = module
+        return cache
+
+
+def name_of(function: Any) -> str:
+    module = getattr(function, "__module__", "")
+    return f"{module}.{getattr(function, '__qualname__', type(function).__name__)}"
+
+
+def cached_values(cache: Any) -> list[object]:
+    """Returns the results in an `lru_cache`. A bounded one also gives its keys and the types of its
+    entries, and begins with the entry that it drops next."""
+    info, parts = cache.cache_info(), gc.get_referents(cache)
+    tables = [part for part in parts if type(part) is dict and part is not vars(cache)]
+    if not info.currsize or not tables:
+        return []
+    table = tables[-1]  # A bounded cache lists its entries first.
+    if info.maxsize is None:
+        return list(table.values())
+    return list(takewhile(lambda part: part is not table, parts))

@@ -1,0 +1,146 @@
+"""Records which variables and files a block of code reads, and in which working directory."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from os import stat
+from stat import S_ISDIR
+from typing import Any
+
+from grampus.system import file_events
+from grampus.tasks.shared_state.folder_events import noting_lookups
+from grampus.tasks.shared_state.origin import importing_module, is_within
+
+#: Each of them costs every element of a batch a system call.
+_MAX_FILES = 100
+#: A file's size and time, or None if it is missing.
+Version = tuple[int, int] | None
+
+
+@dataclass
+class Surroundings:
+    folder: str = ""
+    #: The values of all variables, and the names of those that it has asked for.
+    variables: dict[bytes, bytes] = field(default_factory=dict)
+    names: set[bytes] = field(default_factory=set)
+    has_listed_variables: bool = False
+    #: The files that it has read or looked for, and the folders that it has listed.
+    files: dict[str, Version] = field(default_factory=dict)
+
+    def has_read(self, variable: bytes) -> bool:
+        return self.has_listed_variables or variable in self.names
+
+    def read_versions(self) -> None:
+        self.files = {path: version_of(path) for path in self.files.copy()}
+
+
+class SurroundingsRecorder:
+    """Only files in `folder` count. Blocks can be nested, or run in several threads."""
+
+    def __init__(self, folder: str) -> None:
+        self._folder = folder
+        self._open: dict[int, Surroundings] = {}
+        self._watches = ExitStack()
+        #: It stays open, because closing it takes milliseconds.
+        self._events: file_events.FileEvents | None = None
+
+    @property
+    def is_recording(self) -> bool:
+        return bool(self._open)
+
+    @contextmanager
+    def recording(self) -> Iterator[Surroundings]:
+        found = Surroundings(working_directory())
+        self._take_events()
+        self._open[id(found)] = found
+        if next(iter(self._open.copy())) == id(found):
+            self._start_watches()
+        try:
+            yield found
+        finally:
+            self._take_events()
+            del self._open[id(found)]
+            if not self._open:
+                self._watches.pop_all().close()
+            found.variables = current_variables().copy()
+            found.read_versions()
+
+    def note_path(self, path: str) -> None:
+        is_code = path.endswith(".py") or "/__pycache__" in path
+        if is_within(path, self._folder) and not is_code:
+            for each in list(self._open.values()):
+                if len(each.files) < _MAX_FILES:
+                    each.files[path] = None
+
+    def _note_lookup(self, path: str) -> None:
+        with suppress(OSError, ValueError):
+            if S_ISDIR(stat(path).st_mode):
+                return  # Its entries only count if it is listed.
+        self.note_path(path)
+
+    def _note_variable(self, name: bytes) -> None:
+        for each in self._readers():
+            each.names.add(name)
+
+    def _note_all_variables(self, _name: str) -> None:
+        for each in self._readers():
+            each.has_listed_variables = True
+
+    def _readers(self) -> list[Surroundings]:
+        """What a library reads on import is its own state, and not part of the block's result."""
+        return [] if importing_module(self._folder) else list(self._open.values())
+
+    def _start_watches(self) -> None:
+        self._watches.enter_context(_noting_names("encodekey", self._note_variable))
+        self._watches.enter_context(_noting_names("decodekey", self._note_all_variables))
+        self._watches.enter_context(noting_lookups(self._note_lookup))
+        self._events = self._events or file_events.FileEvents(file_events.OPENED)
+        self._events.watch_tree(self._folder)
+        self._watches.callback(self._events.unwatch_all)
+
+    def _take_events(self) -> None:
+        with suppress(OSError):  # Another thread has taken them.
+            for path, kind in self._events.take() if self._events else ():
+                if not kind & file_events.IS_FOLDER:
+                    self.note_path(path)
+
+
+@contextmanager
+def _noting_names(converter: str, note: Callable[[Any], None]) -> Iterator[None]:
+    """`os.environ` encodes each name that it is asked for, and decodes each one that it lists."""
+    attributes = getattr(os.environ, "__dict__", {})  # A task may have replaced it with a dict.
+    convert: Any = attributes.get(converter)
+
+    def noting(name: Any) -> Any:
+        note(converted := convert(name))
+        return converted
+
+    attributes[converter] = noting
+    try:
+        yield
+    finally:
+        attributes[converter] = convert
+
+
+def current_variables() -> dict[bytes, bytes]:
+    """Reading `os.environ` itself would take longer than a tiny element."""
+    return getattr(os.environ, "_data", {})
+
+
+def working_directory() -> str:
+    """Returns "" if it was deleted."""
+    try:
+        return os.getcwd()
+    except OSError:
+        return ""
+
+
+def version_of(path: str) -> Version:
+    try:
+        status = stat(path)
+    except (OSError, ValueError):
+        return None
+    return status.st_size, status.st_mtime_ns
