@@ -2,6 +2,7 @@
 
 import functools
 import os
+import subprocess
 import sys
 import time
 from functools import partial
@@ -12,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.tasks.batch_leaks import watching_leaks
+from grampus.tasks.seeds import noting_seeds
 from grampus.tasks.shared_state import process_watch
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
 
@@ -214,6 +216,7 @@ def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body
         (SETTINGS + CACHED + "Settings()", "return load().table.setdefault(1, x)", ".table"),
         (LAST, "return load(x == 'c').setdefault(1, x) if x < 'c' else load(1) or 'a'", "load()"),
         ("load = functools.cache(dict)", "return load().setdefault(1, x)", "builtins.dict()"),
+        (CACHED + "functools.cache(dict)", "return load()().setdefault(1, x)", "builtins.dict()"),
         (OF_METHOD, "return S.load().setdefault(1, x)", "value batched.Shop.load()"),
         (CONNECTING, "x > 'a' and load(); return 'a'", "in batched.load()"),
         ("L = threading.local()", "return vars(L).setdefault('shop', x)", "global batched.L"),
@@ -429,3 +432,77 @@ def test_an_import_doesnt_copy_the_modules_before_it(run, plugins, monkeypatch):
     )
     assert run(plugins, "for name in NAMES: __import__(name)") == ([None] * 3, [], "")
     assert len(distinct) < 10 * 300
+
+
+COUNTDOWN = "@functools.cache\ndef down(n): return n and down(n - 1)"
+
+
+def test_a_recursive_cached_function_leaves_the_recursion_limit_as_it_was(run, request):
+    request.addfinalizer(partial(sys.setrecursionlimit, sys.getrecursionlimit()))
+    top = f"import sys; sys.setrecursionlimit(10_000); HERE = Path('a')\n{COUNTDOWN}"
+    assert run(top, "down(100); return sys.getrecursionlimit()") == ([10_000] * 3, [], "")
+
+
+OWN_CACHE = """@functools.cache
+ def path(n): return path(n - 1) + [n] if n else []
+ path(2).append(x); return path(2)[:2]"""
+FUTURE = f"import asyncio; F = asyncio.new_event_loop()\n{CACHED}F.create_future()"
+MANY_OWNERS = "return sum(load(n).rate for n in range(150))"
+
+
+@pytest.mark.parametrize(
+    ("top", "body", "result"),
+    [
+        ("", OWN_CACHE, [1, 2]),
+        (FUTURE, "return load().done()", False),
+        (SETTINGS + CACHED + "Settings()", MANY_OWNERS, 300),
+    ],
+)
+def test_correct_use_of_a_cache_gets_no_warning(run, top, body, result):
+    assert run(top, body) == ([result] * 3, [], "")
+
+
+def test_a_log_that_a_cached_function_has_opened_is_not_its_input(run):
+    top = CACHED + "os.open('log', os.O_WRONLY | os.O_CREAT)"
+    results, warnings, _ = run(top, "os.write(load(), b'a'); return load()")
+    os.close(results[0])
+    assert warnings == []
+
+
+LOCKED = "import weakref\n@functools.lru_cache(1)\ndef load(key): return threading.Lock()"
+DOCUMENT = """
+import weakref
+class Document: words = functools.cached_property(lambda self: {self})
+load = functools.lru_cache(1)(lambda key: Document())
+"""
+
+
+@pytest.mark.parametrize(("top", "value"), [(LOCKED, "load(x)"), (DOCUMENT, "load(x).words")])
+def test_a_result_that_its_cache_has_dropped_is_freed(run, top, value):
+    body = f"load(x); old = weakref.ref({value}); load(0); import gc; gc.collect(); return old()"
+    assert run(top, body, items="a") == ([None], [], "")
+
+
+def test_a_seed_is_noticed_through_a_function_that_was_imported_by_name(run):
+    with noting_seeds():
+        exec("from random import random, seed", vars(sys.modules["batched"]))
+    _, (warning,), _ = run(CACHED + "seed(1)", "load(); random()")
+    assert "load set a seed" in warning
+
+
+DEEP = """
+import functools, sys, threading
+from grampus.tasks.shared_state.cached_calls import CachedCalls
+CachedCalls(sys.path[0])
+sys.setrecursionlimit(10**6); threading.stack_size(8 << 20)
+one = functools.cache(lambda n: n and one(n - 1))
+two = functools.cache(lambda n, a: two(n - 1, a) if n else a)
+three = functools.cache(lambda n, a, b: three(n - 1, a, b) if n else a - b)
+N = 10_000 if sys.version_info < (3, 12) else 100  # Later ones limit it by themselves.
+threading.Thread(target=lambda: print(one(N), two(N, 1), three(N, 5, 3))).start()
+"""
+
+
+def test_a_cached_function_can_recurse_as_deeply_as_without_a_batch(tmp_path):
+    (script := tmp_path / "deep.py").write_text(DEEP)
+    assert subprocess.check_output([sys.executable, script], text=True) == "0 1 2\n"

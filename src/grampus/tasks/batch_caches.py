@@ -4,31 +4,48 @@ from __future__ import annotations
 
 import sys
 from _thread import _local
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import cached_property, wraps
 from types import MemberDescriptorType, ModuleType
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, ref
 
-from grampus.tasks.shared_state.cached_calls import CachedCalls, cached_values, name_of
+from grampus.tasks.shared_state.cached_calls import (
+    OBSERVED_CALLS,
+    CachedCalls,
+    cached_values,
+    name_of,
+)
 from grampus.tasks.shared_state.cached_results import CachedResults
 from grampus.tasks.shared_state.fingerprints import cached_attributes
-from grampus.tasks.shared_state.value_states import TOO_LARGE, State, state_of
+from grampus.tasks.shared_state.value_states import (
+    TOO_LARGE,
+    State,
+    attributes_of,
+    is_constant,
+    state_of,
+)
 
 #: Surrounds code that the next elements won't repeat. Takes its description.
 Observer = Callable[[str], AbstractContextManager[object]]
 #: `cached_values` has the result that a cache drops next among so many parts.
 _OLDEST_PARTS = 3
 #: How many objects may fill their properties. For further ones, that counts as a change.
-_MAX_OWNERS = 100
+_MAX_OWNERS = 10_000
 
 
 class _Computed(NamedTuple):
     name: str
-    value: object
+    identity: int
     state: State
+
+
+class _Owner(NamedTuple):
+    get: Callable[[], object]
+    #: By attribute.
+    computed: dict[str, _Computed]
 
 
 class _ProjectModules:
@@ -51,9 +68,8 @@ class BatchCaches:
         self._observe_function, self._observe_property = observe_function, observe_property
         self._results = WeakKeyDictionary[Any, CachedResults]()
         #: The objects in globals and caches that have cached properties, by identity.
-        self._owners: set[int] = set()
-        #: By owner and attribute.
-        self._computed: dict[tuple[int, str], _Computed] = {}
+        self._owners: dict[int, _Owner] = {}
+        self._observed_calls = Counter[str]()
         self._followed: set[object] = set()
         self._undo = ExitStack()
         #: The names of results that have changed, and of those that are too large to tell.
@@ -81,11 +97,14 @@ class BatchCaches:
         return self._observe_function(f"the cached function {name_of(cache)}")
 
     def on_result(self, cache: Any, value: object) -> None:
+        if is_constant(value) and cache not in self._results:
+            return
         results = self._results_of(cache)
         if not results.is_empty and not self.changed and not self.too_large:
             info = cache.cache_info()
             if info.hits and info.currsize == info.maxsize:
                 self._compare(cache, cached_values(cache)[:_OLDEST_PARTS])
+                self.opaque.clear()  # A file closes when its cache drops it.
         results.add(value)
 
     def without_properties(self, value: Any) -> object:
@@ -102,16 +121,18 @@ class BatchCaches:
         ):
             return value
         self._follow_properties(value)
-        plain = object.__getattribute__(value, "__dict__").copy()
-        for attribute in cached_attributes(kind) & plain.keys():
-            computed = self._computed.get((id(value), attribute))
-            if computed and computed.value is plain[attribute]:
+        plain, owner = attributes_of(value).copy(), self._owners.get(id(value))
+        for attribute, computed in list(owner.computed.items()) if owner else ():
+            if attribute in plain and id(plain[attribute]) == computed.identity:
                 del plain[attribute]
         return plain, list(_slots_and_items(value))
 
     def _follow_properties(self, owner: object) -> None:
-        if len(self._owners) < _MAX_OWNERS:
-            self._owners.add(id(owner))
+        if (key := id(owner)) not in self._owners and len(self._owners) < _MAX_OWNERS:
+            try:
+                self._owners[key] = _Owner(ref(owner, lambda _: self._owners.pop(key, None)), {})
+            except TypeError:  # A tuple has no weak references.
+                self._owners[key] = _Owner(lambda: owner, {})
         for base in type(owner).__mro__:
             for part in list(vars(base).values()):
                 if type(part) is cached_property and part not in self._followed:
@@ -122,15 +143,17 @@ class BatchCaches:
 
         @wraps(compute)
         def noting(owner: object) -> object:
-            if id(owner) not in self._owners:
+            if (known := self._owners.get(id(owner))) is None:
                 return compute(owner)
             name, observer = f"{name_of(type(owner))}.{attribute}", ExitStack()
-            observer.enter_context(self._observe_property(f"the cached property {name}"))
+            self._observed_calls[name] += 1
+            if self._observed_calls[name] <= OBSERVED_CALLS:
+                observer.enter_context(self._observe_property(f"the cached property {name}"))
             try:  # Not `with`: it would assign to an exception, which may be frozen.
                 value = compute(owner)
             finally:
                 observer.close()
-            self._computed[id(owner), attribute] = _Computed(name, value, self._read(value))
+            known.computed[attribute] = _Computed(name, id(value), self._read(value))
             return value
 
         self._followed.add(cached)
@@ -153,8 +176,14 @@ class BatchCaches:
         for cache, results in list(self._results.items()):
             if cache.cache_info().hits and not results.is_empty:
                 self._compare(cache, cached_values(cache))
-        for name, value, old in list(self._computed.values()):
-            self._compare_value(name, value, old)
+        for owner in self._owners.copy().values():
+            self._compare_properties(owner)
+
+    def _compare_properties(self, owner: _Owner) -> None:
+        attributes = attributes_of(owner.get()).copy()
+        for attribute, (name, identity, old) in owner.computed.copy().items():
+            if attribute in attributes and id(attributes[attribute]) == identity:
+                self._compare_value(name, attributes[attribute], old)
 
     def _compare(self, cache: Any, values: Iterable[object]) -> None:
         name, results = f"{name_of(cache)}()", self._results[cache]
@@ -162,6 +191,8 @@ class BatchCaches:
             self.too_large.add(name)
         for value, old in results.with_states(values):
             self._compare_value(name, value, old)
+            if owner := self._owners.get(id(value)):  # It may be gone by the end of the batch.
+                self._compare_properties(owner)
 
     def _compare_value(self, name: str, value: object, old: State) -> None:
         if old is TOO_LARGE:

@@ -7,7 +7,7 @@ import gc
 import sys
 from collections import Counter
 from collections.abc import Callable
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import takewhile
 from types import FrameType, FunctionType
 from typing import Any, Protocol
@@ -16,7 +16,7 @@ from weakref import WeakKeyDictionary, WeakSet, ref
 from grampus.tasks.shared_state.origin import is_within
 
 #: How many calls of a cached function are observed like an import, which takes milliseconds.
-_OBSERVED_CALLS = 8
+OBSERVED_CALLS = 8
 
 
 class CacheListener(Protocol):
@@ -30,8 +30,14 @@ class CacheListener(Protocol):
 class CachedCalls:
     """Make it once, before the project in `folder` is imported."""
 
-    def __init__(self, folder: str, is_importing: Callable[[], bool] = lambda: False) -> None:
-        self._folder, self._is_importing = folder, is_importing
+    def __init__(
+        self,
+        folder: str,
+        is_importing: Callable[[], bool] = lambda: False,
+        is_repeated: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """`is_repeated` says whether each step or element runs the current code for itself."""
+        self._folder, self._is_importing, self._is_repeated = folder, is_importing, is_repeated
         self.listeners: list[CacheListener] = []
         #: Each with the name of the project's module that it belongs to.
         self.caches = WeakKeyDictionary[Any, str]()
@@ -50,14 +56,16 @@ class CachedCalls:
         functools.lru_cache = lru_cache
 
     def _find_module(self, function: Any, caller: FrameType) -> str | None:
-        """Returns None for a library's cache. The project may cache a library's function too, such
-        as the wrapper of a decorator."""
+        """Returns None for a library's cache, and for a local one. The project may cache a
+        library's function too, such as the wrapper of a decorator."""
+        while caller.f_globals.get("__name__") in (__name__, "functools") and caller.f_back:
+            caller = caller.f_back
+        if self._is_repeated() and caller.f_code.co_name != "<module>":
+            return None  # Keeping it in a global or a cached result would count as a change.
         if type(function) is FunctionType and is_within(
             function.__code__.co_filename, self._folder
         ):
             return str(function.__module__)
-        while caller.f_globals.get("__name__") in (__name__, "functools") and caller.f_back:
-            caller = caller.f_back
         is_own = callable(function) and is_within(caller.f_code.co_filename, self._folder)
         return str(caller.f_globals.get("__name__")) if is_own else None
 
@@ -65,30 +73,43 @@ class CachedCalls:
         if (module := self._find_module(function, sys._getframe())) is None:
             return decorate(function)
         line = function.__code__.co_firstlineno if type(function) is FunctionType else 0
-        definition = name_of(function), line
-        depth, deepest, is_observed = 0, 1, False
+        definition, allowance = (name_of(function), line), _RecursionAllowance()
+        depth, deepest, is_observed, is_unobserved = 0, 1, False, False
 
         def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest, is_observed
+            nonlocal depth, deepest, is_observed, is_unobserved
             depth += 1
             if depth > deepest:  # These frames must not count against a recursive function.
                 deepest = depth
-                sys.setrecursionlimit(min(sys.getrecursionlimit() + 1, 2**31 - 1))
+                allowance.add_frame()
             observers = None
             try:
-                if is_observed or self._is_importing():
-                    pass  # An outer call or an import covers this call too.
-                elif self._observed_calls[definition] >= _OBSERVED_CALLS:
+                if is_unobserved or is_observed or self._is_importing():
+                    pass  # An earlier call, an outer one or an import covers this call too.
+                elif self._observed_calls[definition] >= OBSERVED_CALLS:
                     self.unobserved.add(own_cache())
+                    is_unobserved = True
                 else:
                     self._observed_calls[definition] += 1
                     # Not `with`: it would assign to an exception, which may be frozen.
                     observers, is_observed = ExitStack(), True
                     for listener in self.listeners:
                         observers.enter_context(listener.filling(own_cache()))
-                value = function(*args, **kwargs)
+                # In Python 3.11, a call with `*` uses the C stack, which deep recursion overflows.
+                match None if kwargs else args:
+                    case (first,):
+                        value = function(first)
+                    case (first, second):
+                        value = function(first, second)
+                    case (first, second, third):
+                        value = function(first, second, third)
+                    case _:
+                        value = function(*args, **kwargs)
             finally:
                 depth -= 1
+                if not depth and deepest > 1:
+                    deepest = 1
+                    allowance.end()
                 if observers is not None:
                     is_observed = False
                     observers.close()
@@ -101,6 +122,26 @@ class CachedCalls:
         own_cache = ref(functools.update_wrapper(cache, function))
         self.caches[cache] = module
         return cache
+
+
+class _RecursionAllowance:
+    """Raises the recursion limit for a while. A high limit keeps values from being compared."""
+
+    def __init__(self) -> None:
+        self._added = self._before = 0
+
+    def add_frame(self) -> None:
+        if (limit := sys.getrecursionlimit()) < 2**31 - 1:
+            self._before = self._before or limit
+            self._added += 1
+            sys.setrecursionlimit(limit + 1)
+
+    def end(self) -> None:
+        added, before, self._added, self._before = self._added, self._before, 0, 0
+        # It can be lower if the function sets the limit by itself.
+        if (limit := sys.getrecursionlimit() - added) >= before:
+            with suppress(RecursionError):
+                sys.setrecursionlimit(limit)
 
 
 def name_of(function: Any) -> str:

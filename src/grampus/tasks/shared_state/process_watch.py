@@ -22,7 +22,7 @@ def start(folder: str, is_importing: Callable[[], bool] | None = None) -> Proces
     """Call it before the project in `folder` is imported."""
     global current
     stale = StaleResults(folder)
-    calls = CachedCalls(folder, is_importing or (lambda: not stale.is_in_step))
+    calls = CachedCalls(folder, is_importing or (lambda: not stale.is_in_step), stale.is_repeated)
     calls.listeners.append(stale)
     current = ProcessWatch(calls, stale)
     return current

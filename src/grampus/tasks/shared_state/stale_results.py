@@ -74,6 +74,10 @@ class StaleResults:
     def is_in_step(self) -> bool:
         return bool(self._start)
 
+    def is_repeated(self) -> bool:
+        """Returns False during an import, and while a cache is being filled."""
+        return self.is_in_step and not self._recorder.is_recording
+
     def begin_step(self) -> None:
         """Call it after the import of the step's module. Each step has its own files."""
         self._variables, self._start = current_variables().copy(), working_directory()
@@ -154,6 +158,8 @@ class StaleResults:
             self._imported.add(os.fsencode(arguments[0]))
         elif self._unused and (event != "open" or arguments[2] & (os.O_WRONLY | os.O_RDWR)):
             self._check_uses(assumes_use=False)
+        if event == "open" and self._recorder.is_recording and arguments[2] & os.O_WRONLY:
+            self._recorder.note_output(os.path.abspath(os.fsdecode(arguments[0])))
 
     def _check_uses(self, *, assumes_use: bool) -> None:
         """Only a turn's first use counts, because its own process would keep that result too."""

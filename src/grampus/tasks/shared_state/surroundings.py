@@ -29,6 +29,8 @@ class Surroundings:
     has_listed_variables: bool = False
     #: The files that it has read or looked for, and the folders that it has listed.
     files: dict[str, Version] = field(default_factory=dict)
+    #: The files that it has opened only for writing, such as a log.
+    outputs: set[str] = field(default_factory=set)
 
     def has_read(self, variable: bytes) -> bool:
         return self.has_listed_variables or variable in self.names
@@ -72,8 +74,15 @@ class SurroundingsRecorder:
         is_code = path.endswith(".py") or "/__pycache__" in path
         if is_within(path, self._folder) and not is_code:
             for each in list(self._open.values()):
-                if len(each.files) < _MAX_FILES:
+                if len(each.files) < _MAX_FILES and path not in each.outputs:
                     each.files[path] = None
+
+    def note_output(self, path: str) -> None:
+        """Call it before the file is opened. It remains an input if it has been read already."""
+        self._take_events()
+        for each in list(self._open.values()):
+            if len(each.outputs) < _MAX_FILES:
+                each.outputs.add(path)
 
     def _note_lookup(self, path: str) -> None:
         with suppress(OSError, ValueError):
@@ -102,7 +111,7 @@ class SurroundingsRecorder:
         self._watches.callback(self._events.unwatch_all)
 
     def _take_events(self) -> None:
-        with suppress(OSError):  # Another thread has taken them.
+        with suppress(OSError, KeyError):  # Another thread has taken them, or ended the watch.
             for path, kind in self._events.take() if self._events else ():
                 if not kind & file_events.IS_FOLDER:
                     self.note_path(path)

@@ -122,7 +122,7 @@ def _walk(top: object, modules: Container[str], note_opaque: Callable[[Any], Non
             listed = MAX_OBJECTS if checksum is None else _MAX_SAMPLE * (size > _MAX_LISTED)
             parts = list(islice(items, listed))
             if is_own and kind.__dictoffset__:
-                parts.append(object.__getattribute__(value, "__dict__"))
+                parts.append(attributes_of(value))
         elif kind is ContextVar:
             parts = [value.get(None)]
         elif issubclass(kind, type | FunctionType):
@@ -138,8 +138,7 @@ def _walk(top: object, modules: Container[str], note_opaque: Callable[[Any], Non
         elif is_own and issubclass(kind, Flag):  # A member remembers the result of `~`.
             parts = [kind, {key: x for key, x in vars(value).items() if key != "_inverted_"}]
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):
-            if kind.__dictoffset__:
-                object.__getattribute__(value, "__dict__")  # Python makes it on first use.
+            attributes_of(value)  # Python makes its `__dict__` on first use.
             parts = gc.get_referents(value)
             if issubclass(kind, random.Random):
                 data.append(random.Random.getstate(value))
@@ -241,11 +240,18 @@ def describe_opaque(kind: type) -> str:
     return ""
 
 
+def attributes_of(value: object) -> dict[str, Any]:
+    """Some compiled classes, such as `asyncio.Future`, have attributes but no `__dict__`."""
+    try:
+        return object.__getattribute__(value, "__dict__") if type(value).__dictoffset__ else {}
+    except AttributeError:
+        return {}
+
+
 def _public_data(value: object) -> Iterator[tuple[str, object]]:
     """Yields what can be compared of an object that can't be pickled, such as a queue."""
     kind: Any = type(value)
-    attributes = object.__getattribute__(value, "__dict__") if kind.__dictoffset__ else {}
-    for name, part in list(attributes.items()):
+    for name, part in list(attributes_of(value).items()):
         is_public = not str(name).startswith("_") and name not in cached_attributes(kind)
         if is_public and type(part) in (*_SCALARS, *_CONTAINERS):
             yield name, part
