@@ -12,6 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from grampus.tasks import batch_caches
 from grampus.tasks.batch_leaks import watching_leaks
 from grampus.tasks.seeds import noting_seeds
 from grampus.tasks.shared_state import process_watch
@@ -100,6 +101,11 @@ S = Settings()
 TABLE = "class Table(dict): rate = functools.cached_property(len)\nS = Table()"
 SLOTS = f"{SETTINGS}class Slots(Settings): __slots__ = ['shop']\nS = Slots()"
 CACHED = "@functools.cache\ndef load(*key): return "
+FROZEN = """
+import dataclasses
+@dataclasses.dataclass(frozen=True, slots=True)
+class Options: table: dict
+"""
 LAST = "@functools.lru_cache(1)\ndef load(key): return {}"
 OF_METHOD = "class Shop:\n @functools.cache\n def load(self): return {}\nS = Shop()"
 CONNECTING = f"import shop_client\n{CACHED}shop_client.Connection()"
@@ -321,6 +327,11 @@ def test_the_advice_of_those_warnings_works(run, top, body):
         ("F = open('lines', 'r+')", "F.readline()", "in batched.F"),
         ("", "x > 'a' and globals().setdefault('NEW', x)", "global batched.NEW"),
         (f"import random\n{CACHED}random.seed(1)", "load(); random.random()", "load set a seed"),
+        (f"import random\n{CACHED}random.seed(1)", "load(); x > 'a' and random.random()", "a seed"),
+        (FROZEN + CACHED + "Options({})", "load().table[x] = 1", "value batched.load()"),
+        (SETTINGS + CACHED + "[Settings()]", "load()[0].table[x] = 1", "Settings.table"),
+        (SETTINGS + "ALL = [Settings()]", "ALL[0].table[x] = 1", "Settings.table"),
+        (SETTINGS + "ALL = [Settings()]", "ALL[0].rate = x", "global batched.ALL"),
         (ON_DISK, INSERT, "global batched.F"),
         ("import enum; E = enum.Enum('E', {'a': []})", "E.a.value.append(x)", "global batched.E"),
         ("import enum; E = enum.Flag('E', 'a')", "E.a.shop = x", "global batched.E"),
@@ -447,6 +458,12 @@ OWN_CACHE = """@functools.cache
  def path(n): return path(n - 1) + [n] if n else []
  path(2).append(x); return path(2)[:2]"""
 FUTURE = f"import asyncio; F = asyncio.new_event_loop()\n{CACHED}F.create_future()"
+CLIENT = """
+class Orders:
+    def __init__(self, client): self.client = client
+class Client: orders = functools.cached_property(Orders)
+S = Client()
+"""
 MANY_OWNERS = "return sum(load(n).rate for n in range(150))"
 
 
@@ -456,10 +473,31 @@ MANY_OWNERS = "return sum(load(n).rate for n in range(150))"
         ("", OWN_CACHE, [1, 2]),
         (FUTURE, "return load().done()", False),
         (SETTINGS + CACHED + "Settings()", MANY_OWNERS, 300),
+        (CLIENT, "return S.orders.client is S", True),
+        (CLIENT + CACHED + "Client()", "return load().orders.client is load()", True),
+        (SETTINGS + CACHED + "[Settings()]", "return load()[0].rate", 2),
+        (SETTINGS + "ALL = [Settings()]", "return ALL[0].rate", 2),
     ],
 )
 def test_correct_use_of_a_cache_gets_no_warning(run, top, body, result):
     assert run(top, body) == ([result] * 3, [], "")
+
+
+def test_a_full_cache_is_not_listed_for_each_new_result(run, monkeypatch):
+    listed = Mock(wraps=batch_caches.cached_values)
+    monkeypatch.setattr(batch_caches, "cached_values", listed)
+    top = "@functools.lru_cache(1000)\ndef load(n): return []"
+    body = "for n in range(3000): load(n // 2)"
+    assert run(top, body, items="a") == ([None], [], "")
+    assert listed.call_count < 50
+    _, (warning,), _ = run(top, f"{body}; 100 < n < 200 and load(n // 2).append(x)", items="ab")
+    assert "cached value batched.load()" in warning
+
+
+def test_a_property_that_is_slow_to_check_needs_reuse(run, monkeypatch):
+    monkeypatch.setattr("grampus.tasks.shared_state.cached_results._MAX_CHECK_S", -1)
+    _, (warning,), _ = run(SETTINGS, "S.table")
+    assert "batched.Settings.table, which is too large" in warning
 
 
 def test_a_log_that_a_cached_function_has_opened_is_not_its_input(run):

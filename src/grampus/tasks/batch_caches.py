@@ -18,7 +18,7 @@ from grampus.tasks.shared_state.cached_calls import (
     cached_values,
     name_of,
 )
-from grampus.tasks.shared_state.cached_results import CachedResults
+from grampus.tasks.shared_state.cached_results import CachedResults, LimitedReader
 from grampus.tasks.shared_state.fingerprints import cached_attributes
 from grampus.tasks.shared_state.value_states import (
     TOO_LARGE,
@@ -30,8 +30,11 @@ from grampus.tasks.shared_state.value_states import (
 
 #: Surrounds code that the next elements won't repeat. Takes its description.
 Observer = Callable[[str], AbstractContextManager[object]]
-#: `cached_values` has the result that a cache drops next among so many parts.
-_OLDEST_PARTS = 3
+#: How many parts `cached_values` has for each entry of a bounded cache.
+_PARTS_PER_ENTRY = 3
+#: Listing a full cache is slow, so the entries that it drops next are compared together: one
+#: for each so many that it holds.
+_OLDEST_SHARE = 64
 #: How many objects may fill their properties. For further ones, that counts as a change.
 _MAX_OWNERS = 10_000
 
@@ -103,8 +106,10 @@ class BatchCaches:
         if not results.is_empty and not self.changed and not self.too_large:
             info = cache.cache_info()
             if info.hits and info.currsize == info.maxsize:
-                self._compare(cache, cached_values(cache)[:_OLDEST_PARTS])
-                self.opaque.clear()  # A file closes when its cache drops it.
+                oldest = info.maxsize // _OLDEST_SHARE or 1
+                if not info.misses % oldest:
+                    self._compare(cache, cached_values(cache)[: oldest * _PARTS_PER_ENTRY])
+                    self.opaque.clear()  # A file closes when its cache drops it.
         results.add(value)
 
     def without_properties(self, value: Any) -> object:
@@ -139,7 +144,7 @@ class BatchCaches:
                     self._follow(part)
 
     def _follow(self, cached: Any) -> None:
-        compute, attribute = cached.func, cached.attrname
+        compute, attribute, read = cached.func, cached.attrname, LimitedReader(self._read)
 
         @wraps(compute)
         def noting(owner: object) -> object:
@@ -153,7 +158,7 @@ class BatchCaches:
                 value = compute(owner)
             finally:
                 observer.close()
-            known.computed[attribute] = _Computed(name, id(value), self._read(value))
+            known.computed[attribute] = _Computed(name, id(value), read(value))
             return value
 
         self._followed.add(cached)
@@ -168,7 +173,8 @@ class BatchCaches:
     def _read(self, value: object, name: str = "") -> State:
         """With a name, it also notes what the value holds that can't be pickled."""
         opaque: list[Any] = []
-        state = state_of(self.without_properties(value), self._modules, opaque.append)
+        plain = self.without_properties(value)
+        state = state_of(plain, self._modules, opaque.append, self.without_properties)
         self.opaque += [(name, each) for each in opaque if name]
         return state
 

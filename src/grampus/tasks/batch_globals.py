@@ -43,7 +43,7 @@ class _Group:
         self._stand_ins = {name: ModuleType(name) for name in values}
         for name, own in values.items():
             vars(self._stand_ins[name]).update({key: compared(own[key]) for key in own})
-        self._globals = ProjectGlobals()
+        self._globals = ProjectGlobals(compared)
         self.opaque = self._globals.add(dict.fromkeys(modules, _EMPTY) | self._stand_ins)
         self.too_large = self._globals.find_too_large()
 

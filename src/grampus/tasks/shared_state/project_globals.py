@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 
 from grampus.tasks.shared_state.cached_calls import CachedCalls, cached_values, name_of
 from grampus.tasks.shared_state.cached_results import CachedResults
-from grampus.tasks.shared_state.value_states import TOO_LARGE, State, state_of
+from grampus.tasks.shared_state.value_states import TOO_LARGE, Compared, State, state_of
 
 #: Takes the name of a cached function, and surrounds a call that fills its cache.
 Observer = Callable[[str], AbstractContextManager[object]]
@@ -29,7 +29,8 @@ class Changes(NamedTuple):
 
 
 class ProjectGlobals:
-    def __init__(self) -> None:
+    def __init__(self, compared: Compared = lambda value: value) -> None:
+        self._compared = compared
         self._modules: dict[str, ModuleType] = {}
         self._states: dict[str, State] = {}
         self._cached = WeakKeyDictionary[Any, CachedResults]()
@@ -125,7 +126,9 @@ class ProjectGlobals:
         }
         distinct = {id(value): name for name, value in values.items()}
         states = {
-            key: state_of(values[name], self._modules, functools.partial(note_opaque, name))
+            key: state_of(
+                values[name], self._modules, functools.partial(note_opaque, name), self._compared
+            )
             for key, name in distinct.items()
         }
         return {name: states[id(value)] for name, value in values.items()}

@@ -50,6 +50,8 @@ _MAX_SAMPLE = 10
 _MAX_SQLITE_PAGES = 4_000
 _SCALARS = (str, bytes, int, float, bool, NoneType)
 _CONTAINERS = (dict, list, tuple, set, frozenset, deque)
+#: Returns an object of the project itself, or only what counts of it.
+Compared = Callable[[Any], object]
 
 
 class State(NamedTuple):
@@ -73,21 +75,30 @@ def is_constant(value: Any) -> bool:
     if issubclass(type(value), tuple):
         return all(type(each) in _SCALARS for each in value)
     kind: Any = type(value)
-    return value is None or (
-        kind.__hash__ not in (None, object.__hash__) and not kind.__dictoffset__
-    )
+    if kind.__hash__ in (None, object.__hash__) or kind.__dictoffset__:
+        return value is None
+    try:
+        hash(value)
+    except Exception:  # Such as a frozen dataclass with a list in it.
+        return False
+    return True
 
 
 def state_of(
-    top: object, modules: Container[str], note_opaque: Callable[[Any], None] = lambda value: None
+    top: object,
+    modules: Container[str],
+    note_opaque: Callable[[Any], None] = lambda value: None,
+    compared: Compared = lambda value: value,
 ) -> State:
     try:
-        return _walk(top, modules, note_opaque)
+        return _walk(top, modules, note_opaque, compared)
     except (TooLargeError, RuntimeError):  # The latter if a thread is changing it.
         return TOO_LARGE
 
 
-def _walk(top: object, modules: Container[str], note_opaque: Callable[[Any], None]) -> State:
+def _walk(
+    top: object, modules: Container[str], note_opaque: Callable[[Any], None], compared: Compared
+) -> State:
     data: list[object] = []
     caches: list[object] = []
     progress: list[object] = []
@@ -139,7 +150,8 @@ def _walk(top: object, modules: Container[str], note_opaque: Callable[[Any], Non
             parts = [kind, {key: x for key, x in vars(value).items() if key != "_inverted_"}]
         elif is_own or kind in (CellType, SimpleNamespace, staticmethod, classmethod):
             attributes_of(value)  # Python makes its `__dict__` on first use.
-            parts = gc.get_referents(value)
+            plain = compared(value) if is_own else value
+            parts = gc.get_referents(value) if plain is value else [kind, plain]
             if issubclass(kind, random.Random):
                 data.append(random.Random.getstate(value))
         elif str(kind.__module__).startswith("grampus."):
@@ -162,8 +174,8 @@ def _walk(top: object, modules: Container[str], note_opaque: Callable[[Any], Non
                 note_opaque(value)
             if summary is None:
                 for name, part in _public_data(value):
-                    compared = progress if type(part) in (int, float) else data
-                    compared += name, fingerprint(part)
+                    target = progress if type(part) in (int, float) else data
+                    target += name, fingerprint(part)
                 data += _checksum_of_memory(value), read_known_state(value)
                 hazard = hazard or describe_opaque(kind)
         todo += parts
