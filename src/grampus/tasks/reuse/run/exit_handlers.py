@@ -63,7 +63,9 @@ class ExitHandlers:
         #: True from the call of a step's function until the next step begins.
         self.is_in_function = False
         #: The modules of libraries that a function has imported, and that have registered one.
-        self.late_imports: dict[str, None] = {}
+        self._late_imports: dict[str, None] = {}
+        #: The handlers and finalizers of those imports, by identity.
+        self._late: set[int] = set()
         self._is_terminating = False
         os.register_at_fork(after_in_child=self._forget_signal)
         register: Callable[..., Any] = atexit.register
@@ -79,6 +81,7 @@ class ExitHandlers:
                 library = _library_of(function, sys._getframe(1), folder)
             handler = _Handler(self, function, library)
             self._handlers[id(handler)] = handler
+            self._note_if_late(handler)
             register(handler, *args, **kwargs)
             return function
 
@@ -87,6 +90,7 @@ class ExitHandlers:
             initialize(finalizer, *args, **kwargs)
             if library := self._find_library():
                 self._of_libraries[finalizer] = library
+            self._note_if_late(finalizer)
 
         atexit.register, _finalize.__init__ = register_handler, initialize_finalizer
 
@@ -97,8 +101,12 @@ class ExitHandlers:
             return library
         if not (self.is_in_function and is_called_by(self._folder)):
             return library
-        self.late_imports[importing_module(self._folder)] = None
+        self._late_imports[importing_module(self._folder)] = None
         return ""
+
+    def _note_if_late(self, handler: object) -> None:
+        if self._late_imports and importing_module(self._folder) in self._late_imports:
+            self._late.add(id(handler))
 
     def run_on_sigterm(self) -> None:
         """Lets libraries save the work of earlier steps if this one times out or is cancelled."""
@@ -121,15 +129,21 @@ class ExitHandlers:
         if signal.getsignal(signal.SIGTERM) == self._terminate:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
-    def find_urgent(self) -> str:
-        """Returns the name of a handler that has to run before the step's commit, or ""."""
-        for handler in self._handlers.values():
-            if not handler.library:
-                return _name(handler.function)
+    def describe_urgent(self) -> str:
+        """Names a handler that has to run before the step's commit, or returns ""."""
+        urgent = {id(x): x.function for x in self._handlers.values() if not x.library}
         for finalizer, info in list(_finalize._registry.items()):
             if info.atexit and finalizer not in self._of_libraries:
-                return _name(info.func)
-        return ""
+                urgent[id(finalizer)] = info.func
+        if not urgent:
+            return ""
+        of_calls = [function for key, function in urgent.items() if key not in self._late]
+        name = _name(next(iter(of_calls or urgent.values())))
+        reason = f"the exit handler {name} had to run before its commit"
+        if of_calls:  # Moving an import wouldn't keep the process.
+            return reason
+        late = ", ".join(self._late_imports)
+        return f"{reason}. If it saves nothing, put `import {late}` at the top of your module"
 
     def libraries(self) -> tuple[str, ...]:
         """Returns those whose handlers wait. Python's and ours have nothing to save by then."""

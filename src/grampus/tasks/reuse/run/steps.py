@@ -186,10 +186,7 @@ class Steps:
         self._freeze_imports()
         if reason := find_leftovers():
             return reason
-        if name := self._handlers.find_urgent():
-            reason = f"the exit handler {name} had to run before its commit"
-            if late := ", ".join(self._handlers.late_imports):
-                reason += f". If it saves nothing, put `import {late}` at the top of your module"
+        if reason := self._handlers.describe_urgent():
             return reason
         if path := find_open_file(map(int, os.listdir("/proc/self/fd")), self._folder):
             return f"it left {path} open"
