@@ -24,6 +24,8 @@ NAMED = (
 )
 PATCH = "old, {0} = {0}, len; return old is len"
 READ_GIVEN = f"{CACHED} return Path('given.txt').read_text()"
+FIND_GIVEN = f"{CACHED} return os.path.exists('given.txt')"
+IMPORT_BY_NAME = "importlib.import_module('helper')"
 CHAINED = ["0!", "0!!"]
 MANY = "@functools.cache\ndef get(n): n == 19 and Path('a').touch()\n"
 FILL_MANY = "list(map(get, range(20))); return os.path.exists('a')"
@@ -153,7 +155,9 @@ def test_a_step_sees_its_module_as_a_fresh_import_leaves_it(user, top, body, res
     [
         (f"{CACHED} return os.getenv('A')", "os.environ['A'] = 'a'", "get()", "value of A"),
         (READ_GIVEN, "Path('given.txt').write_text('new')", "get()", "version of given.txt"),
+        (FIND_GIVEN, "os.remove('given.txt')", "get()", "version of given.txt"),
         ("", "os.environ['A'] = 'a'", "import helper", "import of helper"),
+        ("import importlib", "os.environ['A'] = 'a'", IMPORT_BY_NAME, "import of helper"),
     ],
 )
 def test_a_step_is_warned_if_it_changes_what_a_kept_result_has_read(user, top, change, use, text):
@@ -432,6 +436,8 @@ def test_the_advice_about_a_library_that_is_imported_late_works(user, tmp_path):
     assert chain.counts() == [0, 0]
     assert "put `import lazy` at the top" in chain.process("s0").why_ended
     assert user.run("import lazy", "pass", top=f"{top}; import lazy").counts() == [0, 1]
+    chain = user.run("import lazy, atexit; atexit.register(float)", "pass", top=top)
+    assert chain.process("s0").why_ended.endswith("builtins.float had to run before its commit")
 
 
 def test_a_step_and_its_children_see_nothing_of_the_sharing(user):

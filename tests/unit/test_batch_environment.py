@@ -12,6 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from grampus.system.own_changes import UNMODIFIED_MTIME_NS
 from grampus.tasks import batch_caches
 from grampus.tasks.batch_leaks import watching_leaks
 from grampus.tasks.seeds import noting_seeds
@@ -25,10 +26,15 @@ def put(value="a"): os.environ["SHOP"] = value
 def get(): return os.getenv("SHOP")
 """
 SETUP = """
-import functools, os, threading
+import concurrent.futures, functools, os, threading
 class Connection:
     def __init__(self): self._lock = threading.Lock()
     def rollback(self): pass
+class Memoized:
+    def __init__(self, function): functools.update_wrapper(self, function).cache = {}
+    def __call__(self): return self.cache.setdefault((), self.__wrapped__())
+    def __reduce__(self): return self.__qualname__
+pool = functools.cache(lambda: concurrent.futures.ProcessPoolExecutor(1))
 _is_ready = None
 def prepare():
     global _is_ready
@@ -82,6 +88,8 @@ def run(tmp_path, monkeypatch, capsys):
     yield run
     for name in {"F", "G"} & vars(module).keys():
         vars(module)[name].close()
+    if (library := sys.modules.get("shop_client")) and library.pool.cache_info().currsize:
+        library.pool().shutdown()
     for name in ("shop_library", "shop_setup", "shop_plugin", "shop_client"):
         sys.modules.pop(name, None)
     monkeypatch.undo()
@@ -107,6 +115,12 @@ import dataclasses
 class Options: table: dict
 """
 LAST = "@functools.lru_cache(1)\ndef load(key): return {}"
+CLEARING = "found = load().setdefault(1, x); x == 'c' and load.cache_clear(); return found"
+CLEAR_FIRST = "load.cache_clear(); load()[1] = x; x = load()[1]; load.cache_clear(); return x"
+MOVE_AND_BACK = "os.rename('lines', x); os.rename(x, 'lines'); return os.path.exists('lines')"
+POOL = "from shop_client import pool"
+CLIENT_WITH_LOCK = "import requests; C = requests.Session()"
+MEMOIZED = "import shop_client\n@shop_client.Memoized\ndef load(): return []"
 OF_METHOD = "class Shop:\n @functools.cache\n def load(self): return {}\nS = Shop()"
 CONNECTING = f"import shop_client\n{CACHED}shop_client.Connection()"
 WRITE = "Path('in').write_text(x * (ord(x) - 96))"
@@ -155,6 +169,16 @@ ZONE = "old = time.tzname[0]; os.environ['TZ'] = 'ABC3'; time.tzset(); return ol
         (CACHED + "Path('lines').read_text()[0]", f"{WRITE}; return load()", ["x"] * 3),
         (CACHED + "os.path.isdir('.')", "Path(x).touch(); return load()", [True] * 3),
         (CACHED + "Path(*key).read_text()", OWN_FILE, list("abc")),
+        (CACHED + "Path(*key).read_text()", OWN_FILE.replace("os.remove(x); ", ""), list("abc")),
+        (CACHED + "(F := open('in', 'w+')).close()", "return load()", [None] * 3),
+        (CACHED + "{}", CLEAR_FIRST, list("abc")),
+        (CACHED + "{}", "load()[1] = x; x = load()[1]; load.cache_clear(); return x", list("abc")),
+        ("", "x == 'a' and os.remove('lines'); return os.path.exists('shop_setup.py')", [True] * 3),
+        (CACHED + "(OUTSIDE / 'shop_client.py').read_bytes()[0]", "return load()", [10] * 3),
+        ("", MOVE_AND_BACK, [True] * 3),
+        (POOL, "put(); return pool().submit(os.getenv, 'SHOP').result()", ["a"] * 3),
+        ("", "put(x); return subprocess.getoutput('echo $SHOP')", list("abc")),
+        (CLIENT_WITH_LOCK, "return C.headers.get('shop', x)", list("abc")),
         (f"import random\n{CACHED}random.seed(1)", "load(); return x", list("abc")),
         ("", "global json; import json; return x", list("abc")),
         ("", "x == 'b' and globals().update(__a__={}, M=type('M', (), {})); return 1", [1] * 3),
@@ -217,6 +241,7 @@ def test_what_is_shared_and_known_to_be_unchanged_gets_no_warning(run, top, body
         (SETTINGS, "x > 'a' or setattr(S, 'rate', x); return S.rate", "global batched.S"),
         (SETTINGS, "return S.table.setdefault(1, x)", "value batched.Settings.table"),
         (CACHED + "{}", "return load().setdefault(1, x)", "value batched.load()"),
+        (CACHED + "{}", CLEARING, "value batched.load()"),
         (CACHED + "{}\nload()", "return load().setdefault(1, x)", "value batched.load()"),
         (CACHED + "{}", "return load(x > 'a').setdefault(1, 'a')", "value batched.load()"),
         (SETTINGS + CACHED + "Settings()", "return load().table.setdefault(1, x)", ".table"),
@@ -333,6 +358,21 @@ def test_the_advice_of_those_warnings_works(run, top, body):
         (SETTINGS + "ALL = [Settings()]", "ALL[0].table[x] = 1", "Settings.table"),
         (SETTINGS + "ALL = [Settings()]", "ALL[0].rate = x", "global batched.ALL"),
         (ON_DISK, INSERT, "global batched.F"),
+        (CLIENT_WITH_LOCK, "C.headers.setdefault('shop', x)", "global batched.C"),
+        (CLIENT_WITH_LOCK, "C.cookies.set('shop', x)", "global batched.C"),
+        (MEMOIZED, "load().append(x)", "global batched.load"),
+        (POOL, "put(x); pool().submit(os.getenv, 'SHOP').result()", "still running"),
+        (POOL, "pool().submit(int).result(); x == 'c' and put()", "still running"),
+        (POOL, "put(x); pool().submit(int).result(); del os.environ['SHOP']", "still running"),
+        (POOL, "os.mkdir(x); os.chdir(x); pool().submit(os.getcwd).result()", "still running"),
+        ("", "os.path.exists('lines') and os.remove('lines')", "missed lines"),
+        ("", "os.rename('lines', OUTSIDE / x) if x == 'a' else os.listdir()", "missed lines"),
+        ("", "os.system('rm lines') if x == 'a' else Path('lines').is_file()", "missed lines"),
+        (
+            "",
+            "try: open('lines').close(); os.remove('lines')\n except OSError: pass",
+            "missed lines",
+        ),
         ("import enum; E = enum.Enum('E', {'a': []})", "E.a.value.append(x)", "global batched.E"),
         ("import enum; E = enum.Flag('E', 'a')", "E.a.shop = x", "global batched.E"),
         ("import types", f"{BY_HAND}; return M.__dict__.update(shop=x)", "global shop_plugin.shop"),
@@ -352,6 +392,10 @@ def test_a_change_that_cannot_be_undone_gets_a_warning(run, top, body, text):
 SHOP = "class Shop: name = functools.cached_property(lambda self: get())\nS = Shop()"
 PATCHING = "from unittest.mock import patch\n with patch.dict(os.environ, SHOP=x): return load()"
 READ = CACHED + "Path('in').read_text()"
+WRITE_OUTSIDE = "(OUTSIDE / 'in').write_text(x * (ord(x) - 96)); return load()"
+FIRST_LINE = CACHED + "Path('lines').read_text()[0]"
+FOUND = CACHED + "os.path.exists('in') and 'a'"
+DEPLOYED = f"Path('in').touch(); os.utime('in', ns=(0, {UNMODIFIED_MTIME_NS}))\n"
 TOUCH = "Path(x).touch(); found = load(); time.sleep(0.02); os.remove(x); return found"
 
 
@@ -370,6 +414,15 @@ TOUCH = "Path(x).touch(); found = load(); time.sleep(0.02); os.remove(x); return
         (CACHED + "subprocess.getoutput('cat in')", f"{WRITE}; return load()", "version of in"),
         (CACHED + "min(os.listdir())", TOUCH, "version of the task's folder"),
         (CACHED + "os.path.exists('b') or 'a'", TOUCH, "version of b"),
+        (CACHED + "(OUTSIDE / 'in').read_text()", WRITE_OUTSIDE, "version of /"),
+        (FIRST_LINE, "x == 'a' and Path('lines').write_text(x); return load()", "version of lines"),
+        (FOUND, "x == 'a' and Path('in').touch(); return load()", "version of in"),
+        (DEPLOYED + FOUND, "x == 'c' and os.remove('in'); return load()", "version of in"),
+        (
+            CACHED + "get()",
+            "put(x); return [load(), x == 'b' and load.cache_clear()][0][:0] + 'a'",
+            "SHOP",
+        ),
         (CACHED + "os.getcwd()[-1]", "os.mkdir(x); os.chdir(x); return load()", "directory"),
     ],
 )
@@ -492,6 +545,26 @@ def test_a_full_cache_is_not_listed_for_each_new_result(run, monkeypatch):
     assert listed.call_count < 50
     _, (warning,), _ = run(top, f"{body}; 100 < n < 200 and load(n // 2).append(x)", items="ab")
     assert "cached value batched.load()" in warning
+
+
+@pytest.mark.parametrize("changed", [1, 2, 3, 11])
+def test_each_result_is_compared_before_its_cache_drops_it(run, changed):
+    top = "@functools.lru_cache(256)\ndef load(n): return []"
+    first = f"for n in range(256): load(n).extend(x * (n == {changed}))"
+    second = f"for n in range(600): n < 12 and n != {changed} and load(n); load(-n - 1)"
+    body = f"if x == 'a':\n  {first}\n else:\n  {second}"
+    _, (warning,), _ = run(top, body, items="ab")
+    assert "cached value batched.load()" in warning
+
+
+def test_a_wrapper_of_a_cached_function_keeps_its_own_cache_clear(run):
+    body = """outer = functools.cache(load); outer(); outer.cache_clear()
+ return outer.cache_info().currsize, load.cache_info().currsize"""
+    assert run(CACHED + "1", body) == ([(0, 1)] * 3, [], "")
+
+
+def test_a_process_of_the_import_is_no_earlier_element_s(run):
+    assert run(f"{POOL}; pool().submit(int).result()", "put(x)") == ([None] * 3, [], "")
 
 
 def test_a_property_that_is_slow_to_check_needs_reuse(run, monkeypatch):

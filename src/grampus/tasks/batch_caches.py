@@ -10,13 +10,14 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from functools import cached_property, wraps
 from types import MemberDescriptorType, ModuleType
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary, ref
+from weakref import WeakKeyDictionary, WeakSet, ref
 
 from grampus.tasks.shared_state.cached_calls import (
     OBSERVED_CALLS,
     CachedCalls,
     cached_values,
     name_of,
+    oldest_entry,
 )
 from grampus.tasks.shared_state.cached_results import CachedResults, LimitedReader
 from grampus.tasks.shared_state.fingerprints import cached_attributes
@@ -30,11 +31,6 @@ from grampus.tasks.shared_state.value_states import (
 
 #: Surrounds code that the next elements won't repeat. Takes its description.
 Observer = Callable[[str], AbstractContextManager[object]]
-#: How many parts `cached_values` has for each entry of a bounded cache.
-_PARTS_PER_ENTRY = 3
-#: Listing a full cache is slow, so the entries that it drops next are compared together: one
-#: for each so many that it holds.
-_OLDEST_SHARE = 64
 #: How many objects may fill their properties. For further ones, that counts as a change.
 _MAX_OWNERS = 10_000
 
@@ -70,6 +66,10 @@ class BatchCaches:
         self._modules = _ProjectModules(bundle)
         self._observe_function, self._observe_property = observe_function, observe_property
         self._results = WeakKeyDictionary[Any, CachedResults]()
+        #: The caches that this element has added to, and the hits of each one by the end of the
+        #: first such element. Any further hit may pass something on.
+        self._filled = WeakSet[Any]()
+        self._own_hits = WeakKeyDictionary[Any, int]()
         #: The objects in globals and caches that have cached properties, by identity.
         self._owners: dict[int, _Owner] = {}
         self._observed_calls = Counter[str]()
@@ -86,6 +86,7 @@ class BatchCaches:
         for cache in list(calls.caches):
             for value in cached_values(cache):
                 self._results_of(cache).add(value)
+                self._filled.add(cache)
         calls.listeners.append(self)
         try:
             yield
@@ -106,11 +107,22 @@ class BatchCaches:
         if not results.is_empty and not self.changed and not self.too_large:
             info = cache.cache_info()
             if info.hits and info.currsize == info.maxsize:
-                oldest = info.maxsize // _OLDEST_SHARE or 1
-                if not info.misses % oldest:
-                    self._compare(cache, cached_values(cache)[: oldest * _PARTS_PER_ENTRY])
-                    self.opaque.clear()  # A file closes when its cache drops it.
+                self._compare(cache, oldest_entry(cache))
+                self.opaque.clear()  # A file closes when its cache drops it.
         results.add(value)
+        self._filled.add(cache)
+
+    def on_clear(self, cache: Any) -> None:
+        hits = cache.cache_info().hits
+        self._filled.discard(cache)
+        if hits > self._own_hits.pop(cache, hits):
+            self._compare(cache, cached_values(cache))
+
+    def end_turn(self) -> None:
+        while self._filled:
+            with suppress(KeyError):  # Another thread has dropped it.
+                cache = self._filled.pop()
+                self._own_hits.setdefault(cache, cache.cache_info().hits)
 
     def without_properties(self, value: Any) -> object:
         """Returns what counts of a global or a cached result. It leaves out what its cached

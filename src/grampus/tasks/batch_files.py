@@ -1,4 +1,5 @@
-"""Notices when an element of a batch reads, lists or finds a file that an earlier one has left.
+"""Notices when an element of a batch reads, lists or finds a file that an earlier one has left,
+or misses one that it has deleted.
 
 It uses an audit hook, and asks the kernel about other processes and compiled libraries.
 """
@@ -41,7 +42,7 @@ class LeftFiles:
         self._listed: set[str] = set()
         #: The files of earlier turns that this one has looked for.
         self._sought: set[str] = set()
-        #: Lookups are only noted once a file has been left.
+        #: Lookups are only noted once a file has been left or deleted.
         self._noting, self._is_noting = ExitStack(), False
         #: True while this class itself lists folders.
         self._is_looking = False
@@ -74,7 +75,7 @@ class LeftFiles:
         self._emptied.clear()
         self._listed.clear()
         self._programs.begin_turn()
-        if self._programs.has_added_files and not self._is_noting:
+        if (self._programs.has_added_files or self._programs.deleted) and not self._is_noting:
             self._is_noting = True
             self._noting.enter_context(noting_lookups(self._on_lookup))
         self._sought.clear()
@@ -94,6 +95,10 @@ class LeftFiles:
                 self._watch_temporary(self._temporary.pop())
         finally:
             self._is_looking = False
+
+    @property
+    def last_written(self) -> set[str]:
+        return self._programs.written
 
     def _watch_temporary(self, path: str) -> None:
         """A cache may give it to the next elements, with what it has put there."""
@@ -125,6 +130,8 @@ class LeftFiles:
 
     def _on_open(self, path: str, flags: int) -> None:
         writer, access = self._writer_of(path), flags & (os.O_WRONLY | os.O_RDWR)
+        if access == os.O_RDONLY:
+            self._note_miss(path)
         if flags & os.O_TRUNC and len(self._emptied) < _MAX_FILES:
             self._emptied.add(path)
         if writer == self.turn or flags & os.O_TRUNC or not os.path.isfile(path):
@@ -134,11 +141,20 @@ class LeftFiles:
             self.finding = _describe("read", path)
 
     def _on_lookup(self, path: str) -> None:
-        if self._programs.is_added(path):
+        if self._programs.is_added(path) or path in self._programs.deleted:
             if not is_searching_for_itself(calling_module(sys._getframe(1))):
                 self._sought.add(path)
+                self._note_miss(path)
+
+    def _note_miss(self, path: str) -> None:
+        if path in self._programs.deleted and not self._is_looking and not os.path.lexists(path):
+            name = os.path.basename(path)
+            self.finding = f"an element missed {name}, which an earlier one deleted"
 
     def _on_listing(self, folder: str) -> None:
+        for path in self._programs.deleted.copy():
+            if os.path.dirname(path) == folder:
+                self._note_miss(path)
         if len(self._listed) < _MAX_FILES:
             self._listed.add(folder)
         writers = self._writers.get(folder, {})

@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any
 
 from grampus.tasks.batch_caches import BatchCaches
+from grampus.tasks.batch_children import BatchChildren
 from grampus.tasks.batch_files import LeftFiles
 from grampus.tasks.batch_globals import BatchGlobals
 from grampus.tasks.batch_imports import watching_imports
@@ -58,6 +59,7 @@ class _Leaks:
         self.files = LeftFiles(folders, spec.bundle)
         self._process = None if keeps_globals else process_watch.current
         self.seeds = BatchSeeds()
+        self._children = BatchChildren()
         self.caches = BatchCaches(spec.bundle, self.seeds.observing, self.observing)
         self._globals = BatchGlobals(spec.bundle, self.caches.without_properties)
         self.variables = BatchVariables(spec.bundle, self._globals.cached_functions)
@@ -111,6 +113,8 @@ class _Leaks:
             if self._process:
                 self._process.stale.end_element()
             self.seeds.end_turn()
+            self.caches.end_turn()
+            self._children.end_turn(self.variables.settings)
             if self.files.turn == 1:
                 self._filled = self._globals.find_filled()
             if self.variables.has_changed:
@@ -118,6 +122,8 @@ class _Leaks:
             self._globals.reset_files()
             os.chdir(self._folder)
             self.files.end_turn()
+            if self._process:
+                self._process.stale.note_written(self.files.last_written)
 
     def _undo_variables(self) -> None:
         is_first = self.files.turn == 1
@@ -150,6 +156,11 @@ class _Leaks:
             yield (
                 f"{self.seeds.subject} set a seed or drew from a seeded generator, but runs only"
                 f" once in a batch, {_DIFFERS}: run it at the top of your module"
+            )
+        if self._children.may_be_stale:
+            yield (
+                "an element set its own variables or working directory while a process of an"
+                f" earlier one was still running, {_DIFFERS}: pass such values as arguments"
             )
         if self._stale_result:
             yield self._stale_result

@@ -11,6 +11,7 @@ from grampus.system import file_events
 
 _READS = file_events.READ | file_events.CLOSED_AFTER_READING
 _REPLACES = file_events.CREATED | file_events.MOVED_IN
+_REMOVES = file_events.DELETED | file_events.MOVED_OUT
 #: How many files are remembered.
 _MAX_FILES = 10_000
 #: How much of a file's end shows whether it was overwritten.
@@ -23,7 +24,7 @@ if hasattr(os, "register_at_fork"):
 
 class ProgramFiles:
     def __init__(self, folders: Iterable[str]) -> None:
-        kinds = _READS | _REPLACES | file_events.MODIFIED
+        kinds = _READS | _REPLACES | _REMOVES | file_events.MODIFIED
         self._events = _spare.pop() if _spare else file_events.FileEvents(kinds)
         #: The sizes of the files that earlier elements have left.
         self._sizes: dict[str, int] = {}
@@ -36,9 +37,10 @@ class ProgramFiles:
         #: By folder, the files that elements have added.
         self._added: dict[str, set[str]] = {}
         #: The files that the last element has written.
-        self._written: set[str] = set()
-        for folder in folders:
-            self.watch_tree(folder)
+        self.written: set[str] = set()
+        #: The files that the batch began with, and those of them that elements have deleted.
+        self._given = {file for folder in folders for file in self.watch_tree(folder)}
+        self.deleted: set[str] = set()
 
     def begin_turn(self) -> None:
         self._events.take()
@@ -47,7 +49,9 @@ class ProgramFiles:
         """`emptied` has the files that the element is known to have overwritten."""
         written, reread, created = set[str](), set[str](), set[str]()
         for path, kind in self._events.take():
-            if kind & file_events.IS_FOLDER:
+            if kind & _REMOVES:
+                self._note_removal(path, is_folder=bool(kind & file_events.IS_FOLDER))
+            elif kind & file_events.IS_FOLDER:
                 is_added = kind & _REPLACES and not path.endswith("__pycache__")
                 for file in self.watch_tree(path) if is_added else ():
                     written.add(file)
@@ -68,7 +72,15 @@ class ProgramFiles:
                 self._remember(path, is_reread=path in reread)
         for path in filter(self._sizes.__contains__, created):
             self._added.setdefault(os.path.dirname(path), set()).add(path)
-        self._written = written
+        self.written = written
+        self.deleted -= {path for path in written & self.deleted if os.path.lexists(path)}
+
+    def _note_removal(self, path: str, *, is_folder: bool) -> None:
+        if is_folder and not os.path.lexists(path):
+            if inside := {file for file in self._given if file.startswith(f"{path}/")}:
+                self.deleted |= {path, *inside}
+        elif path in self._given and not os.path.lexists(path):
+            self.deleted.add(path)
 
     @property
     def has_added_files(self) -> bool:
@@ -82,12 +94,12 @@ class ProgramFiles:
 
     def is_older_file(self, path: str) -> bool:
         """Returns True if an earlier element has added it, and the last one has left it alone."""
-        return self.is_added(path) and path not in self._written and os.path.isfile(path)
+        return self.is_added(path) and path not in self.written and os.path.isfile(path)
 
     def has_older_files(self, folder: str) -> bool:
         """Returns True if an earlier element has added a file that the last one has left alone."""
         added = self._added.get(folder, set())
-        for path in added - self._written:
+        for path in added - self.written:
             if os.path.isfile(path):
                 return True
             added.remove(path)

@@ -33,6 +33,8 @@ class BatchVariables:
         self._set_once: _Changes = {}
         #: What the rest of the project has set.
         self._own: _Changes = {}
+        #: The same, with the values that it has replaced since.
+        self.settings: set[tuple[bytes, bytes | None]] = set()
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -50,7 +52,10 @@ class BatchVariables:
         def noting(name: Any, /, *value: Any) -> None:
             change(name, *value)
             changes = self._choose_changes(sys._getframe(1))
-            changes[os.fsencode(name)] = os.fsencode(value[0]) if value else None
+            key = os.fsencode(name)
+            changes[key] = os.fsencode(value[0]) if value else None
+            if changes is self._own:
+                self.settings.add((key, changes[key]))
 
         return noting
 
@@ -81,6 +86,7 @@ class BatchVariables:
         self._imported.clear()
         self._set_once.clear()
         self._own.clear()
+        self.settings.clear()
 
     @property
     def has_changed(self) -> bool:

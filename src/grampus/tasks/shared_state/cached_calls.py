@@ -6,7 +6,7 @@ import functools
 import gc
 import sys
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import takewhile
 from types import FrameType, FunctionType
@@ -25,6 +25,9 @@ class CacheListener(Protocol):
 
     def on_result(self, cache: Any, value: object) -> None:
         """Gets every new result, just before the cache stores it."""
+
+    def on_clear(self, cache: Any) -> None:
+        """Called just before the cache forgets its results, and how often they were used."""
 
 
 class CachedCalls:
@@ -120,8 +123,28 @@ class CachedCalls:
         # Through a `partial`, the cache gets no name from `fill` if the function has none.
         cache = decorate(fill if type(function) is FunctionType else functools.partial(fill))
         own_cache = ref(functools.update_wrapper(cache, function))
+        cache.__dict__ = _Attributes({"cache_clear": self._make_clear(own_cache)} | vars(cache))
         self.caches[cache] = module
         return cache
+
+    def _make_clear(self, own_cache: ref[Any]) -> Callable[[], None]:
+        def cache_clear() -> None:
+            if (cache := own_cache()) is not None:
+                for listener in self.listeners:
+                    listener.on_clear(cache)
+                type(cache).cache_clear(cache)
+
+        return cache_clear
+
+
+class _Attributes(dict[str, Any]):
+    """Hides our `cache_clear` from `functools.wraps`, which would copy it over a wrapper's own."""
+
+    def __iter__(self) -> Iterator[str]:
+        return (name for name in super().__iter__() if name != "cache_clear")
+
+    def keys(self) -> Any:
+        return list(self)
 
 
 class _RecursionAllowance:
@@ -149,11 +172,16 @@ def name_of(function: Any) -> str:
     return f"{module}.{getattr(function, '__qualname__', type(function).__name__)}"
 
 
+def oldest_entry(cache: Any) -> list[object]:
+    """Returns the result that a full `lru_cache` drops next, with its key and a type."""
+    return gc.get_referents(cache)[:3]
+
+
 def cached_values(cache: Any) -> list[object]:
     """Returns the results in an `lru_cache`. A bounded one also gives its keys and the types of its
-    entries, and begins with the entry that it drops next."""
+    entries."""
     info, parts = cache.cache_info(), gc.get_referents(cache)
-    tables = [part for part in parts if type(part) is dict and part is not vars(cache)]
+    tables = [part for part in parts if type(part) is dict]
     if not info.currsize or not tables:
         return []
     table = tables[-1]  # A bounded cache lists its entries first.

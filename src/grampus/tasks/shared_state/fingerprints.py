@@ -10,6 +10,7 @@ import random
 import sys
 import warnings
 import zlib
+from collections.abc import Mapping
 from contextlib import nullcontext
 from functools import lru_cache
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
@@ -19,6 +20,7 @@ MAX_BYTES = 1 << 30
 MAX_OBJECTS = 200_000
 #: With a higher limit, a long chain of objects would overflow the stack of Python 3.11's pickler.
 MAX_RECURSION = 10_000
+_LOCKS = (_thread.LockType, _thread.RLock)
 _BY_IDENTITY = (type, FunctionType, BuiltinFunctionType, MethodType, ModuleType, type(os.environ))
 
 
@@ -80,11 +82,28 @@ class _Pickler(pickle.Pickler):
         if kind in copyreg.dispatch_table:
             return NotImplemented
         if _may_be_lazy(kind):
-            return int, (), _without_caches(object.__getstate__(value), kind)
+            return int, (), _without_caches(_without_locks(object.__getstate__(value)), kind)
         parts = value.__reduce_ex__(5)
+        if isinstance(parts, str) and (tables := _tables_of_decorator(value)):
+            return int, (), tables
         if isinstance(parts, str) or len(parts) < 3:
             return parts
         return *parts[:2], _without_caches(parts[2], kind), *parts[3:]
+
+
+def _tables_of_decorator(value: object) -> dict[str, object]:
+    """A decorator's object may be pickled by name, although it keeps your function's results."""
+    attributes = getattr(value, "__dict__", {})
+    if "__wrapped__" not in attributes:
+        return {}
+    public = {name: x for name, x in attributes.items() if not name.startswith("_")}
+    return {name: x for name, x in public.items() if issubclass(type(x), Mapping)}
+
+
+def _without_locks(state: object) -> object:
+    if type(state) is not dict:
+        return state
+    return {name: part for name, part in state.items() if type(part) not in _LOCKS}
 
 
 def _view_of(value: Any) -> memoryview | None:

@@ -54,6 +54,9 @@ class ProjectGlobals:
             results = self._cached[cache] = CachedResults(read)
         results.add(value)
 
+    def on_clear(self, cache: Any) -> None:
+        """A step that clears a cache leaves none of its changes there."""
+
     def _read_result(self, module: str, value: object) -> State:
         return state_of(value, {*self._modules, module})
 

@@ -46,6 +46,8 @@ class _Call(NamedTuple):
     #: The variables that its turn had changed before it, and whether it had left its folder.
     prepared: frozenset[bytes]
     has_moved: bool
+    #: The files that its element has written for it.
+    given_files: set[str]
 
     def count_uses(self) -> int:
         cache = self.cache and self.cache()
@@ -62,6 +64,8 @@ class StaleResults:
         self._calls: list[_Call] = []
         #: The calls of earlier turns that this one hasn't used yet, with their counts of uses.
         self._unused: list[tuple[_Call, int]] = []
+        #: The caches that this turn has added to. A hit there may be for its own result.
+        self._filled: set[ref[Any]] = set()
         #: What each turn begins with. Between steps, there is no folder.
         self._variables: dict[bytes, bytes] = {}
         self._start = ""
@@ -88,6 +92,7 @@ class StaleResults:
     def begin_turn(self) -> None:
         self._turn += 1
         if self._calls:
+            self._filled.clear()
             self._unused = [(call, call.count_uses()) for call in self._calls]
 
     def on_import_statement(self) -> None:
@@ -100,6 +105,12 @@ class StaleResults:
         self.on_import_statement()
         self._unused = []
 
+    def note_written(self, paths: set[str]) -> None:
+        """Takes the files that the last element has written, which the next ones still have."""
+        for call in self._calls if paths else ():
+            if call.turn == self._turn:
+                call.given_files.update((call.saw.files.keys() - call.saw.modified) & paths)
+
     def end_step(self) -> str:
         """Returns a warning, or ""."""
         self._check_uses(assumes_use=False)
@@ -111,13 +122,14 @@ class StaleResults:
         return self.observing(f"the cached function {name_of(cache)}", ref(cache))
 
     def on_result(self, cache: Any, value: object) -> None:
-        if self._calls and not cache.cache_info().currsize:  # It may have been cleared.
+        if self._unused:
+            self._filled.add(ref(cache))
 
-            def is_dropped(call: _Call) -> bool:
-                return call.cache == ref(cache) and call.turn != self._turn
-
-            self._calls = [call for call in self._calls if not is_dropped(call)]
-            self._unused = [(call, uses) for call, uses in self._unused if not is_dropped(call)]
+    def on_clear(self, cache: Any) -> None:
+        self._check_uses(assumes_use=False)
+        cleared = ref(cache)
+        self._calls = [call for call in self._calls if call.cache != cleared]
+        self._unused = [(call, uses) for call, uses in self._unused if call.cache != cleared]
 
     @contextmanager
     def observing(self, subject: str, cache: ref[Any] | None = None) -> Iterator[None]:
@@ -131,8 +143,8 @@ class StaleResults:
             yield
         # What it has set by itself is an effect, and no input.
         saw.names -= {name for name, _ in saw.variables.items() - before.items()} - prepared
-        call = _Call(subject, self._turn, cache, saw, prepared, saw.folder != self._start)
-        if cache or saw.names or saw.files or call.has_moved:
+        call = _Call(subject, self._turn, cache, saw, prepared, saw.folder != self._start, set())
+        if cache or saw.names or saw.files or saw.outside or call.has_moved:
             self._calls.append(call)
 
     def find_prepared(self, datasets: Collection[str]) -> str:
@@ -158,8 +170,12 @@ class StaleResults:
             self._imported.add(os.fsencode(arguments[0]))
         elif self._unused and (event != "open" or arguments[2] & (os.O_WRONLY | os.O_RDWR)):
             self._check_uses(assumes_use=False)
-        if event == "open" and self._recorder.is_recording and arguments[2] & os.O_WRONLY:
-            self._recorder.note_output(os.path.abspath(os.fsdecode(arguments[0])))
+        if event == "open" and self._recorder.is_recording:
+            path = os.path.abspath(os.fsdecode(arguments[0]))
+            if arguments[2] & os.O_WRONLY:
+                self._recorder.note_output(path)
+            elif not arguments[2] & os.O_RDWR:
+                self._recorder.note_reading(path)
 
     def _check_uses(self, *, assumes_use: bool) -> None:
         """Only a turn's first use counts, because its own process would keep that result too."""
@@ -181,8 +197,15 @@ class StaleResults:
         if (call.has_moved or saw.files) and saw.folder != working_directory():
             return "another working directory"
         for path, version in saw.files.items():
-            if version_of(path) not in (version, None):
+            # Only a deployed file is missed. An element may clean up after itself.
+            is_deployed = version is not None and is_deployed_time(version[1])
+            if (now := version_of(path)) != version and (now or is_deployed):
                 return f"an older version of {self._shown(path)}"
+        for path, version in saw.outside.items():
+            if version_of(path) not in (version, None):
+                return f"an older version of {path}"
+        if call.given_files and call.cache not in self._filled:
+            return f"another element's version of {self._shown(min(call.given_files))}"
         return ""
 
     def _changed_variables(self) -> frozenset[bytes]:

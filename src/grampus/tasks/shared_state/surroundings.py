@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from os import stat
-from stat import S_ISDIR
+from stat import S_ISDIR, S_ISREG
 from typing import Any
 
 from grampus.system import file_events
@@ -16,6 +16,9 @@ from grampus.tasks.shared_state.origin import importing_module, is_within
 
 #: Each of them costs every element of a batch a system call.
 _MAX_FILES = 100
+#: The times of these files mean nothing.
+_OF_KERNEL = ("/proc/", "/sys/")
+_KINDS = file_events.OPENED | file_events.CLOSED_AFTER_WRITING | file_events.MOVED_IN
 #: A file's size and time, or None if it is missing.
 Version = tuple[int, int] | None
 
@@ -29,8 +32,12 @@ class Surroundings:
     has_listed_variables: bool = False
     #: The files that it has read or looked for, and the folders that it has listed.
     files: dict[str, Version] = field(default_factory=dict)
+    #: The files outside the folder that its Python code has read. They stay from step to step.
+    outside: dict[str, Version] = field(default_factory=dict)
     #: The files that it has opened only for writing, such as a log.
     outputs: set[str] = field(default_factory=set)
+    #: Those of `files` that it has written too.
+    modified: set[str] = field(default_factory=set)
 
     def has_read(self, variable: bytes) -> bool:
         return self.has_listed_variables or variable in self.names
@@ -40,7 +47,7 @@ class Surroundings:
 
 
 class SurroundingsRecorder:
-    """Only files in `folder` count. Blocks can be nested, or run in several threads."""
+    """Blocks can be nested, or run in several threads."""
 
     def __init__(self, folder: str) -> None:
         self._folder = folder
@@ -69,6 +76,7 @@ class SurroundingsRecorder:
                 self._watches.pop_all().close()
             found.variables = current_variables().copy()
             found.read_versions()
+            found.outside = {path: version_of(path) for path in found.outside.copy()}
 
     def note_path(self, path: str) -> None:
         is_code = path.endswith(".py") or "/__pycache__" in path
@@ -76,6 +84,14 @@ class SurroundingsRecorder:
             for each in list(self._open.values()):
                 if len(each.files) < _MAX_FILES and path not in each.outputs:
                     each.files[path] = None
+
+    def note_reading(self, path: str) -> None:
+        """The kernel only reports the files in the folder."""
+        is_elsewhere = not is_within(path, self._folder) and not path.startswith(_OF_KERNEL)
+        if is_elsewhere and S_ISREG(stat(path).st_mode):
+            for each in self._readers():
+                if len(each.outside) < _MAX_FILES and path not in each.outputs:
+                    each.outside[path] = None
 
     def note_output(self, path: str) -> None:
         """Call it before the file is opened. It remains an input if it has been read already."""
@@ -106,14 +122,17 @@ class SurroundingsRecorder:
         self._watches.enter_context(_noting_names("encodekey", self._note_variable))
         self._watches.enter_context(_noting_names("decodekey", self._note_all_variables))
         self._watches.enter_context(noting_lookups(self._note_lookup))
-        self._events = self._events or file_events.FileEvents(file_events.OPENED)
+        self._events = self._events or file_events.FileEvents(_KINDS)
         self._events.watch_tree(self._folder)
         self._watches.callback(self._events.unwatch_all)
 
     def _take_events(self) -> None:
         with suppress(OSError, KeyError):  # Another thread has taken them, or ended the watch.
             for path, kind in self._events.take() if self._events else ():
-                if not kind & file_events.IS_FOLDER:
+                if not kind & file_events.OPENED:
+                    for each in list(self._open.values()):
+                        each.modified.update(each.files.keys() & {path})
+                elif not kind & file_events.IS_FOLDER:
                     self.note_path(path)
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import builtins
+import importlib
 import sys
 from collections.abc import Callable, Iterator
+from functools import wraps
 from types import ModuleType
 from typing import Any
 
@@ -15,13 +17,26 @@ class ImportStatements:
     def __init__(
         self, folder: str, note: Callable[[ModuleType], None], note_own: Callable[[], None]
     ) -> None:
-        """`note_own` is called for each statement that asks for a module of the project."""
+        """`note_own` is called whenever an import asks for a module of the project."""
         self._prefix, self._note, self._note_own = f"{folder}/", note, note_own
         self._original = builtins.__import__
         self._seen: set[tuple[str, tuple[str, ...]]] = set()
         self.__name__ = self.__qualname__ = "__import__"
         self.__module__ = "builtins"  # For `pickle`.
         builtins.__import__ = self
+        self._watch_import_module()
+
+    def _watch_import_module(self) -> None:
+        original = importlib.import_module
+
+        @wraps(original)
+        def import_module(name: str, package: str | None = None) -> ModuleType:
+            module = original(name, package)
+            if type(module) is ModuleType and self._is_own(module):
+                self._note_own()
+            return module
+
+        importlib.import_module = import_module
 
     @property
     def __call__(self) -> Callable[..., ModuleType]:
