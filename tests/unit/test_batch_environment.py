@@ -1,11 +1,13 @@
 """Each element of a batch gets the variables and files that its own process would have."""
 
 import functools
+import gc
 import os
 import subprocess
 import sys
 import time
 from functools import partial
+from multiprocessing import resource_tracker
 from pathlib import Path
 from types import ModuleType
 from unittest.mock import Mock
@@ -13,11 +15,11 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.system.own_changes import UNMODIFIED_MTIME_NS
-from grampus.tasks import batch_caches
 from grampus.tasks.batch_leaks import watching_leaks
 from grampus.tasks.seeds import noting_seeds
-from grampus.tasks.shared_state import process_watch
+from grampus.tasks.shared_state import cached_calls, process_watch
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
+from grampus.tasks.tracker import wait_for_tracker
 
 TOP = """
 import functools, gzip, io, mmap, os, sqlite3, subprocess, tempfile, threading, time
@@ -537,12 +539,12 @@ def test_correct_use_of_a_cache_gets_no_warning(run, top, body, result):
 
 
 def test_a_full_cache_is_not_listed_for_each_new_result(run, monkeypatch):
-    listed = Mock(wraps=batch_caches.cached_values)
-    monkeypatch.setattr(batch_caches, "cached_values", listed)
+    listed = Mock(wraps=gc.get_referents)
+    monkeypatch.setattr(cached_calls, "gc", Mock(get_referents=listed))
     top = "@functools.lru_cache(1000)\ndef load(n): return []"
     body = "for n in range(3000): load(n // 2)"
     assert run(top, body, items="a") == ([None], [], "")
-    assert listed.call_count < 50
+    assert listed.call_count < 200
     _, (warning,), _ = run(top, f"{body}; 100 < n < 200 and load(n // 2).append(x)", items="ab")
     assert "cached value batched.load()" in warning
 
@@ -561,6 +563,54 @@ def test_a_wrapper_of_a_cached_function_keeps_its_own_cache_clear(run):
     body = """outer = functools.cache(load); outer(); outer.cache_clear()
  return outer.cache_info().currsize, load.cache_info().currsize"""
     assert run(CACHED + "1", body) == ([(0, 1)] * 3, [], "")
+
+
+@pytest.mark.parametrize(
+    "clear",
+    [
+        "pickle.loads(pickle.dumps(load.cache_clear))",
+        "load.cache_clear.__self__.cache_clear",
+        "type('Shop', (), {'clear': load.cache_clear})().clear",
+    ],
+)
+def test_cache_clear_works_like_a_bound_method(run, clear):
+    body = f"load(); {clear}(); return load.cache_info().currsize"
+    assert run(f"import pickle\n{CACHED}1", body) == ([0] * 3, [], "")
+
+
+def test_a_response_without_cookies_does_not_change_a_session(run):
+    top = f"{CLIENT_WITH_LOCK}; import email, urllib.request, urllib.response"
+    body = """response = urllib.response.addinfo(io.BytesIO(), email.message_from_string(""))
+ C.cookies.extract_cookies(response, urllib.request.Request("http://shop.invalid"))"""
+    assert run(top, body) == ([None] * 3, [], "")
+
+
+@pytest.mark.parametrize("write", ["Path('in').touch()", "Path('t').touch(); os.rename('t', 'in')"])
+def test_a_cached_function_may_read_what_another_one_has_written(run, write):
+    top = f"{READ}\n@functools.cache\ndef fetch(): {write}"
+    assert run(top, "fetch(); return load()") == ([""] * 3, [], "")
+
+
+def test_an_element_may_delete_the_input_that_it_has_cached(run):
+    deploy = f"for n in 'abc': Path(n).write_text(n); os.utime(n, ns=(0, {UNMODIFIED_MTIME_NS}))"
+    body = "found = load(x) + load(x); os.remove(x); return found"
+    assert run(f"{deploy}\n{CACHED}Path(*key).read_text()", body) == (["aa", "bb", "cc"], [], "")
+
+
+def test_each_element_may_replace_a_folder_of_the_project(run):
+    top = "import shutil; os.mkdir('out'); Path('out/old').touch()"
+    body = "shutil.rmtree('out'); os.mkdir('out'); Path('out', x).touch(); return os.listdir('out')"
+    assert run(top, body) == ([["a"], ["b"], ["c"]], [], "")
+
+
+def test_the_tracker_that_a_closed_pool_leaves_is_no_earlier_element_s(run, monkeypatch):
+    monkeypatch.setattr(resource_tracker, "_resource_tracker", resource_tracker.ResourceTracker())
+    top = "from multiprocessing import resource_tracker"
+    try:
+        _, warnings, _ = run(top, "put(x); resource_tracker._resource_tracker.ensure_running()")
+    finally:
+        wait_for_tracker()
+    assert warnings == []
 
 
 def test_a_process_of_the_import_is_no_earlier_element_s(run):

@@ -17,7 +17,7 @@ from grampus.tasks.shared_state.cached_calls import (
     CachedCalls,
     cached_values,
     name_of,
-    oldest_entry,
+    oldest_entries,
 )
 from grampus.tasks.shared_state.cached_results import CachedResults, LimitedReader
 from grampus.tasks.shared_state.fingerprints import cached_attributes
@@ -31,6 +31,9 @@ from grampus.tasks.shared_state.value_states import (
 
 #: Surrounds code that the next elements won't repeat. Takes its description.
 Observer = Callable[[str], AbstractContextManager[object]]
+#: Listing a large cache is slow, so the entries that it drops next are compared together: one
+#: for each so many that it holds.
+_OLDEST_SHARE = 256
 #: How many objects may fill their properties. For further ones, that counts as a change.
 _MAX_OWNERS = 10_000
 
@@ -107,8 +110,10 @@ class BatchCaches:
         if not results.is_empty and not self.changed and not self.too_large:
             info = cache.cache_info()
             if info.hits and info.currsize == info.maxsize:
-                self._compare(cache, oldest_entry(cache))
-                self.opaque.clear()  # A file closes when its cache drops it.
+                count = info.maxsize // _OLDEST_SHARE or 1
+                if not info.misses % count:
+                    self._compare(cache, oldest_entries(cache, count))
+                    self.opaque.clear()  # A file closes when its cache drops it.
         results.add(value)
         self._filled.add(cache)
 

@@ -7,6 +7,7 @@ from collections.abc import Set
 from contextlib import suppress
 
 from grampus.tasks.shared_state.surroundings import working_directory
+from grampus.tasks.tracker import find_tracker
 
 _THREADS = "/proc/self/task"
 
@@ -15,7 +16,7 @@ class BatchChildren:
     def __init__(self) -> None:
         #: These would be just as old in an element's own process.
         self._of_import = _list_children()
-        self._older: set[bytes] = set()
+        self._older: set[int] = set()
         #: The variables that the last element has set, and its working directory.
         self._given: object = None
         self.may_be_stale = False
@@ -37,11 +38,12 @@ def _has_child() -> bool:
     return True
 
 
-def _list_children() -> set[bytes]:
-    """Returns their process IDs."""
-    found: set[bytes] = set()
+def _list_children() -> set[int]:
+    """Returns their process IDs. The tracker outlives every pool, but runs no code of the task."""
+    found: set[int] = set()
     if _has_child() and os.path.isdir(_THREADS):
         for thread in os.listdir(_THREADS):
             with suppress(OSError), open(f"{_THREADS}/{thread}/children", "rb") as file:
-                found.update(file.read().split())
+                found.update(map(int, file.read().split()))
+        found.discard(getattr(find_tracker(), "_pid", 0))
     return found

@@ -76,8 +76,11 @@ class ProgramFiles:
         self.deleted -= {path for path in written & self.deleted if os.path.lexists(path)}
 
     def _note_removal(self, path: str, *, is_folder: bool) -> None:
-        if is_folder and not os.path.lexists(path):
-            if inside := {file for file in self._given if file.startswith(f"{path}/")}:
+        prefix = f"{path}/"
+        if is_folder and os.path.lexists(path):  # Each element may begin with an empty one.
+            self.deleted -= {file for file in self.deleted if file.startswith(prefix)}
+        elif is_folder:
+            if inside := {file for file in self._given if file.startswith(prefix)}:
                 self.deleted |= {path, *inside}
         elif path in self._given and not os.path.lexists(path):
             self.deleted.add(path)

@@ -11,16 +11,21 @@ from __future__ import annotations
 import os
 import sys
 import time
+from typing import Any
 
 #: How long to wait, in seconds. The tracker does not end while other processes of the task use it.
 MAX_WAIT_S = 1.0
 
 
+def find_tracker() -> Any:
+    module = sys.modules.get("multiprocessing.resource_tracker")
+    return getattr(module, "_resource_tracker", None)
+
+
 def wait_for_tracker() -> None:
     """Tells the tracker to finish, and waits for its end. Has to be the last step before the
     process ends: anything that uses the tracker later would start a new one."""
-    module = sys.modules.get("multiprocessing.resource_tracker")
-    tracker = getattr(module, "_resource_tracker", None)
+    tracker = find_tracker()
     fd, pid = getattr(tracker, "_fd", None), getattr(tracker, "_pid", None)
     if tracker is None or fd is None or pid is None:
         return

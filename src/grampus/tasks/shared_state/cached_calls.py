@@ -123,18 +123,31 @@ class CachedCalls:
         # Through a `partial`, the cache gets no name from `fill` if the function has none.
         cache = decorate(fill if type(function) is FunctionType else functools.partial(fill))
         own_cache = ref(functools.update_wrapper(cache, function))
-        cache.__dict__ = _Attributes({"cache_clear": self._make_clear(own_cache)} | vars(cache))
+        clear = _Clear(own_cache, self.listeners)
+        cache.__dict__ = _Attributes({"cache_clear": clear} | vars(cache))
         self.caches[cache] = module
         return cache
 
-    def _make_clear(self, own_cache: ref[Any]) -> Callable[[], None]:
-        def cache_clear() -> None:
-            if (cache := own_cache()) is not None:
-                for listener in self.listeners:
-                    listener.on_clear(cache)
-                type(cache).cache_clear(cache)
 
-        return cache_clear
+class _Clear:
+    """Passes for the bound method `cache_clear`, but doesn't keep its cache alive."""
+
+    def __init__(self, cache: ref[Any], listeners: list[CacheListener]) -> None:
+        self._cache, self._listeners = cache, listeners
+        self.__name__ = self.__qualname__ = "cache_clear"
+
+    @property
+    def __self__(self) -> Any:
+        return self._cache()
+
+    def __call__(self) -> None:
+        if (cache := self._cache()) is not None:
+            for listener in self._listeners:
+                listener.on_clear(cache)
+            type(cache).cache_clear(cache)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return getattr, (self._cache(), "cache_clear")
 
 
 class _Attributes(dict[str, Any]):
@@ -172,9 +185,9 @@ def name_of(function: Any) -> str:
     return f"{module}.{getattr(function, '__qualname__', type(function).__name__)}"
 
 
-def oldest_entry(cache: Any) -> list[object]:
-    """Returns the result that a full `lru_cache` drops next, with its key and a type."""
-    return gc.get_referents(cache)[:3]
+def oldest_entries(cache: Any, count: int) -> list[object]:
+    """Returns the results that a full `lru_cache` drops next, each with its key and a type."""
+    return gc.get_referents(cache)[: 3 * count]
 
 
 def cached_values(cache: Any) -> list[object]:

@@ -101,9 +101,10 @@ def _tables_of_decorator(value: object) -> dict[str, object]:
 
 
 def _without_locks(state: object) -> object:
-    if type(state) is not dict:
+    """Of a collection with a lock, only its items count, and not when it was last used."""
+    if type(state) is not dict or not any(type(part) in _LOCKS for part in state.values()):
         return state
-    return {name: part for name, part in state.items() if type(part) not in _LOCKS}
+    return {name: x for name, x in state.items() if issubclass(type(x), dict | list | set)}
 
 
 def _view_of(value: Any) -> memoryview | None:

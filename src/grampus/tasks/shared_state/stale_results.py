@@ -107,9 +107,10 @@ class StaleResults:
 
     def note_written(self, paths: set[str]) -> None:
         """Takes the files that the last element has written, which the next ones still have."""
-        for call in self._calls if paths else ():
-            if call.turn == self._turn:
-                call.given_files.update((call.saw.files.keys() - call.saw.modified) & paths)
+        calls = [call for call in self._calls if call.turn == self._turn] if paths else []
+        for call in calls:
+            given = call.saw.files.keys() & paths
+            call.given_files.update(given.difference(*(each.saw.modified for each in calls)))
 
     def end_step(self) -> str:
         """Returns a warning, or ""."""
@@ -144,7 +145,7 @@ class StaleResults:
         # What it has set by itself is an effect, and no input.
         saw.names -= {name for name, _ in saw.variables.items() - before.items()} - prepared
         call = _Call(subject, self._turn, cache, saw, prepared, saw.folder != self._start, set())
-        if cache or saw.names or saw.files or saw.outside or call.has_moved:
+        if cache or saw.names or saw.files or saw.outside or saw.modified or call.has_moved:
             self._calls.append(call)
 
     def find_prepared(self, datasets: Collection[str]) -> str:
@@ -196,15 +197,16 @@ class StaleResults:
                     return f"another value of {os.fsdecode(name)}"
         if (call.has_moved or saw.files) and saw.folder != working_directory():
             return "another working directory"
+        may_be_own = call.cache in self._filled
         for path, version in saw.files.items():
             # Only a deployed file is missed. An element may clean up after itself.
             is_deployed = version is not None and is_deployed_time(version[1])
-            if (now := version_of(path)) != version and (now or is_deployed):
+            if (now := version_of(path)) != version and (now or (is_deployed and not may_be_own)):
                 return f"an older version of {self._shown(path)}"
         for path, version in saw.outside.items():
             if version_of(path) not in (version, None):
                 return f"an older version of {path}"
-        if call.given_files and call.cache not in self._filled:
+        if call.given_files and not may_be_own:
             return f"another element's version of {self._shown(min(call.given_files))}"
         return ""
 

@@ -36,7 +36,7 @@ class Surroundings:
     outside: dict[str, Version] = field(default_factory=dict)
     #: The files that it has opened only for writing, such as a log.
     outputs: set[str] = field(default_factory=set)
-    #: Those of `files` that it has written too.
+    #: The files in the folder that it has written in any way.
     modified: set[str] = field(default_factory=set)
 
     def has_read(self, variable: bytes) -> bool:
@@ -131,7 +131,8 @@ class SurroundingsRecorder:
             for path, kind in self._events.take() if self._events else ():
                 if not kind & file_events.OPENED:
                     for each in list(self._open.values()):
-                        each.modified.update(each.files.keys() & {path})
+                        if path in each.files or len(each.modified) < _MAX_FILES:
+                            each.modified.add(path)
                 elif not kind & file_events.IS_FOLDER:
                     self.note_path(path)
 
