@@ -122,6 +122,9 @@ CLEAR_FIRST = "load.cache_clear(); load()[1] = x; x = load()[1]; load.cache_clea
 MOVE_AND_BACK = "os.rename('lines', x); os.rename(x, 'lines'); return os.path.exists('lines')"
 POOL = "from shop_client import pool"
 CLIENT_WITH_LOCK = "import requests; C = requests.Session()"
+OLD_OUTPUT = "import shutil; os.mkdir('out'); Path('out/old').touch()"
+REPLACE_FOLDER = "shutil.rmtree('out'), os.mkdir('out')"
+HASHED = "class Key:\n def __hash__(self): return 1\n"
 MEMOIZED = "import shop_client\n@shop_client.Memoized\ndef load(): return []"
 OF_METHOD = "class Shop:\n @functools.cache\n def load(self): return {}\nS = Shop()"
 CONNECTING = f"import shop_client\n{CACHED}shop_client.Connection()"
@@ -362,6 +365,8 @@ def test_the_advice_of_those_warnings_works(run, top, body):
         (ON_DISK, INSERT, "global batched.F"),
         (CLIENT_WITH_LOCK, "C.headers.setdefault('shop', x)", "global batched.C"),
         (CLIENT_WITH_LOCK, "C.cookies.set('shop', x)", "global batched.C"),
+        (OLD_OUTPUT, f"x == 'a' and ({REPLACE_FOLDER}); os.listdir('out')", "missed old"),
+        (HASHED + CACHED + "Key()", "load().shop = x", "value batched.load()"),
         (MEMOIZED, "load().append(x)", "global batched.load"),
         (POOL, "put(x); pool().submit(os.getenv, 'SHOP').result()", "still running"),
         (POOL, "pool().submit(int).result(); x == 'c' and put()", "still running"),
@@ -549,11 +554,12 @@ def test_a_full_cache_is_not_listed_for_each_new_result(run, monkeypatch):
     assert "cached value batched.load()" in warning
 
 
+@pytest.mark.parametrize(("size", "new"), [(256, 600), (1024, 20), (1024, 600)])
 @pytest.mark.parametrize("changed", [1, 2, 3, 11])
-def test_each_result_is_compared_before_its_cache_drops_it(run, changed):
-    top = "@functools.lru_cache(256)\ndef load(n): return []"
-    first = f"for n in range(256): load(n).extend(x * (n == {changed}))"
-    second = f"for n in range(600): n < 12 and n != {changed} and load(n); load(-n - 1)"
+def test_each_result_is_compared_before_its_cache_drops_it(run, changed, size, new):
+    top = f"@functools.lru_cache({size})\ndef load(n): return []"
+    first = f"for n in range({size}): load(n).extend(x * (n == {changed}))"
+    second = f"for n in range({new}): n < 12 and n != {changed} and load(n); load(-n - 1)"
     body = f"if x == 'a':\n  {first}\n else:\n  {second}"
     _, (warning,), _ = run(top, body, items="ab")
     assert "cached value batched.load()" in warning

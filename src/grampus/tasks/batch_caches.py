@@ -17,7 +17,7 @@ from grampus.tasks.shared_state.cached_calls import (
     CachedCalls,
     cached_values,
     name_of,
-    oldest_entries,
+    oldest_entry,
 )
 from grampus.tasks.shared_state.cached_results import CachedResults, LimitedReader
 from grampus.tasks.shared_state.fingerprints import cached_attributes
@@ -31,9 +31,9 @@ from grampus.tasks.shared_state.value_states import (
 
 #: Surrounds code that the next elements won't repeat. Takes its description.
 Observer = Callable[[str], AbstractContextManager[object]]
-#: Listing a large cache is slow, so the entries that it drops next are compared together: one
-#: for each so many that it holds.
-_OLDEST_SHARE = 256
+#: From this size on, a full cache is too slow to list for each new result. It is listed so many
+#: times while it replaces all its entries.
+_LARGE_CACHE, _LISTINGS = 512, 16
 #: How many objects may fill their properties. For further ones, that counts as a change.
 _MAX_OWNERS = 10_000
 
@@ -73,6 +73,8 @@ class BatchCaches:
         #: first such element. Any further hit may pass something on.
         self._filled = WeakSet[Any]()
         self._own_hits = WeakKeyDictionary[Any, int]()
+        #: What each large cache held a while ago, so that dropped results can still be compared.
+        self._listed = WeakKeyDictionary[Any, list[object]]()
         #: The objects in globals and caches that have cached properties, by identity.
         self._owners: dict[int, _Owner] = {}
         self._observed_calls = Counter[str]()
@@ -110,10 +112,12 @@ class BatchCaches:
         if not results.is_empty and not self.changed and not self.too_large:
             info = cache.cache_info()
             if info.hits and info.currsize == info.maxsize:
-                count = info.maxsize // _OLDEST_SHARE or 1
-                if not info.misses % count:
-                    self._compare(cache, oldest_entries(cache, count))
-                    self.opaque.clear()  # A file closes when its cache drops it.
+                if info.maxsize < _LARGE_CACHE:
+                    self._compare(cache, oldest_entry(cache))
+                elif cache not in self._listed or not info.misses % (info.maxsize // _LISTINGS):
+                    self._compare_dropped(cache)
+                    self._listed[cache] = cached_values(cache)
+                self.opaque.clear()  # A file closes when its cache drops it.
         results.add(value)
         self._filled.add(cache)
 
@@ -121,7 +125,9 @@ class BatchCaches:
         hits = cache.cache_info().hits
         self._filled.discard(cache)
         if hits > self._own_hits.pop(cache, hits):
+            self._compare_dropped(cache)
             self._compare(cache, cached_values(cache))
+        self._listed.pop(cache, None)
 
     def end_turn(self) -> None:
         while self._filled:
@@ -198,9 +204,15 @@ class BatchCaches:
     def _compare_all(self) -> None:
         for cache, results in list(self._results.items()):
             if cache.cache_info().hits and not results.is_empty:
+                self._compare_dropped(cache)
                 self._compare(cache, cached_values(cache))
         for owner in self._owners.copy().values():
             self._compare_properties(owner)
+
+    def _compare_dropped(self, cache: Any) -> None:
+        if before := self._listed.pop(cache, None):
+            kept = set(map(id, cached_values(cache)))
+            self._compare(cache, [value for value in before if id(value) not in kept])
 
     def _compare_properties(self, owner: _Owner) -> None:
         attributes = attributes_of(owner.get()).copy()

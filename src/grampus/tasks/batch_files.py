@@ -42,6 +42,8 @@ class LeftFiles:
         self._listed: set[str] = set()
         #: The files of earlier turns that this one has looked for.
         self._sought: set[str] = set()
+        #: Those that it has looked for in vain, because an earlier turn has deleted them.
+        self._missed: set[str] = set()
         #: Lookups are only noted once a file has been left or deleted.
         self._noting, self._is_noting = ExitStack(), False
         #: True while this class itself lists folders.
@@ -79,6 +81,7 @@ class LeftFiles:
             self._is_noting = True
             self._noting.enter_context(noting_lookups(self._on_lookup))
         self._sought.clear()
+        self._missed.clear()
 
     def end_turn(self) -> None:
         self._is_looking = True
@@ -87,6 +90,8 @@ class LeftFiles:
             self._programs.end_turn(self._emptied)
             if path := next(filter(self._programs.is_older_file, sought), ""):
                 self.finding = self.finding or _describe("found", path)
+            if self._missed:
+                self.finding = self.finding or self._describe_miss()
             if self._listed and any(map(self._programs.has_older_files, self._listed.copy())):
                 self.finding = self.finding or _LISTED
             if self._has_started_program and not self.has_shown_files_to_program:
@@ -95,6 +100,14 @@ class LeftFiles:
                 self._watch_temporary(self._temporary.pop())
         finally:
             self._is_looking = False
+
+    def _describe_miss(self) -> str:
+        """An element that removes a whole folder by itself wouldn't have had its files either."""
+        removed = tuple(self._programs.removed_folders)
+        for path in sorted(self._missed):
+            if not f"{path}/".startswith(removed):
+                return f"an element missed {os.path.basename(path)}, which an earlier one deleted"
+        return ""
 
     @property
     def last_written(self) -> set[str]:
@@ -148,8 +161,7 @@ class LeftFiles:
 
     def _note_miss(self, path: str) -> None:
         if path in self._programs.deleted and not self._is_looking and not os.path.lexists(path):
-            name = os.path.basename(path)
-            self.finding = f"an element missed {name}, which an earlier one deleted"
+            self._missed.add(path)
 
     def _on_listing(self, folder: str) -> None:
         for path in self._programs.deleted.copy():

@@ -41,9 +41,12 @@ class ProgramFiles:
         #: The files that the batch began with, and those of them that elements have deleted.
         self._given = {file for folder in folders for file in self.watch_tree(folder)}
         self.deleted: set[str] = set()
+        #: Those that the last element has removed, each with a final slash.
+        self.removed_folders: set[str] = set()
 
     def begin_turn(self) -> None:
         self._events.take()
+        self.removed_folders.clear()
 
     def end_turn(self, emptied: Collection[str]) -> None:
         """`emptied` has the files that the element is known to have overwritten."""
@@ -77,11 +80,10 @@ class ProgramFiles:
 
     def _note_removal(self, path: str, *, is_folder: bool) -> None:
         prefix = f"{path}/"
-        if is_folder and os.path.lexists(path):  # Each element may begin with an empty one.
-            self.deleted -= {file for file in self.deleted if file.startswith(prefix)}
-        elif is_folder:
+        if is_folder:
+            self.removed_folders.add(prefix)
             if inside := {file for file in self._given if file.startswith(prefix)}:
-                self.deleted |= {path, *inside}
+                self.deleted |= {each for each in (path, *inside) if not os.path.lexists(each)}
         elif path in self._given and not os.path.lexists(path):
             self.deleted.add(path)
 
