@@ -38,10 +38,10 @@ class ProgramFiles:
         self._added: dict[str, set[str]] = {}
         #: The files that the last element has written.
         self.written: set[str] = set()
-        #: The files that the batch began with, and those of them that elements have deleted.
+        #: The batch's initial files, and which of them have been deleted.
         self._given = {file for folder in folders for file in self.watch_tree(folder)}
         self.deleted: set[str] = set()
-        #: Those that the last element has removed, each with a final slash.
+        #: The folders that the last element has removed, each with a final slash.
         self.removed_folders: set[str] = set()
 
     def begin_turn(self) -> None:
