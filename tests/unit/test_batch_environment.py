@@ -19,6 +19,7 @@ from grampus.tasks.batch_leaks import watching_leaks
 from grampus.tasks.seeds import noting_seeds
 from grampus.tasks.shared_state import cached_calls, process_watch
 from grampus.tasks.shared_state.project_globals import ProjectGlobals
+from grampus.tasks.shared_state.surroundings import SurroundingsRecorder
 from grampus.tasks.tracker import wait_for_tracker
 
 TOP = """
@@ -404,6 +405,17 @@ FIRST_LINE = CACHED + "Path('lines').read_text()[0]"
 FOUND = CACHED + "os.path.exists('in') and 'a'"
 DEPLOYED = f"Path('in').touch(); os.utime('in', ns=(0, {UNMODIFIED_MTIME_NS}))\n"
 TOUCH = "Path(x).touch(); found = load(); time.sleep(0.02); os.remove(x); return found"
+NESTED = f"@functools.cache\ndef outer(key): return load(key)\n{CACHED}"
+NINTH = CACHED + "key[0] if key[0] < 9 else "
+TEN_CALLS = "return [load(n) for n in range(10)][-1]"
+BETWEEN = "x == 'a' and list(map(load, range(10))); x == 'b' and put(); return load(9 + (x > 'a'))"
+LAST_MOVES = "x == 'c' and (os.mkdir(x), os.chdir(x))"
+FIRST_MOVES = "x == 'a' and (list(map(load, range(10))), os.mkdir(x), os.chdir(x))"
+WRITTEN = "Path('in').write_text('a')\n"
+BY_PATH = CACHED + "Path(*key).read_text()[0]"
+AFTER_OWN = "Path(x).write_text(x); load(x); x == 'a' and Path('in').write_text(x)"
+MANY_SHOPS = f"{SHOP}; ALL = [Shop() for _ in range(10)]"
+READING_SHOP = SHOP.replace("get()", "Path('lines').read_text()")
 
 
 @pytest.mark.parametrize(
@@ -416,14 +428,23 @@ TOUCH = "Path(x).touch(); found = load(); time.sleep(0.02); os.remove(x); return
         (CACHED + "get()", PATCHING, "value of SHOP"),
         (SHOP, "put(x); return S.name", "property batched.Shop.name"),
         ("", "put(x); import shop_plugin; return shop_plugin.SHOP", "import of shop_plugin"),
-        (READ, f"{WRITE}; return load()", "version of in"),
-        (READ, f"{WRITE}; text = load(); os.remove('in'); return text", "version of in"),
-        (CACHED + "subprocess.getoutput('cat in')", f"{WRITE}; return load()", "version of in"),
+        (CACHED + "subprocess.getoutput('echo $SHOP')", "put(x); return load()", "value of SHOP"),
+        (NESTED + "get()", "put(x); load(x); return outer(x) if x < 'b' else outer('a')", "SHOP"),
+        (NINTH + "get()", f"put(x); {TEN_CALLS}", "value of SHOP"),
+        (NINTH + "get() or 'a'", f"x == 'c' and put(x); {TEN_CALLS}", "value of SHOP"),
+        (NINTH + "get() or 'a'", BETWEEN, "value of SHOP"),
+        (NINTH + "os.getcwd()[-1].replace('e', 'a')", f"{LAST_MOVES}; {TEN_CALLS}", "directory"),
+        (NINTH + "(OUTSIDE / 'in').read_text()", WRITE_OUTSIDE[:-13] + TEN_CALLS, "version of /"),
+        (f"{WRITTEN}{NINTH}Path('in').read_text()", f"x > 'b' and {WRITE}; {TEN_CALLS}", "of in"),
+        (NINTH + "os.getcwd()[-1]", f"{FIRST_MOVES}; return load(10)", "directory"),
+        (MANY_SHOPS, "put(x); return [each.name for each in ALL][-1]", "batched.Shop.name"),
+        (WRITTEN + READ, f"x > 'a' and {WRITE}; return load()", "version of in"),
+        (f"{WRITTEN}{BY_PATH}\nload('lines')", f"{AFTER_OWN}; return load('in')", "element's"),
+        (READING_SHOP, "x == 'a' and Path('lines').write_text(x); return S.name", "of lines"),
+        (DEPLOYED + FOUND, "load(x); x == 'c' and os.remove('in'); return load()", "version of in"),
         (CACHED + "min(os.listdir())", TOUCH, "version of the task's folder"),
         (CACHED + "os.path.exists('b') or 'a'", TOUCH, "version of b"),
         (CACHED + "(OUTSIDE / 'in').read_text()", WRITE_OUTSIDE, "version of /"),
-        (FIRST_LINE, "x == 'a' and Path('lines').write_text(x); return load()", "version of lines"),
-        (FOUND, "x == 'a' and Path('in').touch(); return load()", "version of in"),
         (DEPLOYED + FOUND, "x == 'c' and os.remove('in'); return load()", "version of in"),
         (
             CACHED + "get()",
@@ -439,6 +460,104 @@ def test_a_result_that_was_made_for_another_element_gets_a_warning(run, top, bod
     assert results == ["a"] * 3
     assert "may be stale" in warning
     assert text in warning
+
+
+LETTERS = "abcdefghijkl"
+WRITE_LETTER = "Path('in').write_text(x)"
+FETCH = """
+def fetch(path):
+    try: return path.read_text()
+    except FileNotFoundError: return path.write_text('a')
+"""
+INNER = "@functools.cache\ndef inner(): return Path('in').read_text()\n"
+
+
+@pytest.mark.parametrize(
+    ("top", "body"),
+    [
+        (READ, f"{WRITE_LETTER}; return load()"),
+        (READ, f"{WRITE_LETTER}; text = load(); os.remove('in'); return text"),
+        (CACHED + "subprocess.getoutput('cat in')", f"{WRITE_LETTER}; return load()"),
+        (BY_PATH, f"Path(x).write_text(x); load(x); {WRITE_LETTER}; return load('in')"),
+        (BY_PATH, "Path(x).write_text(x); load('lines'); return load(x) and load(x)"),
+        (NESTED + "Path('in').read_text()", f"{WRITE_LETTER}; load(1); return outer(1)"),
+        (NINTH + "Path('in').read_text()", f"{WRITE_LETTER}; {TEN_CALLS}"),
+        (BY_PATH, "Path('in.py').write_text(x); return load('in.py')"),
+        (f"{INNER}{NINTH}inner()", f"{WRITE_LETTER}; inner(); {TEN_CALLS}"),
+        (f"{BY_PATH}\nload('lines'); load.cache_clear()", f"{WRITE_LETTER}; return load('in')"),
+        (CACHED + "get()", "put(x); load.cache_clear(); return load() and load()"),
+    ],
+)
+def test_a_cache_forgets_what_it_has_read_from_an_element_s_file(run, top, body):
+    assert run(top, body, LETTERS) == (list(LETTERS), [], "")
+
+
+@pytest.mark.parametrize(
+    ("top", "body", "text"),
+    [
+        (FIRST_LINE, "x == 'a' and Path('lines').write_text(x); return load()", "read lines"),
+        (BY_PATH, f"{AFTER_OWN}; return load('in')", "read in"),
+        (FOUND, "x == 'a' and Path('in').touch(); return load()", "found in"),
+    ],
+)
+def test_a_cache_does_not_hide_a_file_that_an_earlier_element_has_left(run, top, body, text):
+    _, (warning,), _ = run(top, body)
+    assert text in warning
+
+
+@pytest.mark.parametrize(
+    ("value", "body"),
+    [
+        ("key", "Path(x).write_text(x); Path(x).read_text()"),
+        ("key", "put()"),
+        ("get()", "pass"),
+        ("Path('lines').read_text()", "Path(x).touch()"),
+        ("(P := Path(str(key))).write_text('a') and P.read_text()", "pass"),
+        ("Path('t').touch() or Path('t').rename(str(key)).read_text()", "pass"),
+        (f"fetch(Path(str(key))){FETCH}", "pass"),
+        (f"fetch(OUTSIDE / str(key)){FETCH}", "pass"),
+        ("os.system(f'touch {key[0]}') or Path(str(*key)).read_text()", "pass"),
+    ],
+)
+def test_a_cache_keeps_many_results_that_do_not_depend_on_the_element(run, value, body):
+    body += "; list(map(load, range(20))); return load.cache_info().misses, load.cache_info().hits"
+    assert run(CACHED + value, body) == ([(20, 0), (20, 20), (20, 40)], [], "")
+
+
+def test_a_function_that_has_missed_a_file_does_not_run_again(run):
+    body = "load(); Path('out').write_text(x); return load.cache_info().hits"
+    results, (warning,), _ = run(CACHED + "os.path.exists('out')", body)
+    assert results == [0, 1, 2]
+    assert "version of out" in warning
+
+
+def test_a_file_that_another_thread_reads_is_not_the_input_of_a_cached_function(run):
+    top = (
+        f"INSIDE, READ = threading.Event(), threading.Event()\n{NINTH}INSIDE.set() or READ.wait(60)"
+    )
+    body = """Path(x).write_text(x); list(map(load, range(9)))
+ (thread := threading.Thread(target=load, args=[9])).start(); x > 'a' or INSIDE.wait(60)
+ Path(x).read_text(); READ.set(); thread.join(); INSIDE.clear(); READ.clear()
+ return load.cache_info().hits"""
+    assert run(top, body) == ([0, 10, 20], [], "")
+
+
+def test_threads_can_read_files_through_a_cache_while_others_write(run, request):
+    request.addfinalizer(partial(sys.setswitchinterval, sys.getswitchinterval()))
+    sys.setswitchinterval(1e-5)
+    top = f"""from concurrent.futures import ThreadPoolExecutor
+for n in range(99): (OUTSIDE / str(n)).touch()
+{CACHED}(OUTSIDE / str(*key)).read_text()
+def work(n): load(n), load(0), open(os.devnull, 'w').close()"""
+    body = "with ThreadPoolExecutor(8) as pool: list(pool.map(work, range(x, x + 11)))"
+    assert run(top, body, range(0, 99, 11)) == ([None] * 9, [], "")
+
+
+def test_a_cache_that_keeps_starting_over_is_no_longer_observed(run, monkeypatch):
+    recorded, start = [], SurroundingsRecorder.recording
+    monkeypatch.setattr(SurroundingsRecorder, "recording", lambda x: recorded.append(1) or start(x))
+    assert run(READ, f"{WRITE_LETTER}; return load()", LETTERS * 3) == (list(LETTERS * 3), [], "")
+    assert len(recorded) < len(LETTERS)
 
 
 def test_a_variable_stays_with_the_flag_that_keeps_it_from_being_set_again(run):

@@ -64,10 +64,15 @@ class _ProjectModules:
 
 class BatchCaches:
     def __init__(
-        self, bundle: str | None, observe_function: Observer, observe_property: Observer
+        self,
+        bundle: str | None,
+        observe_function: Observer,
+        observe_property: Observer,
+        note_unobserved: Callable[[str], None],
     ) -> None:
         self._modules = _ProjectModules(bundle)
         self._observe_function, self._observe_property = observe_function, observe_property
+        self._note_unobserved = note_unobserved
         self._results = WeakKeyDictionary[Any, CachedResults]()
         #: The caches that this element has added to, and the hits of each one by the end of the
         #: first such element. Any further hit may pass something on.
@@ -177,6 +182,8 @@ class BatchCaches:
             self._observed_calls[name] += 1
             if self._observed_calls[name] <= OBSERVED_CALLS:
                 observer.enter_context(self._observe_property(f"the cached property {name}"))
+            else:
+                self._note_unobserved(f"the cached property {name}")
             try:  # Not `with`: it would assign to an exception, which may be frozen.
                 value = compute(owner)
             finally:

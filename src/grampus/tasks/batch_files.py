@@ -113,6 +113,10 @@ class LeftFiles:
     def last_written(self) -> set[str]:
         return self._programs.written
 
+    @property
+    def deleted(self) -> set[str]:
+        return self._programs.deleted
+
     def _watch_temporary(self, path: str) -> None:
         """A cache may give it to the next elements, with what it has put there."""
         if self._temporary_count < _MAX_TEMPORARY and os.path.exists(path):

@@ -60,7 +60,9 @@ class _Leaks:
         self._process = None if keeps_globals else process_watch.current
         self.seeds = BatchSeeds()
         self._children = BatchChildren()
-        self.caches = BatchCaches(spec.bundle, self.seeds.observing, self.observing)
+        self.caches = BatchCaches(
+            spec.bundle, self.seeds.observing, self.observing, self._note_unobserved
+        )
         self._globals = BatchGlobals(spec.bundle, self.caches.without_properties)
         self.variables = BatchVariables(spec.bundle, self._globals.cached_functions)
         self._may_share_globals = keeps_globals
@@ -95,6 +97,10 @@ class _Leaks:
         with self._process.stale.observing(subject), self.seeds.observing(subject):
             yield
 
+    def _note_unobserved(self, subject: str) -> None:
+        if self._process is not None:
+            self._process.stale.note_unobserved(subject)
+
     def add_imported(self, modules: dict[str, ModuleType]) -> None:
         self._globals.add_imported(modules, is_first_turn=self.files.turn == 1)
 
@@ -123,7 +129,7 @@ class _Leaks:
             os.chdir(self._folder)
             self.files.end_turn()
             if self._process:
-                self._process.stale.note_written(self.files.last_written)
+                self._process.stale.note_files(self.files.last_written, self.files.deleted)
 
     def _undo_variables(self) -> None:
         is_first = self.files.turn == 1

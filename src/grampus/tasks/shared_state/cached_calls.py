@@ -8,6 +8,7 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
+from dataclasses import dataclass
 from itertools import takewhile
 from types import FrameType, FunctionType
 from typing import Any, Protocol
@@ -17,6 +18,8 @@ from grampus.tasks.shared_state.origin import is_within
 
 #: How many calls of a cached function are observed like an import, which takes milliseconds.
 OBSERVED_CALLS = 8
+#: After so many new starts, a cache is emptied after every element, which is cheaper.
+_MAX_STARTS = 4
 
 
 class CacheListener(Protocol):
@@ -28,6 +31,17 @@ class CacheListener(Protocol):
 
     def on_clear(self, cache: Any) -> None:
         """Called just before the cache forgets its results, and how often they were used."""
+
+
+@dataclass(slots=True)
+class _Filling:
+    """How one cache gets its results."""
+
+    #: By name and line, because a function may define a cached one anew in each call.
+    definition: tuple[str, int]
+    starts: int = 0
+    is_unobserved: bool = False
+    has_imported_results: bool = False
 
 
 class CachedCalls:
@@ -46,7 +60,9 @@ class CachedCalls:
         self.caches = WeakKeyDictionary[Any, str]()
         #: The caches with a result whose call wasn't observed.
         self.unobserved = WeakSet[Any]()
-        #: By name and line, because a function may define a cached one anew in each call.
+        #: The caches that have to start over after each element.
+        self.of_one_element: set[ref[Any]] = set()
+        self._fillings = WeakKeyDictionary[Any, _Filling]()
         self._observed_calls = Counter[tuple[str, int]]()
         original: Any = functools.lru_cache
 
@@ -57,6 +73,28 @@ class CachedCalls:
             return functools.partial(self._make_cache, original(maxsize, typed))
 
         functools.lru_cache = lru_cache
+
+    def running_unobserved(self) -> list[Any]:
+        """Returns those whose function this thread is in."""
+        found: set[Any] = set()
+        frame: FrameType | None = sys._getframe()
+        while frame is not None:
+            if frame.f_code.co_name == "fill" and frame.f_globals is globals():
+                found.add(frame.f_locals["own_cache"]())
+            frame = frame.f_back
+        return [cache for cache in found if cache in self.unobserved]
+
+    def start_over(self, cache: Any) -> None:
+        """Empties a cache, as in a new process, unless that would begin with results in it."""
+        if not (filling := self._fillings[cache]).has_imported_results:
+            _Clear(ref(cache), self.listeners)()
+            self.unobserved.discard(cache)
+            filling.is_unobserved = False
+            filling.starts += 1
+            if filling.starts < _MAX_STARTS:
+                self._observed_calls[filling.definition] = 0
+            else:
+                self.of_one_element.add(ref(cache))
 
     def _find_module(self, function: Any, caller: FrameType) -> str | None:
         """Returns None for a library's cache, and for a local one. The project may cache a
@@ -76,24 +114,27 @@ class CachedCalls:
         if (module := self._find_module(function, sys._getframe())) is None:
             return decorate(function)
         line = function.__code__.co_firstlineno if type(function) is FunctionType else 0
-        definition, allowance = (name_of(function), line), _RecursionAllowance()
-        depth, deepest, is_observed, is_unobserved = 0, 1, False, False
+        filling, allowance = _Filling((name_of(function), line)), _RecursionAllowance()
+        depth, deepest, is_observed = 0, 1, False
 
         def fill(*args: Any, **kwargs: Any) -> Any:
-            nonlocal depth, deepest, is_observed, is_unobserved
+            nonlocal depth, deepest, is_observed
             depth += 1
             if depth > deepest:  # These frames must not count against a recursive function.
                 deepest = depth
                 allowance.add_frame()
             observers = None
             try:
-                if is_unobserved or is_observed or self._is_importing():
-                    pass  # An earlier call, an outer one or an import covers this call too.
-                elif self._observed_calls[definition] >= OBSERVED_CALLS:
+                if filling.is_unobserved or is_observed:
+                    pass  # An earlier call or an outer one covers this call too.
+                elif self._is_importing():
+                    filling.has_imported_results = True
+                elif self._observed_calls[filling.definition] >= OBSERVED_CALLS:
                     self.unobserved.add(own_cache())
-                    is_unobserved = True
+                    filling.is_unobserved = True
                 else:
-                    self._observed_calls[definition] += 1
+                    self._observed_calls[filling.definition] += 1
+                    filling.has_imported_results &= own_cache().cache_info().currsize > 0
                     # Not `with`: it would assign to an exception, which may be frozen.
                     observers, is_observed = ExitStack(), True
                     for listener in self.listeners:
@@ -122,10 +163,10 @@ class CachedCalls:
 
         # Through a `partial`, the cache gets no name from `fill` if the function has none.
         cache = decorate(fill if type(function) is FunctionType else functools.partial(fill))
-        own_cache = ref(functools.update_wrapper(cache, function))
+        own_cache: Any = ref(functools.update_wrapper(cache, function))
         clear = _Clear(own_cache, self.listeners)
         cache.__dict__ = _Attributes({"cache_clear": clear} | vars(cache))
-        self.caches[cache] = module
+        self.caches[cache], self._fillings[cache] = module, filling
         return cache
 
 

@@ -23,6 +23,6 @@ def start(folder: str, is_importing: Callable[[], bool] | None = None) -> Proces
     global current
     stale = StaleResults(folder)
     calls = CachedCalls(folder, is_importing or (lambda: not stale.is_in_step), stale.is_repeated)
-    calls.listeners.append(stale)
+    stale.watch_caches(calls)
     current = ProcessWatch(calls, stale)
     return current

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Container, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cache
 from typing import Any, NamedTuple
 from weakref import WeakSet, ref
 
 from grampus.system.own_changes import is_deployed_time
-from grampus.tasks.shared_state.cached_calls import name_of
+from grampus.tasks.shared_state.cached_calls import CachedCalls, name_of
 from grampus.tasks.shared_state.origin import (
     calling_module,
     importing_module,
@@ -33,13 +33,15 @@ from grampus.tasks.shared_state.surroundings import (
 
 _OF_VARIABLES = frozenset({"os.putenv", "os.unsetenv"})
 _LISTINGS = frozenset({"os.listdir", "os.scandir"})
-_EVENTS = {"open", "os.chdir", "os.remove", "os.rename"} | _OF_VARIABLES | _LISTINGS
+_STARTS = frozenset({"subprocess.Popen", "os.system", "os.posix_spawn"})
+_EVENTS = {"open", "os.chdir", "os.remove", "os.rename"} | _OF_VARIABLES | _LISTINGS | _STARTS
 _watching = WeakSet["StaleResults"]()
 
 
 class _Call(NamedTuple):
     subject: str
-    turn: int
+    #: None if it stands for the unobserved calls of any turn.
+    turn: int | None
     #: None for an import or a property, whose uses can't be counted.
     cache: ref[Any] | None
     saw: Surroundings
@@ -50,8 +52,7 @@ class _Call(NamedTuple):
     given_files: set[str]
 
     def count_uses(self) -> int:
-        cache = self.cache and self.cache()
-        return int(cache.cache_info().hits) if cache else 0
+        return _count_hits(self.cache) if self.cache else 0
 
     @property
     def is_kept(self) -> bool:
@@ -59,6 +60,8 @@ class _Call(NamedTuple):
 
 
 class StaleResults:
+    _cached_calls: CachedCalls
+
     def __init__(self, folder: str) -> None:
         self._folder, self._recorder = folder, SurroundingsRecorder(folder)
         self._calls: list[_Call] = []
@@ -66,6 +69,15 @@ class StaleResults:
         self._unused: list[tuple[_Call, int]] = []
         #: The caches that this turn has added to. A hit there may be for its own result.
         self._filled: set[ref[Any]] = set()
+        #: By cache or property, the one or two calls that stand for its unobserved ones.
+        self._unobserved: dict[ref[Any] | str, list[_Call]] = {}
+        #: The caches for which those are up to date with the variables and the working directory.
+        self._covered: set[ref[Any]] = set()
+        #: The caches with an unobserved call in this turn, and with one that started a program.
+        self._filled_unobserved: set[ref[Any]] = set()
+        self._with_program: set[ref[Any]] = set()
+        #: The files of the project that earlier elements have deleted.
+        self._deleted: Container[str] = ()
         #: What each turn begins with. Between steps, there is no folder.
         self._variables: dict[bytes, bytes] = {}
         self._start = ""
@@ -73,6 +85,10 @@ class StaleResults:
         self._imported: set[bytes] = set()
         self._turn = 0
         self._finding = ""
+
+    def watch_caches(self, calls: CachedCalls) -> None:
+        self._cached_calls = calls
+        calls.listeners.append(self)
 
     @property
     def is_in_step(self) -> bool:
@@ -91,8 +107,9 @@ class StaleResults:
 
     def begin_turn(self) -> None:
         self._turn += 1
-        if self._calls:
-            self._filled.clear()
+        if self._calls or self._filled_unobserved:
+            for caches in self._filled, self._covered, self._filled_unobserved, self._with_program:
+                caches.clear()
             self._unused = [(call, call.count_uses()) for call in self._calls]
 
     def on_import_statement(self) -> None:
@@ -105,12 +122,25 @@ class StaleResults:
         self.on_import_statement()
         self._unused = []
 
-    def note_written(self, paths: set[str]) -> None:
-        """Takes the files that the last element has written, which the next ones still have."""
-        calls = [call for call in self._calls if call.turn == self._turn] if paths else []
+    def note_files(self, written: set[str], deleted: Container[str]) -> None:
+        """Takes the files that the last element has written, and those that any has deleted. A hit
+        doesn't tell which result was used, so a cache with one from a written file starts over."""
+        self._deleted = deleted
+        if not written and not self._cached_calls.of_one_element:
+            return
+        calls = [call for call in self._calls if call.turn in (self._turn, None)]
+        given = written.difference(*(call.saw.modified for call in calls))
+        outdated = self._cached_calls.of_one_element.copy()
         for call in calls:
-            given = call.saw.files.keys() & paths
-            call.given_files.update(given.difference(*(each.saw.modified for each in calls)))
+            files = call.saw.files.copy()
+            call.given_files.update(files.keys() & given)
+            if call.cache and any(map(files.get, call.given_files)):  # Not if it was missing.
+                outdated.add(call.cache)
+        if any(map(_count_hits, outdated)):  # An unobserved call may have used that result.
+            outdated |= self._filled_unobserved
+        for each in outdated:
+            if (cache := each()) is not None:
+                self._cached_calls.start_over(cache)
 
     def end_step(self) -> str:
         """Returns a warning, or ""."""
@@ -120,15 +150,34 @@ class StaleResults:
         return finding
 
     def filling(self, cache: Any) -> AbstractContextManager[object]:
-        return self.observing(f"the cached function {name_of(cache)}", ref(cache))
+        return self.observing(_subject_of(cache), ref(cache))
 
     def on_result(self, cache: Any, value: object) -> None:
         if self._unused:
             self._filled.add(ref(cache))
+        if cache in self._cached_calls.unobserved and ref(cache) not in self._covered:
+            self._covered.add(ref(cache))
+            self._filled_unobserved.add(ref(cache))
+            self.note_unobserved(_subject_of(cache), ref(cache))
+
+    def note_unobserved(self, subject: str, cache: ref[Any] | None = None) -> Surroundings:
+        """Assumes that such a call reads every variable and its working directory. Two that differ
+        in those are enough, because any later use differs from one of them."""
+        calls = self._unobserved.setdefault(cache or subject, [])
+        folder, variables = working_directory(), current_variables()
+        is_known = any((x.saw.folder, x.saw.variables) == (folder, variables) for x in calls)
+        if len(calls) < 2 and not is_known:
+            saw = Surroundings(folder, variables.copy(), has_listed_variables=True)
+            prepared, has_moved = self._changed_variables(), folder != self._start
+            calls.append(_Call(subject, None, cache, saw, prepared, has_moved, set()))
+            self._calls.append(calls[-1])
+        return calls[0].saw
 
     def on_clear(self, cache: Any) -> None:
         self._check_uses(assumes_use=False)
         cleared = ref(cache)
+        self._unobserved.pop(cleared, None)
+        self._covered.discard(cleared)
         self._calls = [call for call in self._calls if call.cache != cleared]
         self._unused = [(call, uses) for call, uses in self._unused if call.cache != cleared]
 
@@ -140,12 +189,17 @@ class StaleResults:
         _install_hook()
         _watching.add(self)
         prepared, before = self._changed_variables(), current_variables().copy()
+        earlier = [(call, call.count_uses()) for call in self._calls if call.cache]
         with self._recorder.recording() as saw:
             yield
+            for inner, uses in earlier:
+                if inner.count_uses() > uses:
+                    saw.add_inputs(inner.saw)
         # What it has set by itself is an effect, and no input.
         saw.names -= {name for name, _ in saw.variables.items() - before.items()} - prepared
         call = _Call(subject, self._turn, cache, saw, prepared, saw.folder != self._start, set())
-        if cache or saw.names or saw.files or saw.outside or saw.modified or call.has_moved:
+        has_input = saw.names or saw.has_listed_variables or saw.files or saw.outside
+        if cache or has_input or saw.modified or call.has_moved:
             self._calls.append(call)
 
     def find_prepared(self, datasets: Collection[str]) -> str:
@@ -155,7 +209,7 @@ class StaleResults:
                 return f"{call.subject} read the variable {os.fsdecode(name)}, which it had set"
             if call.has_moved:
                 return f"{call.subject} ran in another working directory"
-            for path, version in call.saw.files.items():
+            for path, version in call.saw.files.copy().items():
                 is_data = any(is_within(path, folder) for folder in datasets)
                 if version and not is_data and _is_written(path, version[1]):
                     return f"{call.subject} read {self._shown(path)}, which it had written"
@@ -163,7 +217,12 @@ class StaleResults:
 
     def on_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         """A cache doesn't report its hits, so they are counted just before each change."""
-        if event in _LISTINGS:
+        if event == "os.chdir" or event in _OF_VARIABLES:
+            self._covered.clear()
+        if event in _STARTS:
+            self._recorder.note_program()
+            self._with_program.update(map(ref, self._cached_calls.running_unobserved()))
+        elif event in _LISTINGS:
             caller = sys._getframe(2)
             if self._recorder.is_recording and not is_searching_for_itself(calling_module(caller)):
                 self._recorder.note_path(os.path.abspath(os.fsdecode(arguments[0] or ".")))
@@ -177,6 +236,17 @@ class StaleResults:
                 self._recorder.note_output(path)
             elif not arguments[2] & os.O_RDWR:
                 self._recorder.note_reading(path)
+        if event in ("open", "os.rename") and self._cached_calls.unobserved:
+            self._note_unobserved_file(event, arguments)
+
+    def _note_unobserved_file(self, event: str, arguments: tuple[Any, ...]) -> None:
+        for running in self._cached_calls.running_unobserved():
+            is_rename = event == "os.rename"
+            path = os.path.abspath(os.fsdecode(arguments[1 if is_rename else 0]))
+            is_output = is_rename or bool(arguments[2] & (os.O_WRONLY | os.O_RDWR))
+            is_output |= ref(running) in self._with_program  # Which may have written it.
+            saw = self.note_unobserved(_subject_of(running), ref(running))
+            self._recorder.add_file(saw, path, is_output=is_output)
 
     def _check_uses(self, *, assumes_use: bool) -> None:
         """Only a turn's first use counts, because its own process would keep that result too."""
@@ -191,22 +261,24 @@ class StaleResults:
 
     def _find_difference(self, call: _Call) -> str:
         saw, variables = call.saw, current_variables()
-        if saw.names and variables != saw.variables:
+        if (saw.names or saw.has_listed_variables) and variables != saw.variables:
             for name in sorted(call.prepared | self._changed_variables()):
                 if saw.has_read(name) and saw.variables.get(name) != variables.get(name):
                     return f"another value of {os.fsdecode(name)}"
-        if (call.has_moved or saw.files) and saw.folder != working_directory():
+        may_need_folder = call.has_moved or saw.files or call.turn is None
+        if may_need_folder and saw.folder != working_directory():
             return "another working directory"
         may_be_own = call.cache in self._filled
-        for path, version in saw.files.items():
+        for path, version in saw.files.copy().items():
             # Only a deployed file is missed. An element may clean up after itself.
             is_deployed = version is not None and is_deployed_time(version[1])
-            if (now := version_of(path)) != version and (now or (is_deployed and not may_be_own)):
+            is_missed = is_deployed and not (may_be_own and path in self._deleted)
+            if (now := version_of(path)) != version and (now or is_missed):
                 return f"an older version of {self._shown(path)}"
-        for path, version in saw.outside.items():
+        for path, version in saw.outside.copy().items():
             if version_of(path) not in (version, None):
                 return f"an older version of {path}"
-        if call.given_files and not may_be_own:
+        if call.given_files:
             return f"another element's version of {self._shown(min(call.given_files))}"
         return ""
 
@@ -216,6 +288,14 @@ class StaleResults:
 
     def _shown(self, path: str) -> str:
         return "the task's folder" if path == self._folder else os.path.relpath(path, self._folder)
+
+
+def _count_hits(cache: ref[Any]) -> int:
+    return 0 if (own := cache()) is None else int(own.cache_info().hits)
+
+
+def _subject_of(cache: Any) -> str:
+    return f"the cached function {name_of(cache)}"
 
 
 def _is_written(path: str, modified_ns: int) -> bool:

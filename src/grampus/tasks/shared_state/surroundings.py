@@ -11,6 +11,7 @@ from stat import S_ISDIR, S_ISREG
 from typing import Any
 
 from grampus.system import file_events
+from grampus.system.own_changes import is_deployed_time
 from grampus.tasks.shared_state.folder_events import noting_lookups
 from grampus.tasks.shared_state.origin import importing_module, is_within
 
@@ -41,6 +42,12 @@ class Surroundings:
 
     def has_read(self, variable: bytes) -> bool:
         return self.has_listed_variables or variable in self.names
+
+    def add_inputs(self, other: Surroundings) -> None:
+        self.names |= other.names
+        self.has_listed_variables |= other.has_listed_variables
+        self.files |= other.files
+        self.outside |= other.outside
 
     def read_versions(self) -> None:
         self.files = {path: version_of(path) for path in self.files.copy()}
@@ -79,8 +86,7 @@ class SurroundingsRecorder:
             found.outside = {path: version_of(path) for path in found.outside.copy()}
 
     def note_path(self, path: str) -> None:
-        is_code = path.endswith(".py") or "/__pycache__" in path
-        if is_within(path, self._folder) and not is_code:
+        if is_within(path, self._folder) and not _is_code(path):
             for each in list(self._open.values()):
                 if len(each.files) < _MAX_FILES and path not in each.outputs:
                     each.files[path] = None
@@ -99,6 +105,23 @@ class SurroundingsRecorder:
         for each in list(self._open.values()):
             if len(each.outputs) < _MAX_FILES:
                 each.outputs.add(path)
+
+    def note_program(self) -> None:
+        """A program gets all variables, and may read any of them."""
+        self._note_all_variables("")
+
+    def add_file(self, saw: Surroundings, path: str, *, is_output: bool) -> None:
+        """Notes a file that Python opens for code that isn't being recorded."""
+        inputs = saw.files if is_within(path, self._folder) else saw.outside
+        if len(saw.outputs) >= _MAX_FILES or importing_module(self._folder):
+            return
+        if is_output:
+            saw.outputs.add(path)
+            saw.modified.add(path)
+            inputs.pop(path, None)
+        elif len(inputs) < _MAX_FILES and path not in saw.outputs:
+            if not _is_code(path) and not path.startswith(_OF_KERNEL) and not _is_special(path):
+                inputs.setdefault(path, version_of(path))
 
     def _note_lookup(self, path: str) -> None:
         with suppress(OSError, ValueError):
@@ -135,6 +158,22 @@ class SurroundingsRecorder:
                             each.modified.add(path)
                 elif not kind & file_events.IS_FOLDER:
                     self.note_path(path)
+
+
+def _is_code(path: str) -> bool:
+    """A Python file that a task has written is data like any other."""
+    if not path.endswith(".py"):
+        return "/__pycache__" in path
+    version = version_of(path)
+    return version is None or is_deployed_time(version[1])
+
+
+def _is_special(path: str) -> bool:
+    """Returns True for a folder, a device or a pipe."""
+    try:
+        return not S_ISREG(stat(path).st_mode)
+    except OSError:
+        return False
 
 
 @contextmanager
