@@ -106,7 +106,11 @@ def digest_of(part: list[int]):
 @workflow
 def large_elements():
     plain, pickled = chunks(), chunks(make()["model"])
+    mapped = chunks.map([None, make()["model"]])
     return [
+        digest.map([mapped[0]["parts"][2], mapped[1]["parts"][0]]),
+        digest.map(mapped[1]["parts"]),
+        digest_of.map(mapped[1]["parts"]),
         digest.map([numbers(), {"inside": plain}]),
         digest.map(plain["parts"]),
         digest.map(pickled["parts"]),

@@ -18,9 +18,8 @@ pytestmark = [
     pytest.mark.usefixtures("eager_forks"),
 ]
 
-PROGRAMS = [
-    generated_combination(seed) for seed in (*range(10), *(fresh_seeds(43) or range(10, 35)))
-]
+SEEDS = [*range(10), 7_967_289, *(fresh_seeds(43) or range(10, 35))]
+PROGRAMS = [generated_combination(seed) for seed in dict.fromkeys(SEEDS)]
 
 
 def cases(in_ci):

@@ -266,7 +266,7 @@ def test_the_index_describes_the_result(worker):
     read = worker.finish(data)
     with worker.blobs.open_unchecked(read.output.blob) as file:
         found, outline, _ = read_trailer(file, with_outline=True)
-    assert outline == b'{"like":1,"pickle":null,"part":"all"}'
+    assert outline == b'{"like":1,"pickle":null,"part":"itself"}'
     assert (found.carried, found.complete_size) == (("out",), len(data))
     assert found.references == tuple((hash, worker.blobs.size(hash)) for hash in found.needs)
 

@@ -15,7 +15,8 @@ after the end of a pickle, so workers of all releases can read such an output. A
 The pickle of a part is never loaded here. If the part becomes an element of a `map`, its bytes are
 wrapped into the pickle of that element. `pickle` is null if the part is too large for an element,
 or carries files. The element then refers to the blob: `part` is its number in the second pickle
-there, or "all". For a dataclass, `class` is the name of its class.
+there. It is "all" for a large result, or "itself" if a result that was split into columns is its
+own only part. For a dataclass, `class` is the name of its class.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ from grampus.domain.values.trailer import Description, encode_trailer
 
 #: A smaller member is copied into its element, which saves loading the whole result.
 _MIN_REFERRED_BYTES = 2 * 1024
+_WHOLE = ("all", "itself")
 
 
 def located(outline: bytes, reference: Reference, is_large: bool = False) -> bytes:
@@ -126,6 +128,8 @@ class OutlineReader:
         self._nodes: dict[int, tuple[object, Any]] = {}
         #: The values that stand for others, each with the pickle of the other one, by their id.
         self._origins: dict[int, tuple[object, str | Reference | Member | None]] = {}
+        #: Those that are the whole of a blob and a plain collection, with its type, by their id.
+        self._collections: dict[int, type] = {}
         #: The blob whose outline is being read.
         self._blob: Reference | None = None
 
@@ -154,12 +158,15 @@ class OutlineReader:
         if "like" in node:
             origin, part = node["pickle"], node.get("part")
             if part is not None and self._blob is not None:
-                origin = replace(self._blob, part=None if part == "all" else int(part))
+                origin = replace(self._blob, part=None if part in _WHOLE else int(part))
             value = self._read(node["like"])
             if self._names_classes and "class" in node and isinstance(value, dict):
                 value = Fields(value)
                 value.class_name = str(node["class"])
-            return self._stand_in(value, origin)
+            stand_in = self._stand_in(value, origin)
+            if part == "all" and stand_in is not value and type(value) in (list, tuple, dict):
+                self._collections[id(stand_in)] = type(value)
+            return stand_in
         ((kind, content),) = node.items()
         match kind:
             case "tuple":
@@ -186,7 +193,10 @@ class OutlineReader:
         """Also returns about how many bytes a copy would take."""
         kind, size = type(value), 8
         if id(value) in self._origins:
-            return value, len(str(self._origins[id(value)][1]))
+            origin = self._origins[id(value)][1]
+            if id(value) in self._collections and isinstance(origin, Reference):
+                value = self._open_collection(value, origin)
+            return value, len(str(origin))
         if kind is str:
             size += len(value)
         elif kind in (list, tuple, dict):
@@ -198,6 +208,14 @@ class OutlineReader:
                     size += own
             value = members if kind is dict else kind(members.values())
         return (value if size < _MIN_REFERRED_BYTES else self._stand_in(value, source)), size
+
+    def _open_collection(self, whole: Any, blob: Reference) -> Any:
+        """Lets the members of a large result of a `map` refer to its blob too."""
+        members, _ = self._referring(self._collections[id(whole)](whole), blob)
+        opened = self._stand_in(members, blob)
+        if id(whole) in self._nodes:
+            self._nodes[id(opened)] = opened, self._nodes[id(whole)][1]
+        return opened
 
     def is_json(self, value: Any) -> bool:
         """Returns True if a result of an expression has only the types of JSON."""

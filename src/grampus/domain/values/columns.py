@@ -79,7 +79,8 @@ def plan_split(file: BinaryIO) -> Split | None:
     trailer = read_trailer(file, with_outline=True)
     if trailer.outline is not None:
         # Readers can find a part only in a whole result, unless it is the value itself.
-        trailer = trailer._replace(outline=_OUTERMOST_PART.sub(b'"part":"all"}', trailer.outline))
+        outline = _OUTERMOST_PART.sub(b'"part":"itself"}', trailer.outline)
+        trailer = trailer._replace(outline=outline)
     if trailer.description.joins or _PART.search(trailer.outline or b""):
         return None
     columns = _choose_columns(file, size, buffers)
