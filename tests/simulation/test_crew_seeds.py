@@ -22,6 +22,10 @@ def test_nothing_runs_beside_itself_whoever_falls_silent(first: int) -> None:
     SEEDS.end_well(range(first, first + BATCH))
 
 
+def test_a_short_suspension_during_a_long_one_does_not_wake_the_machine() -> None:
+    SEEDS.end_well([1799060982032])
+
+
 def test_a_seed_is_one_history() -> None:
     SEEDS.is_one_history(COVERING[0])
 

@@ -225,6 +225,8 @@ class WorkerFleet:
             case "stop":
                 self._stop_process(name, duration)
             case "sleep":
+                # It can't wake early, because its wardens' timers wait for the end they were given.
+                duration = max(duration, machine.asleep_until - world.time)
                 self._stop_process(name, duration)
                 machine.asleep_until = world.time + duration
             case "worker":
