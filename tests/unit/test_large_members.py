@@ -36,6 +36,12 @@ def test_the_member_of_a_plain_list_refers_to_its_result():
     assert first_member_refers(located(TEXTS, BLOB, is_large=True))
 
 
+def test_a_whole_list_is_passed_on_alike_when_its_members_refer():
+    reader = OutlineReader(restores=True, outlines=True)
+    whole = reader.read(msgspec.json.decode(located(TEXTS, BLOB, is_large=True)))
+    assert reader.pickle_of(reader.with_references(whole, BLOB)) == reader.pickle_of(whole)
+
+
 @pytest.mark.parametrize("is_large", [False, True])
 @pytest.mark.parametrize("is_split", [False, True])
 def test_the_member_of_what_only_looks_like_a_list_is_copied(is_split, is_large):
