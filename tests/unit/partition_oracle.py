@@ -57,6 +57,7 @@ class Read:
     latest: int
     #: Its run, if that has just written.
     writer: str = ""
+    workflow: str = ""
 
 
 class Table:
@@ -144,11 +145,23 @@ class Table:
                 table |= dict.fromkeys(each.changes, each.number)
         return only(table, read.selectors)
 
+    def date_for(self, read, part):
+        """Returns the last date whose changes of a partition concern a reader."""
+        if part not in read.selectors or part not in self.versions[read.latest]:
+            return read.date
+        commits = [each for each in self.commits[: read.latest] if part in each.changes]
+        is_hidden = any(x.workflow != "load" or x.number <= read.left for x in commits)
+        dates = {each.date for each in commits}
+        if is_hidden or len(dates) > 1 or read.workflow == "load":
+            return read.date
+        return max(read.date, *dates)
+
     def is_outdated(self, read, own_runs):
         return any(
             is_named(part, read.selectors)
             for each in (*self.overwrites(read), *self.commits[read.latest :])
-            if each.date <= read.date and each.run not in own_runs
+            if each.run not in own_runs
             for part in each.corrected
+            if each.date <= (self.date_for(read, part) if each.number > read.latest else read.date)
             if read.selectors or part not in each.appended
         )

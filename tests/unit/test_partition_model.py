@@ -273,7 +273,7 @@ class History:
             left = self.done["load", run.date].left if run.workflow in READERS else run.left
             named = PARTS[1:4] if run.workflow == "each" else selectors
             writer = run.id if run.workflow == "load" else ""
-            run.read = Read(run.date, named, left, len(self.table.commits), writer)
+            run.read = Read(run.date, named, left, len(self.table.commits), writer, run.workflow)
         if self.is_writer(order) or run.draft:
             assert self.given[key] == only(self.latest_for(run), selectors)
             return
@@ -320,6 +320,7 @@ REMOVALS = {
     "late writes outdate": (0, f"{APPLY}.partition_commits.outdate_readers", None),
     "also for patterns": (1, f"{APPLY}.partition_links._matching", []),
     "also during the run": (0, f"{APPLY}.partition_links._changed_meanwhile", set()),
+    "so do later dates": (2, f"{APPLY}.partition_reads.find_later_dates", []),
     "drops and new times don't": (0, f"{APPLY}.partition_commits._outdates", True),
     "drafts have a base": (0, f"{APPLY}.partition_commits.add_layers", None),
     "drafts are published": (3, f"{APPLY}.publishing.read_own_changes", {}),

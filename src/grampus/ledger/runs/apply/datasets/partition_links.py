@@ -1,13 +1,14 @@
 """Outdates the dates whose readers name a partition that changes late. Needs apply version 13.
 
 Each selector is a link, such as `#sales/day=5`, from the reader to the dataset. Its `first` and
-`last` are the newest date whose writes concern the reader, and its `seen` is a version.
+`last` are the newest date whose writes concern the reader, and its `seen` is a version. A selector
+can have a second link, with the date from `later_dates.py`.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from grampus.domain.datasets.partition_names import is_pattern, matches, takes_all, with_parents
@@ -99,6 +100,14 @@ def link_reader(
         "INSERT OR IGNORE INTO run_link SELECT ?1, ?2, value, ?3, ?3, ?4, '' FROM json_each(?5)",
         (run, via, date, seen.version, as_json(names)),
     )
+
+
+def link_later_dates(
+    db: Database, run: str, via: str, seen: VersionKey, dates: Mapping[str, int]
+) -> None:
+    """Call it after `link_reader`, with a date for some selectors."""
+    sql = "INSERT INTO run_link SELECT ?1, ?2, ?3 || key, value, value, ?4, '' FROM json_each(?5)"
+    db.execute(sql, (run, via, f"{PARTITIONS}{seen.name}/", seen.version, as_json(dates)))
 
 
 def _exact_links(name: str, parts: Iterable[str]) -> list[str]:

@@ -13,7 +13,8 @@ from msgspec.structs import replace
 from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.partition_selection import Viewpoint, select_states
 from grampus.domain.flow.elements import element_index
-from grampus.ledger.runs.apply.datasets.partition_links import link_reader
+from grampus.ledger.runs.apply.datasets.later_dates import find_later_dates
+from grampus.ledger.runs.apply.datasets.partition_links import link_later_dates, link_reader
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, Level, read_levels
 from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
@@ -47,19 +48,24 @@ def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: Ve
     inputs = Inputs(db, read_levels(db, tx.find_graph, run, reader))
     shared = read_selectors(db, run, reader, name)
     of_elements = () if shared else _read_of_elements(db, inputs.levels[0], name)
-    selectors = _within_limits(shared or of_elements)
+    named = shared or of_elements
+    selectors = _within_limits(named)
     view, lowest = find_viewpoint(db, inputs, name), read_layers(db, key)[0]
     seen = 0 if lowest.trial else lowest.version
     date = max([inputs.top.tick, *(each.date for each in (view.awaited.values() if view else ()))])
     is_tied = is_partitioned and not key.trial and name not in graph.latest_of(reader)
     if is_tied and view and view.floor < key.version:
         if view.is_fresh or of_elements:
-            view, seen = _settle(db, view, key, selectors, shared or of_elements, date)
+            view, seen = _settle(db, view, key, selectors, named, date)
         sql = "INSERT INTO partition_view VALUES (?, ?, ?, ?)"
         db.execute(sql, (run, reader, name, as_json(view)))
-    if has_date(db, inputs.top.run):
-        via = inputs.path(inputs.levels[0])
-        link_reader(db, inputs.top.run, via, VersionKey(name, "", seen), selectors, date)
+    if not has_date(db, inputs.top.run):
+        return
+    link = inputs.top.run, inputs.path(inputs.levels[0]), VersionKey(name, "", seen)
+    link_reader(db, *link, selectors, date)
+    if named and not key.trial:
+        later = find_later_dates(db, key, named, inputs.workflow, date, view if is_tied else None)
+        link_later_dates(db, *link, dict(later[:MAX_NAMES]))
 
 
 def _read_of_elements(db: Database, task: Level, name: str) -> Sequence[str]:
