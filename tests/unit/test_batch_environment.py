@@ -14,6 +14,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from grampus.system.file_events import OPENED, FileEvents
 from grampus.system.own_changes import UNMODIFIED_MTIME_NS
 from grampus.tasks.batch_leaks import watching_leaks
 from grampus.tasks.seeds import noting_seeds
@@ -792,3 +793,20 @@ threading.Thread(target=lambda: print(one(N), two(N, 1), three(N, 5, 3))).start(
 def test_a_cached_function_can_recurse_as_deeply_as_without_a_batch(tmp_path):
     (script := tmp_path / "deep.py").write_text(DEEP)
     assert subprocess.check_output([sys.executable, script], text=True) == "0 1 2\n"
+
+
+def test_threads_can_end_the_same_watches_at_once(tmp_path, request):
+    events = FileEvents(OPENED)
+    request.addfinalizer(events.close)
+
+    class Interrupted(dict):
+        def __len__(self):
+            """Another thread gets its turn just after this one has looked."""
+            count = super().__len__()
+            self.clear()
+            return count
+
+    events._folders = Interrupted()
+    events.watch(str(tmp_path))
+    events.unwatch_all()
+    assert events._folders == {}

@@ -62,8 +62,9 @@ class FileEvents:
 
     def unwatch_all(self) -> None:
         """Unlike `close`, it doesn't wait milliseconds for the kernel."""
-        while self._folders:
-            self._libc.inotify_rm_watch(self._fd, self._folders.popitem()[0])
+        for number in self._folders.copy():
+            self._folders.pop(number, None)  # Another thread may have ended it meanwhile.
+            self._libc.inotify_rm_watch(self._fd, number)
 
     def take(self) -> list[FileEvent]:
         """Returns what has happened since the last call, in order."""
