@@ -164,10 +164,10 @@ def test_a_worker_without_room_says_so_and_its_tasks_wait(tmp_path: Path, disk: 
         third = client.submit("one").id
         [task] = until(lambda: [t for t in client.explain(third).tasks if t.reasons])
         assert [reason.code for reason in task.reasons] == ["worker-troubled"]
-        assert [reason.code for t in client.explain(run).tasks for reason in t.reasons] == [
-            "worker-troubled",
-            "starting",
-        ]
+        # The worker checks its disk every second, so it may have noticed before it got the task.
+        [first] = client.tasks(run)
+        expected = ["worker-troubled", "starting"] if first.attempts else ["worker-troubled"]
+        assert [reason.code for t in client.explain(run).tasks for reason in t.reasons] == expected
         assert "TROUBLED" in ground.cli("worker", "list").stdout
         (disk / "junk").unlink()
         for each in (run, later, third):
