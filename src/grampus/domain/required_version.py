@@ -469,6 +469,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("reads=score", "datasets for `score` tasks", _scores_datasets, 13),
     _task("writes=options", "partitions or `replace` for datasets", has_write_options, 13),
     Feature(13, "Template.call=trailing", "`trailing`", lambda w: _mentions(w, _TRAILING)),
+    Feature(14, "Workflow.data_rules", "`format: 3`", lambda w: w.data_rules != 0),
     Feature(12, "Workflow.atomic", "`atomic`", lambda workflow: workflow.atomic),
     Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),
     _task("strict", "strict conditions", _has_strict_conditions, 8),

@@ -450,6 +450,8 @@ class DatasetRead(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults
     #: The folders that it wants, as selectors with templates; all if there are none.
     partitions: tuple[str, ...] = ()
     allow_missing: bool = False
+    #: Its author promises that each date names its own partitions, although no template shows it.
+    dated: bool = False
 
 
 class DatasetWrite(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -777,6 +779,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     imported_from: str = ""
     #: Why its tasks lack the `reuse: run` that they were declared with.
     why_unshared: str = ""
+    #: 3 for the data rules of `format: 3` (`docs/data/rules.md`), and 0 for the earlier ones.
+    data_rules: Literal[0, 3] = 0
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

@@ -135,3 +135,5 @@ CALLBACK_VERSION = 13  # Servers can say whether they reach a relay.
 PARTITION_VERSION = 13  # Datasets can have partitions.
 RATE_VERSION = 13  # A pool can have a rate, and an attempt can ask for a delay before the next.
 KEPT_EVENT_VERSION = 13  # Events without a run stay for a replay, and can have groups.
+
+DATA_RULES_VERSION = 14  # Workflows can follow the data rules of `format: 3`.

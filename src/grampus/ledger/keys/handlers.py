@@ -146,4 +146,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     11: _VERSION_11,
     12: _VERSION_11,
     13: _VERSION_11,
+    14: _VERSION_11,
 }

@@ -53,6 +53,8 @@ _DATASET_DEFINITIONS = 11
 _LATEST_DEFINITIONS = 12
 #: Earlier workers can't read partitions or other options of datasets in such a module.
 _OPTION_DEFINITIONS = 13
+#: Earlier workers don't recognize a project with `format: 3`.
+_FORMAT_3_DEFINITIONS = 14
 
 
 class Graph:
@@ -354,6 +356,8 @@ class Graph:
                     known = max(known, _OPTION_DEFINITIONS)
             if self._has_engines and isinstance(task.action, Python):  # It imports their module.
                 known = max(known, _OPTION_DEFINITIONS)
+            if self.workflow.data_rules:
+                known = max(known, _FORMAT_3_DEFINITIONS)
             self._definitions[index] = known
         return known
 

@@ -137,6 +137,7 @@ _VERSION_8: dict[type[Any], Handler] = {
     **_VERSION_5,
     GrantLeases: leases.grant_leases,
 }
+_VERSION_13: dict[type[Any], Handler] = {**_VERSION_8, AddSelectors: decisions.add_selectors}
 
 HANDLERS: dict[int, dict[type[Any], Handler]] = {
     1: _VERSION_1,
@@ -151,5 +152,6 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     10: _VERSION_8,
     11: _VERSION_8,
     12: _VERSION_8,
-    13: {**_VERSION_8, AddSelectors: decisions.add_selectors},
+    13: _VERSION_13,
+    14: _VERSION_13,
 }
