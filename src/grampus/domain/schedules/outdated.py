@@ -20,6 +20,8 @@ T = TypeVar("T")
 UNDONE = "@"
 #: Likewise before a dataset's name and a selector: the task `via` has read those partitions.
 PARTITIONS = "#"
+#: In `Link.first` and `Link.last` of such a link: a change by any date makes it stale.
+ANY_DATE = -(2**62)
 
 
 class Link(NamedTuple):
