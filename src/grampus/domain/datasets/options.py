@@ -13,6 +13,8 @@ from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
+#: Follows the name in the key of a read, if the task also writes that dataset.
+READ_MARK = "@read"
 Entry = TypeVar("Entry", DatasetRead, DatasetWrite)
 
 
@@ -50,6 +52,13 @@ def uses_of(task: Task) -> Iterator[DatasetUse]:
         yield DatasetUse(
             "writes", name, write.folder, partitions=write.partitions, replaces=write.replace
         )
+
+
+def read_key(task: Task, dataset: str) -> str:
+    """Returns what tells a task's `reads` entry from its other entries. That is the dataset's
+    name, unless the task also writes the dataset."""
+    is_written = dataset in task.writes or dataset + LATEST in task.writes
+    return dataset + READ_MARK if is_written else dataset
 
 
 def in_full(entry: str | DatasetRead) -> DatasetRead:

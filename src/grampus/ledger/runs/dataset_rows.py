@@ -9,6 +9,7 @@ import msgspec
 
 from grampus.domain.airflow.tasks import limit_claims
 from grampus.domain.datasets.claims import writer_claims
+from grampus.domain.datasets.options import read_key
 from grampus.domain.datasets.versions import Content
 from grampus.domain.flow.elements import task_index
 from grampus.domain.workflow import PoolClaim
@@ -170,6 +171,14 @@ def read_selectors(db: Database, run: str, index: int, name: str) -> tuple[str, 
         if selectors := _BY_DATASET.decode(stored).get(name):
             return selectors
     return ()
+
+
+def read_selectors_of_reader(
+    db: Database, graph: Graph, run: str, index: int, name: str
+) -> tuple[str, ...]:
+    """Returns those of a task's `reads` entry. If it also writes the dataset, `read_selectors`
+    returns those of its `writes` entry."""
+    return read_selectors(db, run, index, read_key(graph.task(index), name))
 
 
 def read_given(db: Database, run: str, index: int, name: str) -> VersionKey | None:
