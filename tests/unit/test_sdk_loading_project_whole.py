@@ -22,6 +22,7 @@ from grampus.sdk.deploying.format_preview import preview_format_2
 from grampus.sdk.deploying.reading import load_project, open_project
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.missing_code import files_of
+from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.schema import workflow_schema
 from tests.checkouts import git, write_files
 from tests.wheels import make_wheel
@@ -69,7 +70,7 @@ def test_workflows_are_found_by_importing_or_named_in_a_warning(tmp_path: Path, 
     ("name", "text", "error"),
     [
         ("grampus.yaml", "project: p\nformat: 2", "needs the folders"),
-        ("grampus.yaml", "project: p\nformat: 3", "not a known format"),
+        ("grampus.yaml", "project: p\nformat: 4", "not a known format"),
         ("flows/helper.py", "import no_such_module", "cannot be imported.*inside the task"),
         ("grampus.yaml", "project: p\nparts: [conf]", "needs the line `format: 2`"),
         ("grampus.yaml", FILES["grampus.yaml"] + "\nparts: [taems/*]", "matches no folder"),
@@ -309,3 +310,45 @@ def test_the_paths_of_a_command_follow_cd(tmp_path: Path, command: str, unsent: 
     write_files(tmp_path, FILES | files)
     (loaded,) = load_project(open_project(tmp_path))
     assert re.findall(r"(\S+) isn't sent", "\n".join(map(str, loaded.notes))) == unsent
+
+
+RULES_FILES = {
+    "flows/plain.yaml": "workflow: plain\n%stasks: {a: {shell: 'true'}}\n"
+    "---\nservice: web\nshell: 'true'",
+    "flows/calls.py": "from grampus import shell, task, workflow\n"
+    "@task\ndef step(): pass\n"
+    "@workflow(%s)\ndef inner(): step()\n"
+    "@workflow(dynamic=True, %s)\ndef outer(): inner()\n",
+}
+
+
+@pytest.mark.parametrize(
+    ("project", "sets_field", "expected"),
+    [(3, False, 3), (3, True, 3), (2, False, 0), (2, True, 3), (None, False, 0), (None, True, 3)],
+)
+def test_the_data_rules_come_from_the_project_or_the_workflow(
+    tmp_path: Path, project: int | None, sets_field: bool, expected: int
+) -> None:
+    in_yaml, in_python = ("data_rules: 3\n", "data_rules=3") if sets_field else ("", "")
+    plain, code = RULES_FILES
+    files = {plain: RULES_FILES[plain] % in_yaml, code: RULES_FILES[code] % (in_python, in_python)}
+    if project:
+        files["grampus.yaml"] = f"project: p\nworkflows: [flows]\nformat: {project}"
+    write_files(tmp_path, files)
+    found = {x.workflow.name: x for name in RULES_FILES for x in load(tmp_path / name)}
+    assert found.pop("web").workflow.data_rules == 0
+    assert {name: each.workflow.data_rules for name, each in found.items()} == dict.fromkeys(
+        ("plain", "inner", "outer"), expected
+    )
+    workflow = found["plain"].workflow
+    assert (b"data_rules" in workflow.content()) == bool(expected)
+    assert ("data_rules: 3" in dump(workflow)) == bool(expected)
+    assert ("grampus.yaml" in files_of(found["plain"].bundle)) == bool(project)
+
+
+@pytest.mark.parametrize("value", ["0", "2", "true", "'3'", "3.0"])
+def test_other_data_rules_are_refused(tmp_path: Path, value: str) -> None:
+    text = f"workflow: w\ndata_rules: {value}\ntasks: {{a: {{shell: 'true'}}}}"
+    write_files(tmp_path, {"w.yaml": text})
+    with pytest.raises(InvalidInput, match="remove the field"):
+        load(tmp_path / "w.yaml")

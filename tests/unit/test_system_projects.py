@@ -36,9 +36,9 @@ def test_the_nearest_project_decides_about_the_format_except_for_jobs(tmp_path):
 
     with project_root.as_job():
         assert roots() == [None, None]
-    with project_root.as_format_2(inner):
+    with project_root.as_format(inner, 2):
         assert roots() == [tmp_path, inner]
-    with project_root.as_format_2(tmp_path):
+    with project_root.as_format(tmp_path, 2):
         assert roots() == [tmp_path, None]
     assert roots() == [tmp_path, None]
 

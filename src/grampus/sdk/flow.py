@@ -51,7 +51,7 @@ from grampus.sdk.tracing.strictness import is_strict
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
-from grampus.system.project_root import find_root
+from grampus.system.project_root import find_root, is_in_format_3
 from grampus.tasks.annotations import annotations_of, resolved
 from grampus.tasks.arguments import as_json
 from grampus.tasks.cache.hints import watch_function
@@ -337,6 +337,8 @@ class WorkflowFunction(HasTarget):
         trace = Trace(self.source.parent, hooks, GraphEffects(self.__wrapped__))
         place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
         trace.reader.places[""] = place
+        if self._options.get("data_rules") == 3 or is_in_format_3(self.source):
+            trace.data_rules = 3
         params = _params(trace.reader, self.__wrapped__)
         problems = trace.reader.problems
         function, is_dynamic = self.__wrapped__, self._options.get("dynamic")
@@ -362,6 +364,8 @@ class WorkflowFunction(HasTarget):
         )
         self._check_loop(trace)
         head = {key: self._options.get(key) for key in HEAD}
+        if head["data_rules"] is None and trace.data_rules:
+            head["data_rules"] = trace.data_rules
         head["description"] = head["description"] or first_line(self.__wrapped__)
         timing = _read_timing(trace.reader, self._options.get("schedule"))
         deadline = self._options.get("deadline")
@@ -500,6 +504,7 @@ def workflow(
     notify: Notify | Sequence[Notify] | None = None,
     on_failure: str | None = None,
     atomic: bool = False,
+    data_rules: Literal[3] | None = None,
     max_active_runs: int | None = None,
     overlap: str | None = None,
     timeout: Duration | None = None,
@@ -535,6 +540,8 @@ def workflow(
         that doesn't depend on the failed one.
     `atomic`: publishes what a run writes to datasets only when it succeeds, all together. Default:
         False, so each task's writes appear with its own success.
+    `data_rules`: 3 gives the workflow the data rules of `format: 3`, even outside such a project.
+        Default: those of the project, and the earlier rules for a single file.
     `max_active_runs`: how many runs can be active at once. Default: no limit.
     `overlap`: what happens to a run over that limit. "queue" (default) makes it wait, "skip"
         refuses it, "cancel_old" cancels the oldest active run, and "allow" starts it anyway.

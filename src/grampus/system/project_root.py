@@ -15,7 +15,7 @@ _HEAD_BYTES = 64 * 1024
 #: A file of that name can also declare a workflow or service.
 _DECLARATION = re.compile(rb"""^\W{0,5}(workflow|service)["']?\s*:""", re.MULTILINE)
 _is_job: ContextVar[bool] = ContextVar("is_job", default=False)
-_previewed: ContextVar[Path | None] = ContextVar("previewed", default=None)
+_previewed: ContextVar[tuple[Path, int] | None] = ContextVar("previewed", default=None)
 
 
 @contextmanager
@@ -30,9 +30,9 @@ def as_job() -> Iterator[None]:
 
 
 @contextmanager
-def as_format_2(root: Path) -> Iterator[None]:
-    """Within the block, the project at `root` is in format 2, whatever its file says."""
-    token = _previewed.set(root)
+def as_format(root: Path, number: int) -> Iterator[None]:
+    """Within the block, the project at `root` is in that format, whatever its file says."""
+    token = _previewed.set((root, number))
     try:
         yield
     finally:
@@ -58,13 +58,26 @@ def find_root(folder: Path) -> Path | None:
 
 
 def format_2_root(folder: Path) -> Path | None:
-    """Returns the root of the project around `folder`, if that project has `format: 2`."""
+    """Returns the root of the project around `folder`, if that project has `format: 2`, or
+    `format: 3`, which includes it."""
     if _is_job.get() or (root := find_root(Path(os.path.abspath(folder)))) is None:
         return None
-    if root == _previewed.get():
-        return root
+    return root if _format_of(root) in ("2", "3") else None
+
+
+def is_in_format_3(path: Path) -> bool:
+    """Returns True if a file or folder belongs to a project with `format: 3`. Unlike the layout of
+    format 2, its data rules also apply to jobs."""
+    root = find_root(Path(os.path.abspath(path)))
+    return root is not None and _format_of(root) == "3"
+
+
+def _format_of(root: Path) -> object:
+    """Returns the project's `format` as it is written, or None."""
+    if (previewed := _previewed.get()) and previewed[0] == root:
+        return str(previewed[1])
     try:
-        return root if _fields((root / PROJECT_FILE).read_bytes()).get("format") == "2" else None
+        return _fields((root / PROJECT_FILE).read_bytes()).get("format")
     except OSError:
         return None
 

@@ -9,7 +9,7 @@ from grampus.sdk.deploying.reading import load_project
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.missing_code import files_of
 from grampus.sdk.loading.project.tree import Project
-from grampus.system.project_root import PROJECT_FILE, as_format_2
+from grampus.system.project_root import PROJECT_FILE, as_format
 
 
 def preview_format_2(old: Project) -> tuple[list[Loaded], list[Problem]]:
@@ -20,7 +20,7 @@ def preview_format_2(old: Project) -> tuple[list[Loaded], list[Problem]]:
         # Format 2 imports every file that is listed, so the default "." could run any script.
         file = replace(file, workflows=tuple(map(old.name_of, old.sources)))
         notes.append(f"{PROJECT_FILE} would need `workflows: [{', '.join(file.workflows)}]`")
-    with as_format_2(old.root):
+    with as_format(old.root, 2):
         after = load_project(new := Project(old.root, file))
     was_sent = {old.name_of(path) for path in old.packed}
     is_sent = {name for bundle in {each.bundle for each in after} for name in files_of(bundle)}

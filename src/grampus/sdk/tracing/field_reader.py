@@ -340,6 +340,12 @@ def one_of(values: tuple[str, ...], advice: str = "") -> Convert:
     return convert
 
 
+def data_rules(value: Any) -> int:
+    if type(value) is not int or value != 3:
+        raise ValueError("3, for the data rules of `format: 3`; otherwise, remove the field")
+    return value
+
+
 RETRY: dict[str, Convert] = {
     "max": integer,
     "delay": duration,
@@ -406,6 +412,7 @@ NOTIFY: dict[str, Convert] = {"on": names, "to": text}
 HEAD: dict[str, Convert] = {
     "on_failure": one_of(get_args(OnFailure), "; to send an alert, use `notify`"),
     "atomic": boolean,
+    "data_rules": data_rules,
     "max_active_runs": integer,
     "overlap": one_of(get_args(Overlap)),
     "timeout": duration,

@@ -117,6 +117,8 @@ class Trace:
         self.observer = Observer(hooks, folder)
         self.effects = effects
         self.strictness = strictness_for(folder)
+        #: As in `Workflow`, from the workflow's option or its project.
+        self.data_rules = 0
         self.added = AddedTasks(self)
         #: What `repr` has returned for placeholders. No task may get such a text.
         self.reprs: set[str] = set()

@@ -47,6 +47,7 @@ class ProjectFile(Struct, frozen=True):
     alerts: tuple[dict[str, Any], ...] = ()
     places: Locations = {}
     #: In format 2, the project ships whole. In format 1, its source text decides what is sent.
+    #: Format 3 is format 2 with the newer data rules.
     format: int = 1
     #: Patterns of folders whose files are sent only with their own workflows.
     parts: tuple[str, ...] = ()
@@ -108,9 +109,10 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     if not isinstance(name, str) or not re.fullmatch(SOURCE_NAME, name):
         text = "needs a name, such as `project: analytics`"
         yield Problem(text, field="project", allowed=SOURCE_FORMAT)
-    if type(number := fields.get("format", 1)) is not int or number not in (1, 2):
-        yield Problem("is not a known format", field="format", found=repr(number), allowed="1, 2")
-    elif number == 2 and not fields.get("workflows"):
+    if type(number := fields.get("format", 1)) is not int or number not in (1, 2, 3):
+        text = "is not a known format"
+        yield Problem(text, field="format", found=repr(number), allowed="1, 2, 3")
+    elif number >= 2 and not fields.get("workflows"):
         text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
         yield Problem(text, field="format")
     elif number == 1:

@@ -58,8 +58,8 @@ class Project:
         self.root = root
         self.file = file
         self.rule = FileRule(root, [(root, file.exclude)])
-        #: The files of a project in format 2; None in format 1.
-        self.whole = WholeProject(self.rule, file) if file.format == 2 else None
+        #: The files of a project in format 2 or 3; None in format 1.
+        self.whole = WholeProject(self.rule, file) if file.format >= 2 else None
         #: The folders from which shared modules are imported.
         self.module_roots = tuple(each for each in (root, root / "src") if each.is_dir())
         #: Folders that could not be searched.

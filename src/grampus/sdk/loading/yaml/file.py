@@ -68,6 +68,7 @@ from grampus.sdk.tracing.service_fields import (
     read_model,
 )
 from grampus.system.garbage import without_collection
+from grampus.system.project_root import is_in_format_3
 
 #: A file with more values than these is large: the first step that finds problems is the last one.
 _MANY_VALUES = 10_000
@@ -245,6 +246,8 @@ def _read_workflow(
     if "reuse" in raw and "reuse" in defaults:
         reader.add_problem("reuse", "is also in `defaults`: remove one of the two")
     defaults.setdefault("reuse", raw.get("reuse", project_reuse(folder)))
+    if is_in_format_3(folder):
+        raw["data_rules"] = 3
     if lock := default_requires(folder):
         raw.setdefault("requires", lock)
     if "requires" in raw:
