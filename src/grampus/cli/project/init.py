@@ -24,6 +24,16 @@ def init(
         str | None,
         typer.Option("--name", metavar="NAME", help="Name of the project (default: the folder's)."),
     ] = None,
+    format: Annotated[
+        int | None,
+        typer.Option(
+            min=2,
+            max=3,
+            metavar="2|3",
+            help="The project's format. 3 has the newest rules for data (default: 3, or 2 in a"
+            " folder that has workflows already).",
+        ),
+    ] = None,
     output: Output = Format.text,
 ) -> None:
     """Create a project with a workflow, a test and a CI job.
@@ -47,6 +57,8 @@ def init(
         raise UsageError(f"{name!r} is not a valid name of a project: use {SOURCE_FORMAT}")
     if (above := find_root(root)) not in (None, root):
         raise UsageError(f"{root} is inside of the project {above}: choose a folder outside of it")
+    if above is not None:
+        format = _kept_format(root, format)
     name = name or re.sub(r"[^A-Za-z0-9_.-]+", "-", root.name).strip("_.-")[:64] or "project"
     sources = open_project(root, name).sources if root.is_dir() else {}
     has_workflows = bool(sources)
@@ -54,7 +66,12 @@ def init(
     paths = {relative_name(path if path.parent == root else path.parent, root) for path in sources}
     listed = sorted(path for path in paths if paths.isdisjoint(map(str, Path(path).parents)))
     files = project_files(
-        root, name, with_example=not has_workflows, workflows=listed or ["workflows"]
+        root,
+        name,
+        with_example=not has_workflows,
+        workflows=listed or ["workflows"],
+        # Existing workflows were written for the earlier data rules.
+        format=format or (2 if has_workflows else 3),
     )
     created = _create(files)
     shown = {path: relative_name(path, root) for path in files}
@@ -80,6 +97,21 @@ def init(
         steps.append("grampus run start orders --wait       run its workflow")
         steps.append("pytest                                test it, without a node")
     note("\n  ".join(["\nNext:", *steps]))
+
+
+def _kept_format(root: Path, asked: int | None) -> int:
+    """Returns the format of an existing project. Raises UsageError if another one was asked for."""
+    from grampus.sdk.loading.project.file import read_project_file
+
+    kept = read_project_file(root).format
+    if asked is not None and asked != kept:
+        advice = f"write `format: {asked}` in it"
+        if asked > kept:
+            advice = f"run `grampus workflow validate {root} --format {asked}`, and then {advice}"
+        raise UsageError(
+            f"init never changes your grampus.yaml, which is in format {kept}: {advice}"
+        )
+    return kept
 
 
 def _create(files: dict[Path, str]) -> list[Path]:
