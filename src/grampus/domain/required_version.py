@@ -324,6 +324,7 @@ _DATES = re.compile("|".join((*DATE_FILTERS, *NEW_TICK_FIELDS)))
 _DOLPHIN = re.compile("|".join(DOLPHIN_FILTERS))
 _COVERED = re.compile(COVERED)
 _TRAILING = re.compile("trailing")
+_THROUGH = re.compile("through")
 _ZIP = re.compile(rf"\b{ZIP}\b")
 _FILES = re.compile(r"\bfiles\b")
 _ITEM = re.compile(rf"\b{ITEM}\b")
@@ -469,6 +470,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("reads=score", "datasets for `score` tasks", _scores_datasets, 13),
     _task("writes=options", "partitions or `replace` for datasets", has_write_options, 13),
     Feature(13, "Template.call=trailing", "`trailing`", lambda w: _mentions(w, _TRAILING)),
+    Feature(14, "Template.call=through", "`through`", lambda w: _mentions(w, _THROUGH)),
     Feature(14, "Workflow.data_rules", "`format: 3`", lambda w: w.data_rules != 0),
     Feature(12, "Workflow.atomic", "`atomic`", lambda workflow: workflow.atomic),
     Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),

@@ -422,7 +422,9 @@ def task(
         {"shop": "data"}. The task gets a private copy of what the writers before it left, or of
         the newest version with "shop@latest". To share one copy that no reader can change, write
         {"shop": {"folder": "data", "read_only": True}}. To fetch only some folders, name them, as
-        in "sales/day={{ tick.date }}" or "sales/day=2027-01-*". Default: none.
+        in "sales/day={{ tick.date }}" or "sales@latest/day=2027-01-*". In format 3, each date
+        must name its own partitions, or use `@latest`. If `item`, an output or a param gives the
+        days, write {"folder": "data", "dated": True}. Default: none.
     `writes`: datasets to change, with their folders. Writers take turns. A success adds a version,
         and a failed attempt changes nothing in the folder. Writers of different partitions, such as
         "sales/day={{ item }}", run in parallel. To start from an empty folder, write

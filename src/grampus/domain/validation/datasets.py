@@ -8,11 +8,13 @@ from collections.abc import Container, Iterator
 from itertools import combinations
 from pathlib import PurePosixPath
 
+from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import (
     DATASET_OPTIONS,
     DatasetUse,
     bundle_path,
     dataset_in,
+    in_full,
     uses_of,
     wholly_written,
 )
@@ -205,6 +207,31 @@ def _check_other_options(task: Task, option: str) -> Iterator[Fault]:
             " or make it a fixed, relative path inside them"
         )
         yield "cwd", text, repr(task.cwd)[:80], None
+
+
+def check_dated(workflow: Workflow) -> Iterator[Problem]:
+    """Yields a problem for each `dated` that can't mean anything."""
+    for task in workflow.tasks:
+        for key in (key for key, entry in task.reads.items() if in_full(entry).dated):
+            name = dataset_in(key)
+            if not workflow.data_rules:
+                text = (
+                    "`dated` needs `format: 3` in grampus.yaml, or `data_rules: 3` on the workflow."
+                    " With the earlier rules, remove it"
+                )
+            elif LATEST in key:
+                text = (
+                    "`dated` says that each date reads its own partitions, and `@latest` that"
+                    " today's data suits any date: remove one of the two"
+                )
+            elif not in_full(task.reads[key]).partitions and "/" not in key:
+                text = (
+                    f"`dated` needs partitions: name them, as in {name}/day={{{{ item }}}}. To read"
+                    f" the whole table, remove `dated` and write {name}{LATEST}"
+                )
+            else:
+                continue
+            yield Problem(text, field=f"tasks.{task.name}.reads.{name}")
 
 
 def check_against_files(workflow: Workflow, files: Container[str]) -> Iterator[Problem]:

@@ -27,6 +27,7 @@ from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, references_in, texts_in, tick_scope
 from grampus.domain.validation.airflow import check_airflow
 from grampus.domain.validation.approvals import check_approvals
+from grampus.domain.validation.datasets import check_dated
 from grampus.domain.validation.dynamic import check_dynamic
 from grampus.domain.validation.flow import check_flow, check_references
 from grampus.domain.validation.large import check_large
@@ -85,6 +86,7 @@ def check_workflow(workflow: Workflow, places: Locations | None = None) -> list[
         check_deadline(workflow),
         check_notify(workflow),
         _check_tasks(workflow),
+        check_dated(workflow),
         check_own_ticks(workflow),
         check_flow(workflow),
         check_returns(workflow),

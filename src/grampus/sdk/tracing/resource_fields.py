@@ -76,7 +76,7 @@ def paths(value: Any) -> tuple[str, ...]:
 
 
 def dataset_reads(value: Any) -> dict[str, str | DatasetRead]:
-    entries = _dataset_entries(value, ("read_only", "allow_missing"))
+    entries = _dataset_entries(value, ("read_only", "allow_missing", "dated"))
     return {key: x if isinstance(x, str) else DatasetRead(**x) for key, x in entries.items()}
 
 
@@ -106,7 +106,7 @@ def _dataset_options(name: str, entry: Mapping[str, Any], flags: tuple[str, ...]
         or not isinstance(folder, str | os.PathLike)
         or not {"true", "false"}.issuperset(words.values())
     ):
-        listed = " and ".join(f"`{flag}`" for flag in flags)
+        listed = ", ".join(f"`{flag}`" for flag in flags)
         raise ValueError(
             f"for {name}, a `folder`, and optionally {listed} as true or false, and `partitions`"
         )

@@ -1,4 +1,4 @@
-"""Filters for dates and times in templates: `shift`, `floor`, `trailing` and `strftime`.
+"""Filters for dates and times in templates: `shift`, `floor`, `trailing`, `through` and `strftime`.
 
 They accept `tick.end`, a date or time of Python, or its text as in params and JSON, and return the
 same kind of value. Days and longer units follow the calendar: the local time stays the same over a
@@ -18,7 +18,9 @@ from grampus.domain.templates.references import TemplateError
 
 #: Filters that templates can use since apply version 5.
 DATE_FILTERS = ("shift", "floor", "strftime")
-_MAX_TRAILING = 10_000
+#: Newer filters, which return a list, and how long that can be.
+LIST_FILTERS = ("trailing", "through")
+_MAX_LISTED = 10_000
 _UNITS = ("m", "h", "d", "w", "mo", "y")
 _SHIFT = re.compile(r"([+-]?)((?:\d{1,6}(?:mo|[mhdwy]))+)")
 _PART = re.compile(r"(\d+)(mo|[mhdwy])")
@@ -51,10 +53,20 @@ def trailing(value: object, length: str, step: str | None = None) -> list[Any]:
     return [shift(value, f"-{back}{unit}") for back in reversed(range(count))]
 
 
+def through(value: object, last: object) -> list[Any]:
+    """Returns the days from `value` to `last`, both included, or none if `last` is earlier. A time
+    stands for its date."""
+    numbers = range(_day_number(value), _day_number(last) + 1)
+    if len(numbers) > _MAX_LISTED:
+        raise TemplateError(f"through lists at most {_MAX_LISTED} days, not {len(numbers)}")
+    days = map(datetime.date.fromordinal, numbers)
+    return [day.isoformat() if isinstance(value, str) else day for day in days]
+
+
 def read_trailing(length: object) -> tuple[int, str]:
     found = _PART.fullmatch(length) if isinstance(length, str) and len(length) < 10 else None
-    if found is None or not 1 <= int(found[1]) <= _MAX_TRAILING:
-        text = f"trailing takes a number from 1 to {_MAX_TRAILING} and a unit, such as '7d'"
+    if found is None or not 1 <= int(found[1]) <= _MAX_LISTED:
+        text = f"trailing takes a number from 1 to {_MAX_LISTED} and a unit, such as '7d'"
         raise TemplateError(f"{text}, not {str(length)[:40]!r}; units are {_ALLOWED}")
     return int(found[1]), found[2]
 

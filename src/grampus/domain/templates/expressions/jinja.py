@@ -18,7 +18,7 @@ from jinja2.environment import TemplateExpression
 
 from grampus.domain.scalars.database_values import TYPES
 from grampus.domain.scalars.suggestions import did_you_mean
-from grampus.domain.templates.expressions.date_filters import DATE_FILTERS
+from grampus.domain.templates.expressions.date_filters import DATE_FILTERS, LIST_FILTERS
 from grampus.domain.templates.expressions.dolphinscheduler.values import DOLPHIN_FILTERS
 from grampus.domain.templates.expressions.sandbox import (
     ENVIRONMENT,
@@ -249,7 +249,7 @@ def _add_newer_filters(node: nodes.Node, found: ReferenceSets) -> None:
     named = node.args[:1] if node.name == "map" else []
     names = [node.name, *(arg.value for arg in named if isinstance(arg, nodes.Const))]
     for name in names:
-        if name in DATE_FILTERS or name in DOLPHIN_FILTERS or name == "trailing":
+        if name in (*DATE_FILTERS, *LIST_FILTERS, *DOLPHIN_FILTERS):
             found.add_newer(name)
 
 

@@ -45,7 +45,7 @@ _NO_DEFAULT: Any = object()
 FILTERS = frozenset(
     "abs capitalize count d default dictsort file first float floor int items join last length list"
     " lower map max min raw reject rejectattr replace reverse round select selectattr shift sort"
-    " strftime string sum title tojson trailing trim truncate unique upper urlencode"
+    " strftime string sum through title tojson trailing trim truncate unique upper urlencode"
     " wordcount".split()
 ).union(DOLPHIN_FILTERS)
 #: Filters for text. For an enum member, they use its value.
@@ -265,6 +265,7 @@ def _environment() -> _Sandbox:
         "trailing": lambda value, length, step=None: date_filters.trailing(
             _as_date(value), length, step
         ),
+        "through": lambda value, last: date_filters.through(_as_date(value), _as_date(last)),
         "strftime": _strftime,
         "ds_expand": expand,
         "ds_number": lambda value: as_number(to_native(value)),
