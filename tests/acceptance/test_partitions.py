@@ -96,3 +96,19 @@ def test_calls_name_their_partitions_by_their_first_argument(node, tmp_path):
     (tmp_path / "calls.py").write_text(CALLS)
     client.apply(tmp_path / "calls.py")
     succeed(client, "calls")
+
+
+def test_a_running_balance_reads_one_day_and_writes_the_next(node):
+    ground, client = node
+    add = {
+        "shell": "mkdir out/d={{ item }}; echo $(cat in/*/rows) {{ item }} > out/d={{ item }}/rows",
+        "map": [1, 2, 3],
+        "max_parallel": 1,
+        "reads": {"balance/d={{ item - 1 }}": {"folder": "in", "allow_missing": True}},
+        "writes": {"balance/d={{ item }}": {"folder": "out", "replace": True}},
+    }
+    tasks = {"add": add, "last": {"shell": LIST, "reads": {"balance/d=3": "in"}}}
+    deploy(ground, client, "balance", tasks, data_rules=3)
+    for _ in range(2):
+        run = succeed(client, "balance")
+        assert (client.result(run, "last"), warnings_of(client, run)) == ({"rows": "1 2 3"}, [])

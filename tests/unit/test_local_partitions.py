@@ -154,3 +154,43 @@ def test_the_folder_of_a_job_follows_the_last_equals_sign():
     for pair in ("b/d=5", "b/y=1/d=5", "b/train"):
         with pytest.raises(UsageError, match=f"{pair}=data"):
             definition.datasets("--reads", [pair])
+
+
+@task(
+    reads={"sales/y=1/d={{ item - 1 }}": {"folder": "before", "read_only": True}},
+    writes={"sales/y=1/d={{ item }}": REPLACE},
+)
+def add(day, spoils=False):
+    (text,) = read("before").values()
+    write({f"y=1/d={day}/a": f"{text} {day}"})
+    if spoils:
+        Path("before/note").touch()
+
+
+def add_days(days, spoils=False):
+    @workflow(data_rules=3)
+    def flow():
+        add.options(max_parallel=1).map(days, spoils)
+
+    return flow.local()
+
+
+def test_a_task_that_also_writes_a_table_reads_from_the_folder_that_it_writes():
+    assert add_days([3, 4]).warnings == []
+    assert read() == MINE | {"y=1/d=3/a": "two 3", "y=1/d=4/a": "two 3 4"}
+    assert not Path("before").exists()
+    with pytest.raises(TaskFailure, match="data, which has no y=1/d=8"):
+        add_days([9])
+    with pytest.raises(OSError, match="read-only"):
+        add_days([5], spoils=True)
+
+
+def test_what_you_keep_in_the_folder_that_it_reads_is_hidden_but_stays():
+    Path("before/y=1/d=2").mkdir(parents=True)
+    Path("before/y=1/d=2/a").write_text("mine")
+    SetAside(Path("before")).take(["y=1"], temporary=["y=1/d=2"])  # As a killed run leaves it.
+    Path("before/y=1/d=2").mkdir(parents=True)
+    Path("before/y=1/d=2/a").write_text("a copy")
+    with pytest.warns(UserWarning, match="Move what it should read to data"):
+        add_days([3])
+    assert (read()["y=1/d=3/a"], read("before"), kept()) == ("two 3", {"y=1/d=2/a": "mine"}, [])

@@ -5,7 +5,7 @@ import datetime
 import msgspec
 import pytest
 
-from grampus.domain.datasets.options import override
+from grampus.domain.datasets.options import override, uses_of
 from grampus.domain.datasets.selectors import (
     NO_PARTITION,
     SelectorError,
@@ -74,7 +74,7 @@ def test_keys_become_entries_that_need_a_new_worker(tmp_path, fields, key, parti
         ("reads: {'s/{{ tick.date | through }}': in}", "missing a required argument"),
         ("reads: {s/a: {folder: in, dated: true}}", "`format: 3`"),
         ("reads: {'s/{% if true %}a{% endif %}': in}", "insert a list"),
-        ("reads: {s/a: in}, writes: {s/b: out}", "name all partitions"),
+        ("reads: {s/a: in}, writes: {s/b: out}", "`format: 3`"),
         ("writes: {'s/y={{ tick.year }}/*': out}", "is a pattern"),
         ("writes: {s/*: out, s/a: out}", "is a pattern"),
         ("writes: {s/_tmp: out}", "hidden"),
@@ -98,8 +98,79 @@ def test_an_output_in_a_key_becomes_a_dependency_also_without_a_loader():
 
 
 def test_a_written_partition_leaves_the_inherited_reads():
-    merged = override({"reads": {"s/a": "in", "t": "t"}}, {"writes": {"s/b": "out"}})
+    merged = override({"reads": {"s/a": "in", "t": "t"}}, {"writes": {"s/b": "out"}}, 0)
     assert merged["reads"] == {"t": "t"}
+
+
+def in_format_3(tmp_path, fields, defaults=""):
+    text = (
+        f"workflow: w\ndata_rules: 3\ndefaults: {{{defaults}}}\ntasks:\n  a: {{shell: x, {fields}}}"
+    )
+    return loaded(tmp_path, text).tasks[0]
+
+
+@pytest.mark.parametrize(
+    ("fields", "text"),
+    [
+        ("reads: {s: in}, writes: {s/b: out}", "name the partitions that it needs"),
+        ("reads: {s/*: in}, writes: {s/b: out}", "or read s@latest"),
+        ("reads: {s: in}, writes: {s/b@latest: out}", "or read s@latest"),
+        ("reads: {s/a: in}, writes: {s: out}", "name those in `writes` too"),
+        ("reads: {s/a: in}, writes: {s/*: out}", "name those in `writes` too"),
+    ],
+)
+def test_a_task_that_reads_and_writes_a_table_names_partitions(tmp_path, fields, text):
+    with pytest.raises(InvalidInput) as caught:
+        in_format_3(tmp_path, fields)
+    assert text in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("reads", "folder"),
+    [
+        ("""{"s/d={{ tick.date | shift('-1d') }}": {folder: @, allow_missing: true}}""", "out"),
+        ("{s/a: {folder: @/x, read_only: true}, s/b: {folder: @/x, read_only: true}}", "out"),
+        ("{s@latest: @}", "before"),
+    ],
+)
+def test_the_refusal_of_one_folder_shows_the_line_to_write(tmp_path, reads, folder):
+    reads, writes = reads.replace(": @", f": {folder}"), f"writes: {{s/c: {folder}}}"
+    with pytest.raises(InvalidInput) as caught:
+        in_format_3(tmp_path, f"reads: {reads}, {writes}")
+    advised = in_format_3(tmp_path, f"{str(caught.value).split('`')[1]}, {writes}")
+    read, asked = (next(uses_of(x)) for x in (advised, in_format_3(tmp_path, f"reads: {reads}")))
+    assert read._replace(folder=asked.folder, is_also_written=False) == asked
+    assert ("s@latest" in advised.reads) == ("@latest" in reads)
+
+
+def test_in_format_3_only_the_same_folder_leaves_the_inherited_option(tmp_path):
+    assert in_format_3(tmp_path, "writes: {s/b: out}", "reads: {s/a: in}").reads
+    assert not in_format_3(tmp_path, "writes: {s/b: {folder: ./in}}", "reads: {s/a: in}").reads
+    source = """
+    from grampus import task, workflow
+
+    @task(reads={"s/a": "in"})
+    def step(): ...
+
+    early = step.options(writes={"s/b": "out"})
+
+    @workflow
+    def w():
+        early()
+        step.options(writes={"s/c": "out"})()
+    """
+    (tmp_path / "grampus.yaml").write_text("project: p\nformat: 3\nworkflows: [.]")
+    assert all(x.reads and x.writes for x in loaded(tmp_path, source, "reads_and_writes.py").tasks)
+
+
+def test_elements_that_read_what_others_write_have_to_take_turns(tmp_path):
+    fields = "map: [1], reads: {'s/d={{ item - 1 }}': in}, writes: {'s/d={{ item }}/x': out}"
+    task = in_format_3(tmp_path, fields)
+    assert next(render_elements(task, {}, [2])) == {"s@read": ("d=1",), "s": ("d=2/x",)}
+    assert len(list(render_elements(task, {}, [2, 4]))) == 2
+    with pytest.raises(SelectorError, match="element 1 reads d=2/x, which element 0 writes"):
+        list(render_elements(task, {}, [2, 3]))
+    assert list(render_elements(in_format_3(tmp_path, f"{fields}, max_parallel: 1"), {}, [2, 3]))
 
 
 def test_python_takes_placeholders_in_names(tmp_path):

@@ -1,13 +1,19 @@
 """Writers of partitions, in the cases that their model doesn't generate."""
 
 import pytest
+from msgspec.structs import replace
 
+from grampus.domain.datasets.partitions import decode_partitions
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import DatasetRead, Shell, Task
+from grampus.domain.workflow import DatasetRead, DatasetWrite, Shell, Task, Workflow
+from grampus.ledger.datasets.queries import read_uses
 from grampus.ledger.runs.commands import DeleteRun, PauseRun, RetryRun
 from grampus.ledger.runs.dataset_rows import read_selectors
+from grampus.ledger.runs.graph_cache import make_graph
 from grampus.scheduler.core.inputs import WorkerConnected
+from grampus.scheduler.workers.given_datasets import read_datasets
 from tests.unit.datasets_site import reader
+from tests.unit.table_site import TableSite
 from tests.unit.test_ledger_dataset_runs import cycle, reasons
 from tests.unit.writers_site import CALLER, WritersSite, writes
 
@@ -118,3 +124,60 @@ def test_names_outlast_rounds_and_reruns_but_not_their_run(site):
     rerun = site.rerun("map", "last")
     site.do(DeleteRun(site.now, "map"))
     assert [read_selectors(site.db, x, element, "a") for x in ("map", rerun)] == [(), ("d=7",)]
+
+
+def balance(day, before, name="add", read_suffix="", allow_missing=False, **options):
+    read = DatasetRead("in", partitions=(f"day={before}",), allow_missing=allow_missing)
+    written = {"sales": DatasetWrite("out", (f"day={day}",))}
+    return Task(name, Shell("true"), reads={f"sales{read_suffix}": read}, writes=written, **options)
+
+
+def given_to(site, run):
+    """Returns the partitions in each of an attempt's folders, or why it has to fail."""
+    site.lead()
+    index = site.attempts[site.attempt_of(run)].index
+    found, refusal = read_datasets(site.queries(), site.graph_of(run), run, index, {})
+    return refusal or {x.key: [p.name for p in decode_partitions(x.partitions.data)] for x in found}
+
+
+@pytest.mark.parametrize("atomic", [False, True])
+def test_each_element_of_a_running_balance_reads_what_the_last_one_wrote(atomic):
+    site = TableSite()
+    site.put_some({"day=0": "zero", "day=2": "old"})
+    task = balance("{{ item }}", "{{ item - 1 }}", map=[1, 2], max_parallel=1)
+    site.publish("w", task, data_rules=3, atomic=atomic)
+    run = site.start("w", 1)
+    assert given_to(site, run) == {"sales": [], "sales@read": ["day=0"]}
+    site.succeed(site.attempt_of(run), {"day=1": "one"})
+    assert given_to(site, run) == {"sales": ["day=2"], "sales@read": ["day=1"]}
+    site.succeed(site.attempt_of(run), {"day=2": "two"})
+    assert site.table() == {"day=0": "zero", "day=1": "one", "day=2": "two"}
+    uses = [(x.task, x.writes, *x.partitions) for x in read_uses(site.queries(), run)]
+    assert uses[2:] == [("add.1", False, "day=1"), ("add.1", True, "day=2")]
+
+
+def test_only_what_it_writes_is_claimed():
+    site = TableSite()
+    site.publish("w", balance("{{ params.date }}", "{{ params.before }}"), data_rules=3)
+    assert "there is no dataset sales" in given_to(site, site.start("w", 1))
+    site.put_some({"day=0": "zero"})
+    assert "sales has no day=1" in given_to(site, site.start("w", 2))
+
+
+def test_it_fails_with_an_earlier_writer_of_its_run():
+    site = TableSite()
+    tasks = balance(1, 0, "first", allow_missing=True), balance(2, 1, "second")
+    site.publish("w", *tasks, data_rules=3, on_failure="continue")
+    run = site.start("w", 1)
+    assert given_to(site, run) == {"sales": [], "sales@read": []}
+    site.end(run, state=AttemptState.FAILED)
+    site.lead()
+    assert site.running() == []
+
+
+def test_latest_counts_only_for_the_entry_that_has_it():
+    reads_latest = balance(2, 1, read_suffix="@latest")
+    writes_latest = replace(balance(2, 1), writes={"sales@latest": reads_latest.writes["sales"]})
+    graph = make_graph(Workflow("w", (reads_latest, replace(writes_latest, name="other"))))
+    assert (graph.latest_of(0), graph.written_as_latest(0)) == ({"sales"}, set())
+    assert (graph.latest_of(1), graph.written_as_latest(1)) == (set(), {"sales"})

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 
 from grampus.datasets import entries
 from grampus.domain.datasets.formats import cache_key_of_view
@@ -302,3 +303,26 @@ async def test_overwriting_the_whole_folder_warns_but_dropping_old_days_does_not
     (warning,) = (await table.write({"day=2": None, "day=3/a": b"2"}, "*")).warnings
     assert "didn't write, such as day=2" in warning
     assert (await table.write({"day=4/a": b"1"}, replace=True)).warnings == ()
+
+
+@pytest.mark.parametrize("is_read_only", [False, True])
+@in_loop
+async def test_a_task_reads_one_partition_and_writes_another_across_a_restart(
+    tmp_path, is_read_only
+):
+    table = Table(tmp_path)
+    await table.write({"d=1/a": b"one", "d=2/a": b"two"}, "*")
+    reads = {"shop": DatasetRead("before", is_read_only, ("d=1",))}
+    task = Task("t", Shell("true"), reads=reads, writes={"shop": DatasetWrite("data", ("d=2",))})
+    given = table.given("d=2"), structs.replace(table.given("d=1"), is_also_written=True)
+    staged = await table.one.lend(task, given)
+    work = Path(staged.datasets.work)
+    before = staged.datasets.read_only["shop@read"][0] if is_read_only else work / "before"
+    assert contents(Path(before)) == {"d=1/a": b"one"}
+    assert contents(work / "data") == {"d=2/a": b"two"}
+    fill(work / "data", {"d=2/a": b"three"})
+    table.one.restart()
+    table.one.lending.adopt(staged)
+    assert (await table.finish(staged)).warnings == ()
+    assert [each.name for each in table.changes] == ["d=2"]
+    assert await table.read() == {"d=1/a": b"one", "d=2/a": b"three"}

@@ -20,7 +20,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
-from grampus.domain.datasets.latest import latest_of
+from grampus.domain.datasets.latest import has_latest
 from grampus.domain.datasets.options import DATASET_OPTIONS, has_read_options, has_write_options
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
@@ -461,7 +461,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     Feature(8, "Endpoint.prefers", "preferred workers", _prefers_worker),
     Feature(11, "Endpoint.leans_to", "workers that break a tie", _leans_to_worker),
     *(
-        _task(f"{option}=latest", "`@latest` for datasets", lambda task: bool(latest_of(task)), 12)
+        _task(f"{option}=latest", "`@latest` for datasets", has_latest, 12)
         for option in DATASET_OPTIONS
     ),
     _task("reuse=run", "`reuse: run`", lambda task: task.reuse == "run", 13),

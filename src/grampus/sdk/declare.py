@@ -12,6 +12,7 @@ import os
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import timedelta
+from pathlib import Path
 from typing import Any, Generic, Literal, ParamSpec, Protocol, TypeVar, cast, overload
 
 from grampus.domain.datasets.options import override
@@ -25,7 +26,8 @@ from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of, note_creation
-from grampus.sdk.tracing.trace import Trace, current_trace
+from grampus.sdk.tracing.trace import Trace, caller_location, current_trace
+from grampus.system.project_root import is_in_format_3
 from grampus.tasks.arguments import as_sent
 from grampus.tasks.cache.hints import watch_function
 from grampus.tasks.callables import find
@@ -250,8 +252,13 @@ class TaskFunction(HasTarget, Generic[P, R]):
         """
         given = {key: value for key, value in locals().items() if key != "self"}
         given = {key: value for key, value in given.items() if value is not None}
-        found = TaskFunction(self.__wrapped__, override(self._options, given))
-        trace = current_trace()
+        trace, data_rules = current_trace(), 0
+        if trace is not None:
+            data_rules = trace.data_rules
+        elif "reads" in given or "writes" in given:
+            file = caller_location()[0]
+            data_rules = 3 if file and is_in_format_3(Path(file)) else 0
+        found = TaskFunction(self.__wrapped__, override(self._options, given, data_rules))
         if trace is not None:
             trace.on_called(self)
             if "when" in given or "cleanup" in given:

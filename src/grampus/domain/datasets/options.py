@@ -8,13 +8,12 @@ from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from grampus.domain.datasets.latest import LATEST
+from grampus.domain.datasets.latest import LATEST, written_by
 from grampus.domain.datasets.partition_names import takes_all
+from grampus.domain.datasets.versions import use_key
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Task, Workflow
 
 DATASET_OPTIONS = ("reads", "writes")
-#: Follows the name in the key of a read, if the task also writes that dataset.
-READ_MARK = "@read"
 Entry = TypeVar("Entry", DatasetRead, DatasetWrite)
 
 
@@ -28,6 +27,13 @@ class DatasetUse(NamedTuple):
     partitions: tuple[str, ...] = ()
     allows_missing: bool = False
     replaces: bool = False
+    #: True for a read of a dataset that the task also writes.
+    is_also_written: bool = False
+
+    @property
+    def key(self) -> str:
+        """Tells it from the task's other uses."""
+        return use_key(self.dataset, self.is_also_written)
 
     @property
     def is_write(self) -> bool:
@@ -45,8 +51,9 @@ def uses_of(task: Task) -> Iterator[DatasetUse]:
         # Each member of an engine has its own copy, so the others wouldn't see a change.
         is_read_only = read.read_only or task.engine is not None
         yield DatasetUse(
-            "reads", name, read.folder, is_read_only, read.partitions, read.allow_missing
-        )
+            "reads", name, read.folder, is_read_only, read.partitions, read.allow_missing,
+            is_also_written=name in written_by(task),
+        )  # fmt: skip
     for dataset, write_entry in task.writes.items():
         name, write = dataset.removesuffix(LATEST), write_in_full(write_entry)
         yield DatasetUse(
@@ -57,8 +64,7 @@ def uses_of(task: Task) -> Iterator[DatasetUse]:
 def read_key(task: Task, dataset: str) -> str:
     """Returns what tells a task's `reads` entry from its other entries. That is the dataset's
     name, unless the task also writes the dataset."""
-    is_written = dataset in task.writes or dataset + LATEST in task.writes
-    return dataset + READ_MARK if is_written else dataset
+    return use_key(dataset, dataset in written_by(task))
 
 
 def in_full(entry: str | DatasetRead) -> DatasetRead:
@@ -163,15 +169,25 @@ def _normal_folder(folder: str) -> str:
     return folder and posixpath.normpath(folder)
 
 
-def override(inherited: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
+def override(
+    inherited: Mapping[str, Any], own: Mapping[str, Any], data_rules: int
+) -> dict[str, Any]:
     """Merges two sets of task options. A dataset in its own `writes` leaves the inherited `reads`,
-    and vice versa."""
+    and vice versa. In format 3 a task can have both, so that only goes for the same folder."""
+
+    def identify(key: object, entry: object) -> tuple[str, str]:
+        return dataset_in(str(key)), _folder_in(entry) if data_rules else ""
+
     merged = {**inherited, **own}
     for option, other in (DATASET_OPTIONS, DATASET_OPTIONS[::-1]):
         named, kept = own.get(option), inherited.get(other)
         if other not in own and isinstance(named, Mapping) and isinstance(kept, Mapping):
-            taken = {dataset_in(str(name)) for name in named}
-            merged[other] = {
-                name: kept[name] for name in kept if dataset_in(str(name)) not in taken
-            }
+            taken = {identify(key, entry) for key, entry in named.items()}
+            merged[other] = {key: x for key, x in kept.items() if identify(key, x) not in taken}
     return merged
+
+
+def _folder_in(entry: object) -> str:
+    """Takes an entry as its author wrote it, or as it is stored."""
+    folder = entry.get("folder") if isinstance(entry, Mapping) else getattr(entry, "folder", entry)
+    return _normal_folder(folder) if isinstance(folder, str) else ""

@@ -20,6 +20,7 @@ from grampus.domain.datasets.partition_names import (
     normal_selector,
     takes_all,
     why_invalid,
+    with_parents,
 )
 from grampus.domain.templates.references import ITEM, Raw, TemplateError, to_text
 from grampus.domain.templates.template import evaluate_parts, references_in
@@ -30,7 +31,7 @@ MAX_SELECTORS, MAX_SELECTOR_BYTES = 2_000, 48 * 1024
 #: Stands for an empty list, because no selectors would mean the whole dataset.
 NO_PARTITION = escape("\0")
 
-#: The normal selectors of each dataset that has any.
+#: The normal selectors of each use that has any, by its `key`.
 Selectors = dict[str, tuple[str, ...]]
 
 
@@ -55,7 +56,7 @@ def render_uses(uses: Iterable[DatasetUse], scope: Mapping[str, Any]) -> Selecto
     for use in uses:
         try:
             if use.partitions:
-                selectors[use.dataset] = _render_use(use, scope)
+                selectors[use.key] = _render_use(use, scope)
         except (SelectorError, TemplateError) as error:
             raise SelectorError(f"{use.option}.{use.dataset}: {error}") from None
     return selectors
@@ -69,6 +70,7 @@ def render_elements(
     own = [use for use in uses_of(task) if depends_on_item(use)]
     shared = render_uses((use for use in uses_of(task) if use not in own), scope)
     writers = {use.dataset: dict[str, int]() for use in uses_of(task) if use.writes_partitions}
+    readers = {use: dict[str, int]() for use in uses_of(task) if use.is_also_written}
     for number, item in enumerate(items):
         try:
             selectors = shared | render_uses(own, {**scope, ITEM: item})
@@ -80,7 +82,24 @@ def render_elements(
                 _add_writer(written, number, selectors[dataset])
             except SelectorError as error:
                 raise SelectorError(f"writes.{dataset}: {error}") from None
+        for use, read in readers.items():
+            names = set(selectors.get(use.key, ())).difference(selectors[use.dataset])
+            read.update(dict.fromkeys(sorted(names), number))
         yield selectors
+    for use, read in readers.items():
+        _check_order(task, use.dataset, read, writers[use.dataset])
+
+
+def _check_order(task: Task, dataset: str, read: dict[str, int], written: dict[str, int]) -> None:
+    """An element gets what is there when it starts, which mustn't be left to chance. `read` and
+    `written` have an element for each name."""
+    for name, writer in written.items() if task.max_parallel != 1 else ():
+        for folder in with_parents(name):
+            if (reader := read.get(folder, writer)) != writer:
+                raise SelectorError(
+                    f"reads.{dataset}: element {reader} reads {name}, which element {writer}"
+                    " writes. To run them in the order of the list, add `max_parallel: 1`"
+                )
 
 
 def _add_writer(written: dict[str, int], element: int, names: Sequence[str]) -> None:

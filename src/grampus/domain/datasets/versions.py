@@ -92,6 +92,13 @@ class GivenDataset(Struct, frozen=True, array_like=True):
     partitions: PartitionList | None = None
     #: How many levels their names have; 0 until the dataset's first partition is written.
     depth: int = 0
+    #: True if this is for the `reads` of a task that gets the dataset for its `writes` too.
+    is_also_written: bool = False
+
+    @property
+    def key(self) -> str:
+        """Tells it from the others that the attempt gets."""
+        return use_key(self.dataset, self.is_also_written)
 
     @property
     def view(self) -> str:
@@ -99,6 +106,11 @@ class GivenDataset(Struct, frozen=True, array_like=True):
         source = self.partitions or self.content
         hash = "" if source is None else source.hash
         return content_hash(ascii((hash, self.selectors)).encode()) if self.selectors else hash
+
+
+def use_key(dataset: str, is_also_written: bool) -> str:
+    """A task's entries go by their datasets' names, except for a read of one that it writes."""
+    return f"{dataset}@read" if is_also_written else dataset
 
 
 def pack_hashes(hashes: Iterable[str]) -> bytes:

@@ -53,7 +53,8 @@ def find_orders(rules: FlowRules, usages: Mapping[int, Usage]) -> Iterator[Order
             limit = 1 + MAX_EDGES // (reads if is_reader else writes)
             for writer in islice(reversed(earlier), limit):
                 if not ancestors[index] >> writer & 1:
-                    yield Order(writer, index, name, is_reader and index not in rules.handlers)
+                    is_input = is_reader or name in rules.tasks[index].reads
+                    yield Order(writer, index, name, is_input and index not in rules.handlers)
             if not is_reader:
                 earlier.append(index)
 

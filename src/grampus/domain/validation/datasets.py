@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import posixpath
 import re
 from collections.abc import Container, Iterator
 from itertools import combinations
 from pathlib import PurePosixPath
 
-from grampus.domain.datasets.latest import LATEST
+from msgspec.structs import asdict
+
+from grampus.domain.datasets.latest import LATEST, latest_of
 from grampus.domain.datasets.options import (
     DATASET_OPTIONS,
     DatasetUse,
@@ -18,6 +21,7 @@ from grampus.domain.datasets.options import (
     uses_of,
     wholly_written,
 )
+from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.datasets.versions import MAX_TASK_DATASETS
 from grampus.domain.task_options import is_set
@@ -53,7 +57,7 @@ _NOT_WITH_WRITES = {
 }
 
 
-def check_datasets(task: Task) -> Iterator[Fault]:
+def check_datasets(task: Task, data_rules: int) -> Iterator[Fault]:
     given = [option for option in DATASET_OPTIONS if getattr(task, option)]
     if not given or isinstance(task.action, StartWorkflow | Approve) or task.dynamic == "driver":
         return  # These refuse all options of attempts.
@@ -66,7 +70,7 @@ def check_datasets(task: Task) -> Iterator[Fault]:
         yield given[-1], "too many datasets: split the task", str(len(uses)), allowed
         return
     faults = [fault for use in uses for fault in _check_use(use)]
-    yield from faults or _check_pairs(uses)
+    yield from faults or _check_pairs(task, uses, data_rules)
     for use in uses:
         if use.partitions and (text := _partition_fault(task, use)):
             yield f"{use.option}.{use.dataset}", text, None, None
@@ -171,26 +175,64 @@ def _is_outside(path: str) -> bool:
     return path.startswith(("/", "~")) or posixpath.normpath(path).split("/")[0] == ".."
 
 
-def _check_pairs(uses: list[DatasetUse]) -> Iterator[Fault]:
+def _check_pairs(task: Task, uses: list[DatasetUse], data_rules: int) -> Iterator[Fault]:
     for first, second in combinations(uses, 2):
         field = f"{second.option}.{second.dataset}"
-        one, other = PurePosixPath(first.folder), PurePosixPath(second.folder)
         if (first.option, first.dataset) == (second.option, second.dataset):
             yield field, "is named with and without `@latest`: keep one", None, None
         elif first.dataset == second.dataset:
-            text = f"a writer can read its dataset too: remove {first.dataset} from `reads`"
-            if second.writes_partitions:
-                text = (
-                    "a task can't have a dataset in both `reads` and `writes`: name all partitions"
-                    " that it needs in `writes`, or write to another dataset"
-                )
-            yield field, text, None, None
-        elif one.is_relative_to(other) or other.is_relative_to(one):
+            if text := _why_not_both(task, first, second, data_rules):
+                yield field, text, None, None
+        elif _overlap(first.folder, second.folder):
             text = (
                 f"overlaps {first.folder}, the folder of the dataset {first.dataset}: give each"
                 " dataset a folder of its own"
             )
             yield field, text, repr(second.folder), None
+
+
+def _why_not_both(task: Task, read: DatasetUse, write: DatasetUse, data_rules: int) -> str:
+    """Returns why a task can't have a dataset in both `reads` and `writes`, or ""."""
+    name = read.dataset
+    if not write.writes_partitions:
+        text = f"a writer can read its dataset too: remove {name} from `reads`"
+        if data_rules and read.partitions:
+            text += ". To read some partitions and write others, name those in `writes` too"
+        return text
+    if not data_rules:
+        return (
+            "a task can only read some partitions of a dataset and write others in a project with"
+            " `format: 3`: set that in grampus.yaml (in a single file, `data_rules: 3`), or write"
+            " to another dataset"
+        )
+    is_latest = name in latest_of(task)
+    if takes_all(read.partitions) and not is_latest:
+        return (
+            f"it also reads all of {name}: name the partitions that it needs, as in"
+            f' "{name}/day={{{{ tick.yesterday }}}}", or read {name}{LATEST}'
+        )
+    if not _overlap(read.folder, write.folder):
+        return ""
+    folder = "earlier" if _overlap("before", write.folder) else "before"
+    line = _spell_read(name + LATEST * is_latest, task, folder)
+    return f"what it reads and what it writes need separate folders: write `reads: {line}`"
+
+
+def _spell_read(key: str, task: Task, folder: str) -> str:
+    """Returns `reads` as YAML, with only this entry, and another folder."""
+    entry, fields = in_full(task.reads[key]), [f"folder: {folder}"]
+    if len(entry.partitions) == 1:
+        key = f"{dataset_in(key)}/{entry.partitions[0]}{LATEST * key.endswith(LATEST)}"
+    elif entry.partitions:
+        fields.append(f"partitions: {json.dumps(entry.partitions, ensure_ascii=False)}")
+    fields += (f"{option}: true" for option, value in asdict(entry).items() if value is True)
+    return f"{{{json.dumps(key, ensure_ascii=False)}: {{{', '.join(fields)}}}}}"
+
+
+def _overlap(folder: str, other: str) -> bool:
+    return PurePosixPath(folder).is_relative_to(other) or PurePosixPath(other).is_relative_to(
+        folder
+    )
 
 
 def _check_other_options(task: Task, option: str) -> Iterator[Fault]:

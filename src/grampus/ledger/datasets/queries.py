@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.records import owner_of
 from grampus.domain.datasets.versions import Content
 from grampus.ledger.apply_versions import DATASET_VERSION, REPLACED_DRAFT_VERSION
@@ -34,7 +35,6 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     trial_of_line,
 )
-from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import find_partition_blobs, has_partitions, read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -232,30 +232,25 @@ def read_uses(queries: RunQueries, run: str, limit: int = MAX_USES) -> list[UseV
         " ORDER BY u.at, u.idx, u.name LIMIT ?",
         (run, limit),
     )
-    return [
-        UseView(
-            _label(queries, workflow, number, index),
-            name,
-            run if is_draft(trial) else trial,
-            version,
-            bool(writes),
-            wrote,
-            is_draft(trial),
-            *_selectors(queries, run, queries.graph(workflow, number), index, name),
-        )
-        for workflow, number, index, name, trial, version, writes, wrote in rows
-    ]
+    found: list[UseView] = []
+    for workflow, number, index, name, trial, version, writes, wrote in rows:
+        task, owner = _label(queries, workflow, number, index), run if is_draft(trial) else trial
+        view = UseView(task, name, owner, version, bool(writes), wrote, is_draft(trial))
+        graph = queries.graph(workflow, number) if task else None
+        uses = [x for x in uses_of(graph.task(index)) if x.dataset == name] if graph else []
+        found += [_with_selectors(queries, run, index, view, use) for use in uses] or [view]
+    return found if limit < 0 else found[:limit]
 
 
-def _selectors(
-    queries: RunQueries, run: str, graph: Graph | None, index: int, name: str
-) -> tuple[tuple[str, ...], int]:
+def _with_selectors(
+    queries: RunQueries, run: str, index: int, view: UseView, use: DatasetUse
+) -> UseView:
     """The elements of a `map` that reads share one use, which shows their templates."""
-    if graph is None or index in (THROUGH_API, PUT_THROUGH_API):
-        return (), 0
-    templates = next((x.partitions for x in uses_of(graph.task(index)) if x.dataset == name), ())
-    selectors = templates and (read_selectors(queries.database, run, index, name) or templates)
-    return selectors[:MAX_SELECTORS], len(selectors)
+    if use.is_also_written:  # It has no row of its own.
+        view = replace(view, writes=False, wrote=None)
+    templates = use.partitions
+    selectors = templates and (read_selectors(queries.database, run, index, use.key) or templates)
+    return replace(view, partitions=selectors[:MAX_SELECTORS], partition_count=len(selectors))
 
 
 def _label(queries: RunQueries, workflow: str, version: int, index: int) -> str:

@@ -19,6 +19,7 @@ def read_source_versions(queries: RunQueries, run: str, use: UseView) -> list[in
     for workflow, version, index in users:
         graph = queries.graph(workflow, version)
         if graph is not None and graph.label(index) == use.task:
-            if (given := read_given_partitions(db, run, graph, index, use.name)) is not None:
+            given = read_given_partitions(db, run, graph, index, use.name, is_write=use.writes)
+            if given is not None:
                 return sorted({each.version for each in given}, reverse=True)
     return [use.version]

@@ -8,7 +8,12 @@ from copy import copy
 from functools import cached_property
 
 from grampus.domain.airflow.tasks import limit_claims, mapped_group_of, run_claim
-from grampus.domain.datasets.latest import latest_of, with_plain_names
+from grampus.domain.datasets.latest import (
+    has_latest,
+    latest_of,
+    with_plain_names,
+    written_as_latest,
+)
 from grampus.domain.datasets.options import has_read_options, has_write_options, partly_written
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
@@ -89,7 +94,7 @@ class Graph:
         self.is_airflow = any(task.airflow for task in workflow.tasks)
         self.is_dynamic = any(task.dynamic for task in workflow.tasks)
         self.has_datasets = any(task.reads or task.writes for task in workflow.tasks)
-        self._has_latest = self.has_datasets and any(map(latest_of, workflow.tasks))
+        self._has_latest = self.has_datasets and any(map(has_latest, workflow.tasks))
         if self._has_latest:
             self.tasks = tuple(map(with_plain_names, workflow.tasks))
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
@@ -248,6 +253,9 @@ class Graph:
     def latest_of(self, index: int) -> set[str]:
         """Returns the datasets that a task or element names as `NAME@latest`."""
         return latest_of(self.workflow.tasks[task_index(index)])
+
+    def written_as_latest(self, index: int) -> set[str]:
+        return written_as_latest(self.workflow.tasks[task_index(index)])
 
     @cached_property
     def loop_params(self) -> dict[int, bytes]:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.options import read_key, uses_of
 from grampus.domain.datasets.partition_names import is_pattern, select, takes_all
 from grampus.domain.datasets.partition_selection import (
     ABSENT,
@@ -159,14 +159,17 @@ def with_contents(db: Database, rows: Collection[Sequence[Any]]) -> list[StoredP
 
 
 def read_given_partitions(
-    db: Database, run: str, graph: Graph, index: int, name: str
+    db: Database, run: str, graph: Graph, index: int, name: str, *, is_write: bool
 ) -> list[StoredPartition] | None:
-    """Returns what a started attempt sees, or None if its version isn't a partitioned one."""
+    """Returns what a started attempt sees through its `writes` or its `reads`, or None if its
+    version isn't a partitioned one."""
     owner = index if name in graph.task(index).writes else reader_index(graph, index)
     key = read_given(db, run, owner, name)
     if key is None or read_shape(db, key) is None:
         return None
-    selectors = read_selectors(db, run, index, name)
+    selectors = read_selectors(
+        db, run, index, name if is_write else read_key(graph.task(index), name)
+    )
     rows = _read_present(db, key, selectors)
     if view := read_viewpoint(db, run, owner, name):
         histories = read_histories(db, key, selectors, view.floor)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.joining import describe_joining
-from grampus.domain.datasets.options import uses_of
+from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.partition_names import depth_of, is_pattern
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
@@ -39,6 +39,7 @@ from grampus.ledger.runs.partition_rows import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import Assign
+from grampus.storage.sqlite import Database
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
 MAX_INLINE_BYTES = 32 * 1024
@@ -68,16 +69,24 @@ def read_assigned(
 def may_get_many(queries: RunQueries, graph: Graph, run: str, index: int) -> bool:
     """Returns True if listing an attempt's partitions could hold up the event loop."""
     db = queries.database
-    for name in graph.datasets_of(index):
-        owner = index if name in graph.task(index).writes else reader_index(graph, index)
-        key = read_given(db, run, owner, name)
+    for use in uses_of(graph.task(index)):
+        key = _read_version(db, graph, run, index, use)
         if key is not None and (shape := read_shape(db, key)):
-            selectors = read_selectors(db, run, index, name)
+            selectors = read_selectors(db, run, index, use.key)
             if not 0 < len(selectors) <= MANY_PARTITIONS:
                 return True
             if any(is_pattern(each) or depth_of(each) < shape.depth for each in selectors):
                 return True
     return False
+
+
+def _read_version(
+    db: Database, graph: Graph, run: str, index: int, use: DatasetUse
+) -> VersionKey | None:
+    """A task that also writes a dataset reads the version that it has got as a writer."""
+    owner = index if use.is_write or use.is_also_written else reader_index(graph, index)
+    key = read_given(db, run, owner, use.dataset)
+    return None if use.is_also_written and key and not key.version else key
 
 
 def read_datasets(
@@ -87,12 +96,12 @@ def read_datasets(
     first to `new_blobs`."""
     db = queries.database
     task, trial, room = graph.task(index), trial_of(db, run), MAX_INLINE_BYTES
-    found, uses = [], {use.dataset: use for use in uses_of(task)}
-    for name in graph.datasets_of(index):
-        if name in task.writes and (why := why_read_only(db, run, name)):
+    found = []
+    for use in sorted(uses_of(task), key=lambda use: use.key):
+        name = use.dataset
+        if use.is_write and (why := why_read_only(db, run, name)):
             return (), why
-        owner = index if name in task.writes else reader_index(graph, index)
-        key = read_given(db, run, owner, name)
+        key = _read_version(db, graph, run, index, use)
         content = None if key is None else read_content(db, key)
         if is_records(name) and content is None:
             if key is not None:
@@ -100,7 +109,7 @@ def read_datasets(
             if read_recording(queries, owner_of(name)) is None:
                 return (), describe_no_records(name)
             key = VersionKey(name, "", 0)
-        if key is None and uses[name].allows_missing:
+        if key is None and use.allows_missing:
             key = VersionKey(name, "", 0)
         if key is None or (key.version and content is None):
             return (), _describe_unknown(name, may_be_optional=key is None)
@@ -112,14 +121,17 @@ def read_datasets(
                 content = replace(content, data=None)
         # Workers only use the number for advice, and nobody can go back to a draft.
         base = latest_key(db, name, trial).version if is_draft(key.trial) else 0
-        selectors = read_selectors(db, run, index, name) if uses[name].partitions else ()
+        selectors = read_selectors(db, run, index, use.key) if use.partitions else ()
         depth = read_depth(db, key)
-        given = GivenDataset(name, base or key.version, content, trial, selectors, depth=depth or 0)
-        if selectors or depth is not None or uses[name].allows_missing:
+        given = GivenDataset(
+            name, base or key.version, content, trial, selectors,
+            depth=depth or 0, is_also_written=use.is_also_written,
+        )  # fmt: skip
+        if selectors or depth is not None or use.allows_missing:
             from grampus.scheduler.workers.given_partitions import with_partitions
 
-            stored = read_given_partitions(db, run, graph, index, name)
-            if isinstance(selected := with_partitions(given, uses[name], stored, new_blobs), str):
+            stored = read_given_partitions(db, run, graph, index, name, is_write=use.is_write)
+            if isinstance(selected := with_partitions(given, use, stored, new_blobs), str):
                 return (), selected
             given = selected
         found.append(given)

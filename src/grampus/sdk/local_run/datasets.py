@@ -36,15 +36,25 @@ def own_folders(
     """Gives an attempt its folders as a worker would. `warn` gets a warning's kind and text."""
     with ExitStack() as stack:
         folders = {use: SetAside(cwd / use.folder) for use in uses_of(task)}
-        narrowed = [use for use in folders if use.partitions or use.replaces]
+        narrowed = [use for use in folders if use.partitions or use.replaces or use.is_also_written]
         for use in sorted(folders, key=lambda use: folders[use].folder):
             if use in narrowed or folders[use].place.exists():
                 stack.enter_context(folders[use].locked())
+        views = {
+            use.key: LocalPartitions(
+                use, selectors.get(use.key, ()), folders[use], partial(warn, f"lost {use.key}")
+            )
+            for use in narrowed
+        }
+        for view in views.values():
+            if view.use.is_also_written:
+                stack.enter_context(view.copied_from(views[view.use.dataset]))
         own = stack.enter_context(_watching(task, cwd, warn))
-        for use in narrowed:
-            names, on_loss = selectors.get(use.dataset, ()), partial(warn, f"lost {use.dataset}")
-            view = LocalPartitions(use, names, folders[use], own[use], on_loss)
-            stack.enter_context(view.writing() if use.is_write else view.reading())
+        for view in views.values():
+            if view.use.is_write:
+                stack.enter_context(view.writing(own[view.use]))
+            elif not view.use.is_also_written:
+                stack.enter_context(view.reading())
         yield
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 from grampus.datasets.named_folders import all_at, name_some, split_folder
 from grampus.datasets.partition_layout import Layout, Writer, list_tree, plan_layout
@@ -19,7 +20,7 @@ from grampus.domain.datasets.partition_names import (
     with_parents,
 )
 from grampus.errors import TooLarge, UsageError
-from grampus.sdk.local_run.set_aside import SetAside, delete
+from grampus.sdk.local_run.set_aside import SetAside, copy, delete
 from grampus.tasks.failure import TaskFailure
 
 
@@ -30,8 +31,6 @@ class LocalPartitions:
     use: DatasetUse
     selectors: Sequence[str]
     aside: SetAside
-    #: The files with the user's own content, which are never deleted.
-    own: Collection[str]
     warn: Callable[[str], None]
 
     def __post_init__(self) -> None:
@@ -44,28 +43,54 @@ class LocalPartitions:
             yield
             return
         self._folder.mkdir(parents=True, exist_ok=True)
-        missing = [x for x in self._unmatched() if not split_folder(self._folder, [x]).named]
-        if missing and not self.use.allows_missing:
-            raise TaskFailure(
-                f"local() reads the dataset {self.use.dataset} from {self._folder}, which has no"
-                f" {name_some(missing)}. To download it, run: grampus dataset get"
-                f" '{self.use.dataset}/{missing[0]}' {self._folder}. If the task can do without,"
-                " add `allow_missing: true`"
-            )
+        self._check_names(self._folder)
         try:
             self.aside.take(split_folder(self._folder, self.selectors).others)
             yield
         finally:
             self.aside.bring_back()
 
-    def _unmatched(self) -> list[str]:
-        """These may still lie within a folder that another selector names."""
-        named = split_folder(self._folder, self.selectors).named
-        return select(self.selectors, map(name_of, named))[1]
+    @contextmanager
+    def copied_from(self, writer: LocalPartitions) -> Iterator[None]:
+        """For a task that also writes the dataset. Your copy of it is the writer's folder, so that
+        each run finds what the last one wrote. Raises TaskFailure if a partition is missing."""
+        source, existed = writer.aside.folder, self._folder.exists()
+        self._check_names(source)
+        if hidden := sorted(os.listdir(self._folder)) if existed else []:
+            self.warn(
+                f"local() fills {self.use.folder} from {writer.use.folder}, so the task doesn't see"
+                f" {name_some(hidden)}. Move what it should read to {writer.use.folder}"
+            )
+        copies = split_folder(source, ["*"] if self._takes_all else self.selectors).named
+        try:
+            self.aside.take(hidden, temporary=copies)
+            self._folder.mkdir(parents=True, exist_ok=True)
+            for path in copies:
+                copy(source, self._folder, path)
+            yield
+        finally:
+            self.aside.bring_back()
+            if not existed:
+                with suppress(OSError):
+                    self._folder.rmdir()
+
+    def _check_names(self, folder: Path) -> None:
+        named = split_folder(folder, self.selectors).named
+        # These may still lie within a folder that another selector names.
+        unmatched = select(self.selectors, map(name_of, named))[1]
+        missing = [x for x in unmatched if not split_folder(folder, [x]).named]
+        if missing and not self.use.allows_missing:
+            raise TaskFailure(
+                f"local() reads the dataset {self.use.dataset} from {folder}, which has no"
+                f" {name_some(missing)}. To download it, run: grampus dataset get"
+                f" '{self.use.dataset}/{missing[0]}' {folder}. If the task can do without,"
+                " add `allow_missing: true`"
+            )
 
     @contextmanager
-    def writing(self) -> Iterator[None]:
-        """Raises TaskFailure for what a worker would refuse."""
+    def writing(self, own: Collection[str]) -> Iterator[None]:
+        """`own` has the files with the user's own content, which are never deleted. Raises
+        TaskFailure for what a worker would refuse."""
         writer = Writer(self.selectors, self.use.replaces, self._find_depth())
         mine = [all_at(writer.depth)] if self._takes_all else self.selectors
         named, others = split_folder(self._folder, mine)
@@ -81,7 +106,7 @@ class LocalPartitions:
                 raise
             finally:
                 if has_succeeded:
-                    self._accept(writer, named)
+                    self._accept(writer, named, own)
                 else:
                     self._reject(writer)
         finally:
@@ -98,7 +123,7 @@ class LocalPartitions:
         except (UsageError, TooLarge) as error:
             raise TaskFailure(f"the dataset {self.use.dataset} can't be saved: {error}") from None
 
-    def _accept(self, writer: Writer, before: list[str]) -> None:
+    def _accept(self, writer: Writer, before: list[str], own: Collection[str]) -> None:
         replaced = before if writer.replaces else []
         if self.selectors:
             try:
@@ -113,7 +138,7 @@ class LocalPartitions:
             for name in layout.emptied:
                 (self._folder / layout.paths[name]).mkdir(parents=True, exist_ok=True)
             replaced = [path for path in replaced if name_of(path) in layout.paths]
-        with_own = {parent for file in self.own for parent in with_parents(file)}
+        with_own = {parent for file in own for parent in with_parents(file)}
         for path in replaced:
             remove = self.aside.keep if path in with_own else delete
             remove(self.aside.files, path)

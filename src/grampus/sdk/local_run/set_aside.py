@@ -31,6 +31,7 @@ class SetAside:
         self.folder = folder = folder.resolve()
         self.place = folder.with_name(f".{folder.name}.set-aside")
         self.files, self._list = self.place / "files", self.place / "paths.json"
+        self._temporary = self.place / "temporary.json"
         self._records = folder.parent / RECORDS
 
     @contextmanager
@@ -54,7 +55,8 @@ class SetAside:
             threading.Event().wait(1 / _LOOKS_PER_S)  # Tests often replace `time.sleep`.
         raise UsageError(f"another local run is using {self.folder}: try again when it has ended")
 
-    def take(self, paths: Sequence[str]) -> None:
+    def take(self, paths: Sequence[str], temporary: Sequence[str] = ()) -> None:
+        """`temporary` has the copies that you put there meanwhile. `bring_back` deletes them."""
         self.files.mkdir(parents=True, exist_ok=True)
         with self._list.with_suffix(".new").open("w") as file:
             json.dump(paths, file)
@@ -69,8 +71,15 @@ class SetAside:
                 f"local() can't hide {error.filename} from the task: {error.strerror}. Use a copy"
                 " of the dataset in a folder that you can change"
             ) from None
+        if temporary:
+            self._temporary.write_text(json.dumps(temporary))
 
     def bring_back(self) -> None:
+        with suppress(FileNotFoundError, ValueError):  # Without a whole list, nothing was copied.
+            for path in json.loads(self._temporary.read_text()):
+                if os.path.lexists(self.folder / path):
+                    delete(self.folder, path)
+        self._temporary.unlink(missing_ok=True)
         for path in json.loads(self._list.read_text()) if self._list.exists() else ():
             if os.path.lexists(self.files / path):
                 if os.path.lexists(self.folder / path):
@@ -90,6 +99,14 @@ class SetAside:
         kept = tempfile.mkdtemp(prefix=f"{self.folder.name}.replaced-", dir=self._records)
         print(f"grampus: what local() removed from {self.folder} is in {kept}", file=sys.stderr)
         return Path(kept)
+
+
+def copy(source: Path, target: Path, path: str) -> None:
+    (target / path).parent.mkdir(parents=True, exist_ok=True)
+    if is_folder(source / path):
+        shutil.copytree(source / path, target / path, symlinks=True)
+    else:
+        shutil.copy2(source / path, target / path, follow_symlinks=False)
 
 
 def delete(source: Path, path: str) -> None:

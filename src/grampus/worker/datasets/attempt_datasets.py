@@ -14,12 +14,12 @@ class AttemptDatasets:
     #: Its working directory, and the path at which it sees that; "" until that is chosen.
     work: str
     shown: str = ""
-    #: By dataset. An attempt of an earlier process has no opened versions.
+    #: By `GivenDataset.key`. An attempt of an earlier process has no opened versions.
     copies: dict[str, Copy] = field(default_factory=dict)
     opened: dict[str, Opened] = field(default_factory=dict)
     #: The datasets whose copies are equal to their versions by now.
     filled: set[str] = field(default_factory=set)
-    #: By dataset: its entry in `Launch.read_only`.
+    #: Their entries in `Launch.read_only`.
     read_only: dict[str, tuple[str, str]] = field(default_factory=dict)
     #: Those that are known before its start, in order.
     warnings: dict[str, None] = field(default_factory=dict)

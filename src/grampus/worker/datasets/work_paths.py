@@ -11,7 +11,7 @@ import os
 import re
 
 from grampus.datasets.absolute_paths import WORK_PATH as WORK_PATH
-from grampus.domain.datasets.options import read_folders, write_folders
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.workflow import Task
 
@@ -21,9 +21,9 @@ _WORK = re.compile(rf"{WORK_PATH}(?=/)|.*/{FIXED_FOLDERS}/[^/]+")
 
 
 def folders_of(task: Task) -> dict[str, str]:
-    """Returns the folder of each dataset in the attempt's own, beginning with those it writes."""
-    pairs = sorted(write_folders(task).items()) + sorted(read_folders(task).items())
-    return {name: os.path.normpath(os.path.join(task.cwd or "", folder)) for name, folder in pairs}
+    """Returns the folder of each use in the attempt's own, by key, beginning with the writes."""
+    uses = sorted(uses_of(task), key=lambda use: (not use.is_write, use.key))
+    return {use.key: os.path.normpath(os.path.join(task.cwd or "", use.folder)) for use in uses}
 
 
 def work_path_of(path: str) -> str:

@@ -262,7 +262,7 @@ def _read_workflow(
     workflow = Workflow(
         name=raw.get("workflow", "unnamed"),
         tasks=tuple(
-            _task(reader, name, value, defaults, folder)
+            _task(reader, name, value, defaults, folder, raw.get("data_rules", 0))
             for name, value in listed.items()
             if not reader.is_full
         ),
@@ -373,7 +373,12 @@ def _params(reader: FieldReader, raw: object) -> tuple[Param, ...]:
 
 
 def _task(
-    reader: FieldReader, name: str, value: object, defaults: Mapping[str, Any], folder: Path
+    reader: FieldReader,
+    name: str,
+    value: object,
+    defaults: Mapping[str, Any],
+    folder: Path,
+    data_rules: int,
 ) -> Task:
     field = f"tasks.{name}"
     raw = reader.read_mapping(value, field, ", ".join(_TASK))
@@ -402,7 +407,9 @@ def _task(
             options.pop(option, None)
     if not isinstance(action, KINDS_WITH_DATASETS):
         options = {key: item for key, item in options.items() if key not in DATASET_OPTIONS}
-    options = override(options, {key: item for key, item in done.items() if key in OPTIONS})
+    options = override(
+        options, {key: item for key, item in done.items() if key in OPTIONS}, data_rules
+    )
     if "env" in defaults:
         options["env"] = {**defaults["env"], **done.get("env", {})}
     if isinstance(action, Python):

@@ -224,7 +224,7 @@ class DatasetCommitter:
 
     def _open(self, loan: Loan, thread: CopyThread) -> Opened:
         """Called in `thread`."""
-        if (opened := self._state.opened.get(loan.given.dataset)) is not None:
+        if (opened := self._state.opened.get(loan.given.key)) is not None:
             return opened
         fetch: Fetch = partial(
             self._lending.filler.open_blob, self._staged, loan.given, thread, self._fetch

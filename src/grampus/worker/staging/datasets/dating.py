@@ -29,15 +29,15 @@ def date_inputs(
             if path in shown or not f"{path}/".startswith(inside)
         },
         bundle.time_of,
-        {part.given.dataset: part.opened for part in parts if not part.writes},
-        {part.given.dataset: part.opened for part in parts if part.writes},
+        {part.given.key: part.opened for part in parts if not part.writes},
+        {part.given.key: part.opened for part in parts if part.writes},
         now * 1_000_000,
     )
     os.utime(work)  # No later attempt may take the folder for an unchanged one.
     for path in times.deployed.keys() - shown:
         set_time(Path(work + path), times.deployed[path])
     for part, start in zip(parts, inside, strict=True):
-        name = part.given.dataset
+        name = part.given.key
         deployed = (
             (x.removeprefix(start), at) for x, at in times.deployed.items() if x.startswith(start)
         )

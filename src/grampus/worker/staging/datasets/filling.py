@@ -93,14 +93,14 @@ class Part:
 
     @property
     def copy(self) -> Copy:
-        return self.state.copies[self.given.dataset]
+        return self.state.copies[self.given.key]
 
     @property
     def opened(self) -> Opened:
-        return self.state.opened[self.given.dataset]
+        return self.state.opened[self.given.key]
 
     def thread(self) -> CopyThread:
-        copy = self.state.copies.get(self.given.dataset)
+        copy = self.state.copies.get(self.given.key)
         return CopyThread(copy or Copy(Path(), CopyRecord(self.given.dataset)), self.on_progress)
 
 
@@ -177,7 +177,7 @@ class CopyFiller:
     def _measure(self, parts: Sequence[Part]) -> Need:
         copies, size = [], 0
         for part in filter(self._needs_copy, parts):
-            copy = part.state.copies.get(part.given.dataset)
+            copy = part.state.copies.get(part.given.key)
             copy = copy or self._copies.find_free(part.given, part.size)
             if copy is None:
                 size += part.size
@@ -187,8 +187,8 @@ class CopyFiller:
         return Need(copies, size)
 
     def _take(self, part: Part) -> None:
-        if part.given.dataset not in part.state.copies:
-            part.state.copies[part.given.dataset] = self._copies.take(part.given, part.size)
+        if part.given.key not in part.state.copies:
+            part.state.copies[part.given.key] = self._copies.take(part.given, part.size)
 
     async def share(self, part: Part) -> None:
         """Gives a reader a view. Of those that start together, only one fills or checks a copy."""
@@ -201,7 +201,7 @@ class CopyFiller:
             listing = await thread.run(partial(list_copy, base.files, thread.progress))
             if listing is not None:
                 base.save()
-                part.state.copies[given.dataset] = self._copies.add_view(base)
+                part.state.copies[given.key] = self._copies.add_view(base)
                 base.share = Share(key, part.opened, listing)
 
     @asynccontextmanager
@@ -222,7 +222,7 @@ class CopyFiller:
 
     async def _join(self, part: Part, base: Copy) -> bool:
         """Returns False if the copy is wrong. Others still use it, so it can't be patched."""
-        name, share, copies = part.given.dataset, base.share, part.state.copies
+        name, share, copies = part.given.key, base.share, part.state.copies
         assert share is not None
         if name in copies:  # Another reader was faster.
             self._copies.give_back(copies.pop(name))

@@ -84,21 +84,22 @@ class DatasetLending:
         assert invocation is not None
         assert staged.folder is not None
         task = plan(invocation.spec).task
-        given = {each.dataset: each for each in invocation.datasets}
+        given = {each.key: each for each in invocation.datasets}
         state = staged.datasets = staged.datasets or AttemptDatasets(staged.folder)
         state.warnings |= dict.fromkeys(invocation.dataset_warnings)
         if not state.shown and self._has_mounts():
             state.shown = WORK_PATH
-        parts, uses = [], {use.dataset: use for use in uses_of(task)}
-        for name, folder in folders_of(task).items():
-            if name not in given:
+        parts, uses = [], {use.key: use for use in uses_of(task)}
+        for key, folder in folders_of(task).items():
+            use, name = uses[key], uses[key].dataset
+            if key not in given:
                 raise TaskFailure(f"the server has sent no version of the dataset {name}")
-            deployed, writes = _find_deployed(bundle, name, folder), name in task.writes
-            part = Part(staged, state, given[name], folder, writes, deployed, fetch, on_progress)
-            part.is_read_only, part.replaces = uses[name].is_read_only, uses[name].replaces
-            if name not in state.opened:
-                state.opened[name] = await self.filler.open(part)
-            if part.opened.missing and not uses[name].allows_missing:
+            deployed, writes = _find_deployed(bundle, name, folder), use.is_write
+            part = Part(staged, state, given[key], folder, writes, deployed, fetch, on_progress)
+            part.is_read_only, part.replaces = use.is_read_only, use.replaces
+            if key not in state.opened:
+                state.opened[key] = await self.filler.open(part)
+            if part.opened.missing and not use.allows_missing:
                 raise TaskFailure(describe_missing(name, part.opened.missing))
             if self._is_protected(part) and part.opened.index is not None:
                 part.is_shared = can_share(task, folder)
@@ -109,7 +110,7 @@ class DatasetLending:
             await parts[0].thread().run(date)
         async with self.filler.booking(parts, on_progress):
             for part in parts:
-                if part.given.dataset not in state.filled:
+                if part.given.key not in state.filled:
                     await self._fill(part)
         if not state.shown:
             await self._choose_path(state, parts, on_progress)
@@ -122,16 +123,16 @@ class DatasetLending:
         return part.is_read_only and part.state.shown == WORK_PATH and self._has_read_only()
 
     async def _fill(self, part: Part) -> None:
-        name, state = part.given.dataset, part.state
+        key, state = part.given.key, part.state
         try:
             await (self.filler.share(part) if part.is_shared else self.filler.fill(part))
         except OSError as error:
             if error.errno in FULL_DISK:
                 error.strerror = _describe_no_room(part)
-            elif name in state.copies:  # Perhaps it has another user's files.
-                self.copies.discard(state.copies.pop(name))
+            elif key in state.copies:  # Perhaps it has another user's files.
+                self.copies.discard(state.copies.pop(key))
             raise
-        state.filled.add(name)
+        state.filled.add(key)
 
     async def _choose_path(
         self, state: AttemptDatasets, parts: list[Part], on_progress: Callable[[str], None]
@@ -193,13 +194,17 @@ class DatasetLending:
             os.makedirs(target, exist_ok=True)
         if self._is_protected(part):
             source = target if copy.base is None else str(copy.base.files)
-            state.read_only[given.dataset] = source, path
+            state.read_only[given.key] = source, path
 
     def adopt(self, staged: StagedAttempt) -> None:
         """Continues the loans of an attempt that an earlier process has launched."""
         record = staged.folder_record
         if record is not None and record.shown:
-            copies = {copy.record.dataset: copy for copy in self.copies.lent_to(staged.stem)}
+            copies = {
+                x.record.loan.given.key: x
+                for x in self.copies.lent_to(staged.stem)
+                if x.record.loan
+            }
             staged.datasets = AttemptDatasets(record.path, record.shown, copies)
             if os.path.dirname(record.path) == str(self._fixed):
                 self._occupied.add(record.path)

@@ -162,7 +162,9 @@ def _datasets_of(task: Task, invocation: Invocation, run: _Run) -> tuple[StepDat
     for given in invocation.datasets:
         name, hash = given.dataset, given.view
         written, writer = run.written.get(name, ("", None))
-        found.append(StepDataset(name, folders[name], hash, writer if written == hash else None))
+        found.append(
+            StepDataset(name, folders[given.key], hash, writer if written == hash else None)
+        )
     return tuple(found)
 
 

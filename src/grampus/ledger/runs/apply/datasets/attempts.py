@@ -102,7 +102,7 @@ def give_versions(
     if trial and (task.writes or any(latest_key(db, name, trial).trial for name in task.reads)):
         forget_ticks(tx, trial)
     reader = reader_index(graph, index)
-    for name in sorted(task.reads):
+    for name in sorted(task.reads.keys() - task.writes.keys()):
         if _keeps_version(tx, run, graph, reader, name, round):
             continue
         db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, reader, name))
@@ -124,10 +124,11 @@ def _withdraw_order_warning(tx: RunTransaction, run: str, index: int, name: str)
 def _select(
     tx: RunTransaction, run: str, graph: Graph, index: int, latest: VersionKey
 ) -> VersionKey:
-    if latest.name in graph.latest_of(index) or read_ordering(tx.db, graph, run) is None:
+    writes = latest.name in graph.task(index).writes
+    as_latest = graph.written_as_latest(index) if writes else graph.latest_of(index)
+    if latest.name in as_latest or read_ordering(tx.db, graph, run) is None:
         return latest
     levels, choice = read_levels(tx.db, tx.find_graph, run, index), None
-    writes = latest.name in graph.task(index).writes
     if tx.version >= RELOAD_VERSION and not writes:
         choice = choose_from_snapshot(tx, levels, latest.name)
     key, warning = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
