@@ -29,7 +29,11 @@ TESTS = Path(__file__).parents[1]
 SOURCES = [
     *sorted(TESTS.glob("unit/test_ledger_*.py")),
     TESTS / "unit/test_cluster_rules.py",
-    *(TESTS / f"unit/test_dataset_{name}.py" for name in ("atomic", "flow", "undo")),
+    *(TESTS / f"unit/test_dataset_{name}.py" for name in ("atomic", "flow", "reloads", "undo")),
+    *(TESTS / f"unit/test_kept_{name}.py" for name in ("events", "ticks")),
+    *(TESTS / f"unit/test_partition_{name}.py" for name in ("gaps", "versions", "writers")),
+    TESTS / "unit/test_pool_rates.py",
+    TESTS / "unit/test_rollout_timing.py",
     TESTS / "unit/test_records_keeper.py",
     TESTS / "properties/test_flow_commands.py",
     TESTS / "properties/test_maps.py",

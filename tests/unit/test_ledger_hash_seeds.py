@@ -16,22 +16,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = [
-    "unit/test_partition_gaps.py",
-    "unit/test_kept_ticks.py",
-    "unit/test_ledger_engines.py",
-    "unit/test_partition_versions.py",
-    "unit/test_partition_writers.py",
-    "unit/test_kept_events.py",
-    "unit/test_pool_rates.py",
-    "unit/test_ledger_file_dates.py",
-    "unit/test_ledger_tick_windows.py",
-    "unit/test_rollout_timing.py",
-    "unit/test_dataset_reloads.py",
-    "unit/test_dataset_undo.py",
-    "unit/test_ledger_run_warnings.py",
-    "unit/test_ledger_runs_apply_maps.py",
-]
+UNRELEASED = []
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """
 import json, sys, msgspec
