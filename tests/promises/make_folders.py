@@ -8,9 +8,9 @@ version 3, without what `fill_vault` adds. e246d57 has version 4, without `flows
 version 5, without `alerts.py`. cef9340 has version 6 and 277d7d1 version 7, both without `team.py`.
 ce5ea6d has version 8 and a snapshot of its node, without `analytics.py`. 09e5bd9 is 0.2.0, with
 version 9, without `production.py`. 6317416 is 0.3.0, with version 10, without `lasting_data.py`.
-dd4689c is 0.4.0, with version 11, without `safeguards.py`. 1ab573c is 0.5.0, with version 12. A new
-format version gets folders of its own. A task in them waits for two minutes, so they pass only
-after that.
+dd4689c is 0.4.0, with version 11, without `safeguards.py`. 1ab573c is 0.5.0, with version 12,
+without `growing_data.py`. 1ccdc8e is 0.6.0, with version 13. A new format version gets folders of
+its own. A task in them waits for two minutes, so they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`
 are taken away: with them a folder that lies elsewhere is a copy, which is refused.
@@ -39,6 +39,7 @@ from tests.ports import free_ports
 from tests.promises.alerts import fill_alerts
 from tests.promises.analytics import evict_large_blobs, fill_analytics, provide_airflow
 from tests.promises.flows import fill_flows
+from tests.promises.growing_data import fill_growing_data
 from tests.promises.lasting_data import fill_lasting_data
 from tests.promises.production import fill_production, provide_index
 from tests.promises.safeguards import fill_drafts_and_dates, fill_home, take_backup
@@ -48,7 +49,7 @@ from tests.promises.team import fill_team
 HOSTS = {name: f"127.84.71.{number}" for number, name in enumerate("abc", 1)}
 READY = r"ready (http://[0-9.]+:\d+)\n"
 #: Enough for all attempts that wait for the file `go` at the same time.
-SLOTS = 13
+SLOTS = 14
 PYTHON = """
 import datetime
 
@@ -228,6 +229,7 @@ def main(out: Path) -> None:
                 fill_production(client, ground)
                 fill_lasting_data(client, ground)
                 fill_analytics(client, ground, [ground.data])
+                fill_growing_data(client, ground)
                 fill(client, ground)
                 client.save_snapshot(ground.folder / "backup.tar")
         finally:
@@ -262,6 +264,7 @@ def main(out: Path) -> None:
                 fill_production(client, site)
                 fill_lasting_data(client, site)
                 fill_analytics(client, site, [site.folder_of(name) for name in "abc"])
+                fill_growing_data(client, site)
                 fill(client, site)
         finally:
             for name in (*site.workers, *site.servers):

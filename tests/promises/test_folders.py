@@ -27,6 +27,7 @@ from tests.acceptance.node import Ground, until
 from tests.promises.alerts import check_alerts
 from tests.promises.analytics import check_analytics, check_dag_runs, provide_airflow
 from tests.promises.flows import check_flows
+from tests.promises.growing_data import check_growing_data
 from tests.promises.lasting_data import check_lasting_data
 from tests.promises.make_folders import MODEL, PYTHON, READY, YAML, listen_at, post_order
 from tests.promises.production import check_production, provide_index
@@ -45,6 +46,7 @@ WITHOUT_ANALYTICS = {*WITHOUT_TEAM, "ce5ea6d"}
 WITHOUT_PRODUCTION = {*WITHOUT_ANALYTICS, "09e5bd9"}
 WITHOUT_LASTING_DATA = {*WITHOUT_PRODUCTION, "6317416"}
 WITHOUT_SAFEGUARDS = {*WITHOUT_LASTING_DATA, "dd4689c"}
+WITHOUT_GROWING_DATA = {*WITHOUT_SAFEGUARDS, "1ab573c"}
 
 
 def with_marks(releases):
@@ -99,6 +101,8 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
     if release not in WITHOUT_SAFEGUARDS:
         check_drafts_and_dates(client, ground)
         check_home(client, is_restored=is_restored)
+    if release not in WITHOUT_GROWING_DATA:
+        check_growing_data(client, ground)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
