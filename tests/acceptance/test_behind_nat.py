@@ -13,7 +13,7 @@ import websocket
 from tests.acceptance.lan import NAT_IDLE_S, PORT, SeparateMachines, machines
 from tests.acceptance.node import PATIENCE, until
 from tests.integration.workbench_ground import Page
-from tests.promises.releases import NEWEST, unpack_program
+from tests.promises.releases import unpack_program
 
 pytestmark = [
     pytest.mark.peers, pytest.mark.raft, pytest.mark.workbench, pytest.mark.serving,
@@ -168,7 +168,8 @@ def logs_of(ground):
 
 
 def test_a_gang_and_an_older_worker_say_which_address_is_out_of_reach(tmp_path):
-    older = ["env", f"PYTHONPATH={unpack_program(NEWEST, tmp_path)}"]
+    without_relays = unpack_program("1ab573c", tmp_path)
+    older = ["env", f"PYTHONPATH={without_relays}"]
     with machines(tmp_path, "ab", "vwx") as ground:
         ground.lan.move_away("w", delay_ms=1, nat=True)
         ground.lan.move_away("x", delay_ms=1, nat=True)

@@ -7,8 +7,8 @@ without comments and docstrings, which are half of their size. If FOLDER has a f
 the modules that it names are packed: it is what commands of that program wrote to stderr with
 PYTHONVERBOSE=1.
 
-`programs.tar.xz` has all of 373c609, 09e5bd9, 6317416, dd4689c and 1ab573c, with servers and
-workers. Of 9c57266 and cef9340 it has what `test_programs.py` runs of the command line and the
+`programs.tar.xz` has all of 373c609, 09e5bd9, 6317416, dd4689c, 1ab573c and 1ccdc8e, with servers
+and workers. Of 9c57266 and cef9340 it has what `test_programs.py` runs of the command line and the
 clients, and of cef9340 and 277d7d1 what a running task has imported. Of ce5ea6d it has both. To add
 a release, unpack the archive and pack its folders again together with the new one.
 """

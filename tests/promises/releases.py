@@ -5,9 +5,9 @@ import tarfile
 import venv
 from pathlib import Path
 
-NEWEST = "1ab573c"
+NEWEST = "1ccdc8e"
 #: The releases whose behavior is compared with today's, and their programs.
-COMPARED = {"0.4.0": "dd4689c", "0.5.0": "1ab573c"}
+COMPARED = {"0.5.0": "1ab573c", "0.6.0": "1ccdc8e"}
 
 
 def unpack_program(release, folder):

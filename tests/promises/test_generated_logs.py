@@ -31,6 +31,10 @@ STORIES = {
     "Drafts": (12, 750),
     "Dates": (12, 750),
     "Holdouts": (12, 375),
+    "Partitions": (13, 1_000),
+    "KeptEvents": (13, 500),
+    "Batches": (13, 375),
+    "Probations": (13, 375),
 }
 VERSIONS = range(5, RELEASED + 1)
 GENERATE = """

@@ -21,7 +21,6 @@ from tests.promises.probe.running import ProbedSite
 from tests.promises.releases import COMPARED, unpack_program
 
 pytestmark = [pytest.mark.raft, pytest.mark.serving, pytest.mark.timeout(1800)]
-WITHOUT_ISOLATION = {"0.4.0"}
 
 
 class Echo(BaseHTTPRequestHandler):
@@ -51,12 +50,11 @@ def sources(tmp_path_factory):
 @pytest.fixture
 def observe(sources, echo, tmp_path):
     def observe_all(names, containment="auto"):
-        plain, futures = [name for name in names if not name.startswith(TEAM)], {}
+        futures = {}
         with ThreadPoolExecutor(len(sources)) as threads:
             for release, source in sources.items():
                 site = ProbedSite(tmp_path / release, source, containment)
-                known = plain if release in WITHOUT_ISOLATION else names
-                futures[release] = threads.submit(site.observe, known, echo)
+                futures[release] = threads.submit(site.observe, names, echo)
         return {release: future.result() for release, future in futures.items()}
 
     return observe_all

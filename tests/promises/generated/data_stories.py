@@ -31,7 +31,7 @@ _DATASETS = ("shop", "pages")
 _ASSETS = tuple(w.Asset(f"s3://{name}", name) for name in "ab")
 
 
-def _hash(text):
+def hash_of(text):
     return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -55,8 +55,8 @@ class Datasets(Graphs):
     def _change(self, name):
         """Each letter stands for a blob, so versions share some."""
         text = "".join(self.rng.sample("abcd", 2))
-        content = Content(_hash(text), text.encode(), 2, 1)
-        return Change(name, content, pack_hashes(map(_hash, text)), added=1)
+        content = Content(hash_of(text), text.encode(), 2, 1)
+        return Change(name, content, pack_hashes(map(hash_of, text)), added=1)
 
     def offer(self):
         name, session, n = self.pick("SELECT name, session, n FROM dataset_writer")
@@ -86,8 +86,8 @@ class Datasets(Graphs):
         latest = "SELECT coalesce(max(version), 0) FROM dataset_version WHERE name = ?"
         (base,) = self.pick(latest, name)
         content, has_deleted = self._change(name).content, self.chance(0.3)
-        new = pack_hashes([_hash(str(base + 1))])
-        old = pack_hashes([_hash(str(base))] if has_deleted else [])
+        new = pack_hashes([hash_of(str(base + 1))])
+        old = pack_hashes([hash_of(str(base))] if has_deleted else [])
         self.do(d.StoreRecords, name, base, content, new, old, 1, has_deleted)
 
     def warn(self):
