@@ -75,9 +75,16 @@ def test_a_reader_sees_only_what_it_names(partitions, seen):
 
 
 def test_a_missing_partition_fails_unless_it_is_allowed():
-    with pytest.raises(TaskFailure, match="has no y=9"):
+    text = "has no y=9. The nearest name there is y=2"
+    with pytest.raises(TaskFailure, match=text):
         run(reads={"sales/y=9": "data"})
-    assert run(reads={"sales/y=9": {"folder": "data", "allow_missing": True}}).outputs["step"] == []
+    lenient = {"folder": "data", "allow_missing": True}
+    with pytest.warns(UserWarning, match=text):
+        assert run(reads={"sales/y=9": lenient}).outputs["step"] == []
+    assert run(reads={"sales/y={{ [2, 9] }}": lenient}).warnings == []
+    assert run(reads={"sales/y={{ [] }}": lenient}).warnings == []
+    Path("empty/_temporary").mkdir(parents=True)
+    assert run(reads={"sales/y=9": lenient | {"folder": "empty"}}).warnings == []
 
 
 @pytest.mark.parametrize(

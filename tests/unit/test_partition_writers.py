@@ -11,9 +11,9 @@ from grampus.ledger.runs.commands import DeleteRun, PauseRun, RetryRun
 from grampus.ledger.runs.dataset_rows import read_selectors
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.scheduler.core.inputs import WorkerConnected
-from grampus.scheduler.workers.given_datasets import read_datasets
+from grampus.scheduler.workers.given_datasets import read_assigned, read_datasets
 from tests.unit.datasets_site import reader
-from tests.unit.table_site import TableSite
+from tests.unit.table_site import TableSite, reads
 from tests.unit.test_ledger_dataset_runs import cycle, reasons
 from tests.unit.writers_site import CALLER, WritersSite, writes
 
@@ -181,3 +181,65 @@ def test_latest_counts_only_for_the_entry_that_has_it():
     graph = make_graph(Workflow("w", (reads_latest, replace(writes_latest, name="other"))))
     assert (graph.latest_of(0), graph.written_as_latest(0)) == ({"sales"}, set())
     assert (graph.latest_of(1), graph.written_as_latest(1)) == (set(), {"sales"})
+
+
+PANDAS = "day=2026-03-07 00:00:00.000000"
+
+
+def assigned_to(site, *tasks, **options):
+    site.publish(name := f"w{len(site.log)}", *tasks, **options)
+    run = site.start(name, 1)
+    site.lead()
+    return read_assigned(site.queries(), site.graph_of(run), run, 0, is_trial=True)
+
+
+@pytest.mark.parametrize(
+    ("missing", "nearest"),
+    [
+        ("day=2026-03-07", PANDAS),
+        ("day=2026-03-08", PANDAS),
+        ("day=2026-04-01", "day=2026-04-02"),
+        ("day=2026-04-1*", "day=2026-04-02"),
+        ("date=2026-03-07", "day=2026-02-01"),
+        ("hour=1", "day=2026-04-02"),
+    ],
+)
+def test_what_is_missing_is_shown_with_the_nearest_name(missing, nearest):
+    site = TableSite()
+    site.put_some(dict.fromkeys(["day=2026-02-01", PANDAS, "day=2026-04-02", "day=3"], "x"))
+    site.drop("day=3")
+    text = f"sales has no {missing}. The nearest name there is {nearest}"
+    strict = Task("t", Shell("true"), reads={"sales": DatasetRead("in", partitions=(missing,))})
+    assert assigned_to(site, strict).refusal.startswith(f"dataset {text}. To see")
+    assert assigned_to(site, reads(missing)).warnings == (
+        f"it gets an empty folder, because {text}",
+    )
+
+
+def test_allow_missing_is_quiet_if_anything_matches_or_nothing_could():
+    site = TableSite()
+    assert not assigned_to(site, reads("day=1")).warnings
+    site.put_some({"day=2": "two"})
+    assert not assigned_to(site, reads("day=1", "day=2")).warnings
+    assert not assigned_to(site, reads("day={{ [] }}")).warnings
+    site.drop("day=2")
+    assert not assigned_to(site, reads("day=1")).warnings
+
+
+@pytest.mark.parametrize(
+    ("present", "before", "day", "warns"),
+    [
+        (["9", "10"], "8", "9", False),  # The first day runs again.
+        (["8"], "9", "10", True),
+        (["8"], "9", "9", False),
+        (["2026-01-02"], "20260101", "2026-01-02", True),
+        (["1/eu"], "0/us", "1/us", False),
+        (["eu/1", "us/2"], "us/0", "us/1", False),
+        (["eu/1", "us/1"], "us/2", "us/3", True),
+    ],
+)
+def test_only_the_first_day_of_a_running_balance_may_find_nothing(present, before, day, warns):
+    site = TableSite()
+    site.put_some({f"day={each}": "x" for each in present}, depth=day.count("/") + 1)
+    found = assigned_to(site, balance(day, before, allow_missing=True), data_rules=3)
+    assert (found.refusal, bool(found.warnings)) == ("", warns)

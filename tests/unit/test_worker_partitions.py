@@ -326,3 +326,23 @@ async def test_a_task_reads_one_partition_and_writes_another_across_a_restart(
     assert (await table.finish(staged)).warnings == ()
     assert [each.name for each in table.changes] == ["d=2"]
     assert await table.read() == {"d=1/a": b"one", "d=2/a": b"three"}
+
+
+@in_loop
+async def test_a_missing_folder_is_shown_with_the_nearest_one(tmp_path):
+    machine = Machine(tmp_path, {})
+    staged = await machine.start()
+    fill(data(staged), {"d=1 00:00/a": b"", "d=2 00:00/a": b"", "d=1.txt": b"", "x/y/a": b""})
+    content = (await machine.finish(staged)).datasets[0].content
+
+    async def warnings_for(*selectors, allow_missing=True):
+        entry = DatasetRead("data", partitions=selectors, allow_missing=allow_missing)
+        given = GivenDataset("shop", 1, content, selectors=selectors)
+        staged = await machine.lend(Task("t", Shell("true"), reads={"shop": entry}), (given,))
+        return list(staged.datasets.warnings)
+
+    text = "shop has no d=2. The nearest name there is d=2 00:00"
+    with pytest.raises(TaskFailure, match=text):
+        await warnings_for("d=2", allow_missing=False)
+    assert await warnings_for("d=2") == [f"it gets an empty folder, because {text}"]
+    assert await warnings_for("d=2", "x") == await warnings_for("x/optional") == []

@@ -11,7 +11,13 @@ from msgspec.structs import replace
 
 from grampus.datasets.entries import Entry, Totals, parent_of, show_path
 from grampus.datasets.index import Index
-from grampus.domain.datasets.partition_names import name_of, select, takes_all, with_parents
+from grampus.domain.datasets.partition_names import (
+    depth_of,
+    name_of,
+    select,
+    takes_all,
+    with_parents,
+)
 from grampus.errors import UsageError
 
 
@@ -43,6 +49,12 @@ def select_folders(index: Index, selectors: Sequence[str]) -> tuple[Index, list[
     packs = {number: pack for number, pack in index.packs.items() if number in used}
     content = replace(index.content, size=totals.size, files=totals.files)
     return dataclasses.replace(index, content=content, entries=entries, packs=packs), missing
+
+
+def list_folders(index: Index, depth: int) -> list[str]:
+    """Returns the folders at one level, named like partitions."""
+    paths = (os.fsdecode(x.path) for x in index.entries.values() if x.kind == "folder")
+    return [name_of(path) for path in paths if depth_of(path) == depth]
 
 
 def _check_link(link: Entry, stored: Collection[bytes], selected: Collection[bytes]) -> None:

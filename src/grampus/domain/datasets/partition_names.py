@@ -128,11 +128,3 @@ def with_parents(path: str) -> list[str]:
 
 def describe_no_match(dataset: str, selector: str) -> str:
     return f"{dataset} has no {selector}. To see what it has: grampus dataset show '{dataset}/*'"
-
-
-def describe_missing(dataset: str, missing: Sequence[str]) -> str:
-    shown = ", ".join(missing[:7]) + (f" and {len(missing) - 7} more" if missing[7:] else "")
-    return (
-        f"dataset {dataset} has no {shown}. To see what it has: grampus dataset show {dataset}. If"
-        " the task can do without, add `allow_missing: true` to its entry in `reads`"
-    )

@@ -69,6 +69,10 @@ def encode_list(
     return PartitionList(hash, None, len(data), fingerprint)
 
 
+def is_empty(listed: PartitionList) -> bool:
+    return listed.data == msgspec.msgpack.encode([])
+
+
 def decode_partitions(data: bytes) -> list[Partition]:
     return msgspec.msgpack.decode(data, type=list[Partition])
 

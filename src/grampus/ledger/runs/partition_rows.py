@@ -37,6 +37,13 @@ IN_VERSION = "p.first <= ?3 AND (p.last IS NULL OR p.last >= ?3)"
 _STATE = ", ".join(f"p.{column}" for column in PartitionState._fields)
 _first = itemgetter(1 + PartitionState._fields.index("first"))
 _LAST_CHARACTER = "\U0010ffff"
+#: The first names on one side of ?4. Both limits keep it cheap enough for the event loop.
+_BESIDE = f"""
+SELECT part FROM (
+    SELECT part, first, last, content FROM dataset_partition
+    WHERE name = ?1 AND line = ?2 AND part != '' AND part {{}} ?4 ORDER BY part {{}} LIMIT 2000
+) p WHERE {IN_VERSION} AND content > {ABSENT} LIMIT 20
+"""
 
 
 class Shape(NamedTuple):
@@ -144,6 +151,18 @@ def read_partitions(
 ) -> list[StoredPartition]:
     """Returns the partitions of a partitioned version that normal selectors match, by name."""
     return with_contents(db, _read_present(db, key, selectors))
+
+
+def read_names_near(db: Database, key: VersionKey, selectors: Iterable[str]) -> list[str]:
+    """Returns a few names of a partitioned version that sort before and after each selector."""
+    found = [
+        name
+        for selector in selectors
+        for layer in read_layers(db, key)
+        for side in (("<", "DESC"), (">=", "ASC"))
+        for (name,) in db.query(_BESIDE.format(*side), (*layer, selector.partition("*")[0]))
+    ]
+    return list(read_content_ids(db, key, found)) if found else []  # A higher layer may lack some.
 
 
 def with_contents(db: Database, rows: Collection[Sequence[Any]]) -> list[StoredPartition]:

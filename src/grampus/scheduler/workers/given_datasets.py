@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -35,6 +36,7 @@ from grampus.ledger.runs.partition_rows import (
     MANY_PARTITIONS,
     read_depth,
     read_given_partitions,
+    read_names_near,
     read_shape,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -62,7 +64,8 @@ def read_assigned(
     new_blobs: dict[str, bytes] = {}
     with queries.database.transaction():
         given, refusal = read_datasets(queries, graph, run, index, new_blobs)
-        warnings = () if is_trial else read_warnings(queries, graph, run, index)
+        warnings = tuple(_describe_unmatched(queries.database, graph, run, index, given))
+        warnings += () if is_trial else read_warnings(queries, graph, run, index)
     return AssignedDatasets(given, refusal, warnings, new_blobs)
 
 
@@ -131,11 +134,34 @@ def read_datasets(
             from grampus.scheduler.workers.given_partitions import with_partitions
 
             stored = read_given_partitions(db, run, graph, index, name, is_write=use.is_write)
-            if isinstance(selected := with_partitions(given, use, stored, new_blobs), str):
+            find_near = partial(read_names_near, db, key)
+            if isinstance(
+                selected := with_partitions(given, use, stored, new_blobs, find_near), str
+            ):
                 return (), selected
             given = selected
         found.append(given)
     return tuple(found), ""
+
+
+def _describe_unmatched(
+    db: Database, graph: Graph, run: str, index: int, given: Sequence[GivenDataset]
+) -> Iterator[str]:
+    """Yields a warning for each table of which `allow_missing` leaves the attempt nothing."""
+    uses = {use.key: use for use in uses_of(graph.task(index))}
+    for each in given:
+        use = uses[each.key]
+        if not (use.allows_missing and each.selectors and each.partitions):
+            continue
+        from grampus.domain.datasets.missing_partitions import describe_unmatched
+        from grampus.domain.datasets.partitions import is_empty
+
+        key = _read_version(db, graph, run, index, use) if is_empty(each.partitions) else None
+        if key and (shape := read_shape(db, key)) and shape.partitions:
+            written = read_selectors(db, run, index, use.dataset) if use.is_also_written else ()
+            names = read_names_near(db, key, (each.selectors[0], *written[:1]))
+            if text := describe_unmatched(use.dataset, each.selectors, names, written):
+                yield text
 
 
 def _describe_unknown(name: str, may_be_optional: bool) -> str:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 from msgspec.structs import replace
 
+from grampus.domain.datasets.missing_partitions import describe_missing
 from grampus.domain.datasets.options import DatasetUse
-from grampus.domain.datasets.partition_names import depth_of, describe_missing, select
+from grampus.domain.datasets.partition_names import depth_of, select
 from grampus.domain.datasets.partitions import encode_list
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.runs.apply.datasets.partition_commits import describe_unpartitioned
@@ -17,9 +20,10 @@ def with_partitions(
     use: DatasetUse,
     stored: list[StoredPartition] | None,
     new_blobs: dict[str, bytes],
+    find_near: Callable[[Sequence[str]], list[str]],
 ) -> GivenDataset | str:
     """Returns why the attempt has to fail instead, if so. `given` has its selectors and depth, and
-    `stored` is None unless its version is partitioned."""
+    `stored` is None unless its version is partitioned. `find_near` is `read_names_near` for it."""
     if stored is None and given.version:  # The worker selects a reader's folders.
         return describe_unpartitioned(use.dataset) if use.is_write else given
     if stored is None and not (use.is_write or use.allows_missing):
@@ -28,7 +32,7 @@ def with_partitions(
         return why
     if not use.is_write and not use.allows_missing:
         if missing := select(given.selectors, [each.name for each in stored or ()])[1]:
-            return describe_missing(use.dataset, missing)
+            return describe_missing(use.dataset, missing, find_near(missing[:1]))
     listed = encode_list([each.partition for each in stored or ()], new_blobs)
     return replace(given, content=None, partitions=listed)
 

@@ -8,8 +8,9 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from grampus.datasets.named_folders import all_at, name_some, split_folder
+from grampus.datasets.named_folders import all_at, is_folder, name_some, split_folder
 from grampus.datasets.partition_layout import Layout, Writer, list_tree, plan_layout
+from grampus.domain.datasets.missing_partitions import describe_lack, describe_unmatched
 from grampus.domain.datasets.options import DatasetUse
 from grampus.domain.datasets.partition_names import (
     depth_of,
@@ -55,7 +56,7 @@ class LocalPartitions:
         """For a task that also writes the dataset. Your copy of it is the writer's folder, so that
         each run finds what the last one wrote. Raises TaskFailure if a partition is missing."""
         source, existed = writer.aside.folder, self._folder.exists()
-        self._check_names(source)
+        self._check_names(source, writer.selectors)
         if hidden := sorted(os.listdir(self._folder)) if existed else []:
             self.warn(
                 f"local() fills {self.use.folder} from {writer.use.folder}, so the task doesn't see"
@@ -74,18 +75,31 @@ class LocalPartitions:
                 with suppress(OSError):
                     self._folder.rmdir()
 
-    def _check_names(self, folder: Path) -> None:
+    def _check_names(self, folder: Path, written: Sequence[str] = ()) -> None:
         named = split_folder(folder, self.selectors).named
         # These may still lie within a folder that another selector names.
         unmatched = select(self.selectors, map(name_of, named))[1]
         missing = [x for x in unmatched if not split_folder(folder, [x]).named]
-        if missing and not self.use.allows_missing:
+        if not missing:
+            return
+        dataset, paths = (
+            self.use.dataset,
+            split_folder(folder, [all_at(depth_of(missing[0]))]).named,
+        )
+        names = [
+            name_of(path)
+            for path in paths
+            if is_folder(folder / path) and not any(map(is_hidden, path.split("/")))
+        ]
+        if not self.use.allows_missing:
             raise TaskFailure(
-                f"local() reads the dataset {self.use.dataset} from {folder}, which has no"
-                f" {name_some(missing)}. To download it, run: grampus dataset get"
-                f" '{self.use.dataset}/{missing[0]}' {folder}. If the task can do without,"
-                " add `allow_missing: true`"
+                f"local() reads the dataset {dataset} from {folder}, which has no"
+                f" {describe_lack(missing, names)}. To download it, run: grampus dataset get"
+                f" '{dataset}/{missing[0]}' {folder}. If the name is right, and the task can do"
+                " without, add `allow_missing: true`"
             )
+        if names and not named and (text := describe_unmatched(dataset, missing, names, written)):
+            self.warn(text)
 
     @contextmanager
     def writing(self, own: Collection[str]) -> Iterator[None]:

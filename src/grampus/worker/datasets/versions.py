@@ -10,6 +10,7 @@ from grampus.datasets.blobs import Fetch, read_blob
 from grampus.datasets.entries import REPLACED_PATH, Entry
 from grampus.datasets.index import Index, read_index
 from grampus.datasets.restore import read_replaced
+from grampus.domain.datasets.partition_names import depth_of
 from grampus.domain.datasets.partitions import decode_partitions
 from grampus.domain.datasets.records import RECORDS_FILE, is_records
 from grampus.domain.datasets.versions import GivenDataset, PartitionList
@@ -32,6 +33,8 @@ class Opened:
     partitions: Mapping[str, OpenPartition] = field(default_factory=dict)
     #: The selectors that match nothing in a dataset without partitions.
     missing: list[str] = field(default_factory=list)
+    #: If there are any: the names of its folders that are as deep as the first one.
+    similar: list[str] = field(default_factory=list)
 
     @property
     def is_partitioned(self) -> bool:
@@ -65,12 +68,14 @@ def open_version(
     deployed_files = DeployedFiles(deployed, index, notes)
     if not given.selectors:
         return Opened(index, deployed_files)
-    from grampus.datasets.folder_selection import select_folders, select_paths
+    from grampus.datasets.folder_selection import list_folders, select_folders, select_paths
 
-    index, not_stored = select_folders(index, given.selectors)
+    selected, not_stored = select_folders(index, given.selectors)
     paths, not_deployed = select_paths(given.selectors, deployed_files.paths)
-    deployed_files.narrow(paths, index)
-    return Opened(index, deployed_files, missing=sorted(set(not_stored) & set(not_deployed)))
+    deployed_files.narrow(paths, selected)
+    missing = sorted(set(not_stored) & set(not_deployed))
+    similar = list_folders(index, depth_of(missing[0])) if missing else []
+    return Opened(selected, deployed_files, missing=missing, similar=similar)
 
 
 def _open_partitions(

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from grampus.datasets.absolute_paths import find_mention
 from grampus.domain.datasets.options import uses_of
-from grampus.domain.datasets.partition_names import describe_missing, is_hidden
+from grampus.domain.datasets.partition_names import is_hidden
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.scalars.size import describe_size
 from grampus.system.disk_space import FULL_DISK
@@ -99,8 +99,8 @@ class DatasetLending:
             part.is_read_only, part.replaces = use.is_read_only, use.replaces
             if key not in state.opened:
                 state.opened[key] = await self.filler.open(part)
-            if part.opened.missing and not use.allows_missing:
-                raise TaskFailure(describe_missing(name, part.opened.missing))
+            if part.opened.missing:
+                _report_missing(part, use.allows_missing)
             if self._is_protected(part) and part.opened.index is not None:
                 part.is_shared = can_share(task, folder)
             parts.append(part)
@@ -234,6 +234,19 @@ class DatasetLending:
             aside = f"{self._fixed}/.{os.urandom(8).hex()}"
             os.rename(folder, aside)
             asyncio.get_running_loop().run_in_executor(None, remove, aside)
+
+
+def _report_missing(part: Part, is_allowed: bool) -> None:
+    """For the named folders of a dataset without partitions. Raises TaskFailure."""
+    from grampus.domain.datasets.missing_partitions import describe_missing, describe_unmatched
+
+    given, missing, names = part.given, part.opened.missing, part.opened.similar
+    if not is_allowed:
+        raise TaskFailure(describe_missing(given.dataset, missing, names))
+    is_table = any("=" in name for name in names)
+    if is_table and len(missing) == len(given.selectors):
+        if text := describe_unmatched(given.dataset, missing, names):
+            part.state.warnings[text] = None
 
 
 def _find_deployed(bundle: str | None, dataset: str, folder: str) -> str:
