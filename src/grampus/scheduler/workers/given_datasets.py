@@ -41,6 +41,7 @@ from grampus.ledger.runs.partition_rows import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import Assign
+from grampus.scheduler.workers.repeated_hours import describe_repeated_hours
 from grampus.storage.sqlite import Database
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
@@ -184,7 +185,8 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
     written, workflow = sorted(graph.task(index).writes), graph.workflow.name
     joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
     surprises = describe_surprises(queries.database, graph, run, index)
-    return (*joined, *surprises, *describe_late_reloads(queries, graph, run, index))
+    reloads = describe_late_reloads(queries, graph, run, index)
+    return (*joined, *surprises, *reloads, *describe_repeated_hours(queries, graph, run, index))
 
 
 def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int]) -> Assign:
