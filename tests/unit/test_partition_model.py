@@ -318,7 +318,7 @@ REMOVALS = {
     "commits stay whole": (1, f"{SELECTION}._add_foundations", None),
     "readers get what they name": (0, "ledger.runs.partition_rows.read_selectors", ()),
     "late writes outdate": (0, f"{APPLY}.partition_commits.outdate_readers", None),
-    "also for patterns": (1, f"{APPLY}.partition_links._matching", []),
+    "also for patterns": (1, f"{APPLY}.partition_links.matching_patterns", []),
     "also during the run": (0, f"{APPLY}.partition_links._changed_meanwhile", set()),
     "so do later dates": (2, f"{APPLY}.partition_reads.find_later_dates", []),
     "drops and new times don't": (0, f"{APPLY}.partition_commits._outdates", True),
@@ -327,7 +327,7 @@ REMOVALS = {
     "late reports are checked": (2, f"{APPLY}.attempts.changed_since", False),
     "puts respect writers": (0, "ledger.datasets.handlers.read_writer", None),
     "blobs are released": (1, "ledger.datasets.partition_sweep._expire_states", 0),
-    "a map names what its elements do": (0, f"{APPLY}.partition_reads._read_of_elements", ()),
+    "a map names what its elements do": (0, f"{APPLY}.partition_reads.read_named", ()),
 }
 
 

@@ -90,6 +90,11 @@ def read_levels(db: Database, find_graph: FindGraph, run: str, index: int) -> li
     return levels
 
 
+def path_of(levels: list[Level]) -> str:
+    """Returns the name by which a rerun of the top run selects the task `levels[0]`."""
+    return "/".join(level.graph.label(level.idx) for level in reversed(levels))
+
+
 def lacks_period(db: Database, find_graph: FindGraph, run: str, graph: Graph, index: int) -> bool:
     """Returns True if a task with datasets can't start yet, because the leader has yet to compute
     which dates its run follows."""
@@ -141,8 +146,7 @@ class Inputs:
     def path(self, task: Level) -> str:
         """Returns the name by which a rerun of the top run selects a task."""
         depth = [level.run for level in self.levels].index(task.run)
-        levels = *reversed(self.levels[depth + 1 :]), task
-        return "/".join(level.graph.label(level.idx) for level in levels)
+        return path_of([task, *self.levels[depth + 1 :]])
 
     def _renewed(self, depth: int) -> Container[int]:
         return () if depth or self.without is None else self.without

@@ -1,5 +1,7 @@
 """Outdates the dates whose readers name a partition that changes late. Needs apply version 13.
 
+These are the frozen rules from before `format: 3`, whose own are in `named_partitions.py`.
+
 Each selector is a link, such as `#sales/day=5`, from the reader to the dataset. Its `first` and
 `last` are the newest date whose writes concern the reader, and its `seen` is a version. A selector
 can have a second link, with the date from `later_dates.py`.
@@ -7,23 +9,25 @@ can have a second link, with the date from `later_dates.py`.
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from grampus.domain.datasets.partition_names import is_pattern, matches, takes_all, with_parents
-from grampus.domain.schedules.outdated import PARTITIONS, UNDONE
+from grampus.domain.datasets.partition_names import is_pattern
+from grampus.domain.schedules.outdated import ANY_DATE, PARTITIONS, UNDONE
+from grampus.ledger.runs.apply.datasets.link_names import (
+    MISSED,
+    OF_DATASET,
+    exact_links,
+    matching_patterns,
+)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import PUT_THROUGH_API, VersionKey, latest_key
 from grampus.ledger.runs.partition_rows import as_json, query_states
 from grampus.storage.sqlite import Database
 
-#: After so many comparisons, the remaining patterns count as matching if their beginnings do.
-_MAX_COMPARISONS = 30_000
-_OF_DATASET = "used > ?1 || '/' AND used < ?1 || '0'"
 _PATTERNS = f"""
 SELECT DISTINCT used FROM {{0}} INDEXED BY {{0}}_of_pattern
-WHERE used GLOB '#*[*]*' AND first >= ?2 AND {_OF_DATASET} ORDER BY used
+WHERE used GLOB '#*[*]*' AND first >= ?2 AND {OF_DATASET} ORDER BY used
 """
 #: SQL condition: a workflow has run for this date.
 _HAS_RUN = """(EXISTS (SELECT 1 FROM run_tick t WHERE t.workflow = {workflow} AND t.tick = {date})
@@ -42,15 +46,13 @@ SELECT version FROM dataset_write INDEXED BY dataset_write_by_top
 WHERE name = ?2 AND top IN own AND version > ?3
 UNION ALL SELECT wrote FROM dataset_use WHERE run IN own AND idx = {PUT_THROUGH_API} AND +name = ?2
 """
-#: In place of `seen`: the reader has missed a change that the history no longer shows.
-_MISSED = -2
 _MARK_MISSED = f"""
 WITH RECURSIVE own (id) AS (
     SELECT ?5 UNION SELECT run FROM dataset_use WHERE name = ?1 AND trial = '' AND version = ?2 - 1
     AND idx = {PUT_THROUGH_API} AND wrote = ?2
     UNION SELECT run FROM own CROSS JOIN rerun ON source = id
 )
-UPDATE run_link SET seen = {_MISSED} WHERE used IN (SELECT value FROM json_each(?3))
+UPDATE run_link SET seen = {MISSED} WHERE used IN (SELECT value FROM json_each(?3))
 AND last = first AND first >= ?4 AND seen BETWEEN 0 AND ?2 - 1 AND run NOT IN own
 """
 _NEW_STATES = "dataset_partition n INDEXED BY dataset_partition_by_first"
@@ -89,46 +91,12 @@ class Writer(NamedTuple):
     date: int
 
 
-def link_reader(
-    db: Database, run: str, via: str, seen: VersionKey, selectors: Sequence[str], date: int
-) -> None:
-    prefix = PARTITIONS + seen.name
-    sql = f"DELETE FROM run_link WHERE run = ?2 AND via = ?3 AND {_OF_DATASET}"
-    db.execute(sql, (prefix, run, via))
-    names = [f"{prefix}/{each}" for each in (["*"] if takes_all(selectors) else selectors)]
-    db.execute(
-        "INSERT OR IGNORE INTO run_link SELECT ?1, ?2, value, ?3, ?3, ?4, '' FROM json_each(?5)",
-        (run, via, date, seen.version, as_json(names)),
-    )
-
-
 def link_later_dates(
     db: Database, run: str, via: str, seen: VersionKey, dates: Mapping[str, int]
 ) -> None:
     """Call it after `link_reader`, with a date for some selectors."""
     sql = "INSERT INTO run_link SELECT ?1, ?2, ?3 || key, value, value, ?4, '' FROM json_each(?5)"
     db.execute(sql, (run, via, f"{PARTITIONS}{seen.name}/", seen.version, as_json(dates)))
-
-
-def _exact_links(name: str, parts: Iterable[str]) -> list[str]:
-    folders = {folder for part in parts for folder in with_parents(part)}
-    return [f"{PARTITIONS}{name}/{folder}" for folder in sorted(folders)]
-
-
-def _matching(links: Iterable[str], parts: Collection[str]) -> list[str]:
-    """Returns those links to patterns that match any of the partitions."""
-    names, room, found = sorted(parts), _MAX_COMPARISONS, []
-    for link in links:
-        pattern = link.partition("/")[2]
-        prefix = pattern.partition("*")[0]
-        for at in range(bisect_left(names, prefix), len(names)):
-            if not names[at].startswith(prefix):
-                break
-            room -= 1
-            if room < 0 or matches(pattern, names[at]):
-                found.append(link)
-                break
-    return found
 
 
 def _is_narrow(link: str) -> bool:
@@ -142,14 +110,14 @@ def find_links(
     """Returns what a link of this date or a later one has in `used` if it names any of `parts`."""
     rows = db.query(_PATTERNS.format(table), (PARTITIONS + name, date or 0))
     patterns = [used for (used,) in rows if date is not None or _is_narrow(used)]
-    return _exact_links(name, parts) + _matching(patterns, parts)
+    return exact_links(name, parts) + matching_patterns(patterns, parts)
 
 
 def outdate_readers(
     tx: RunTransaction, name: str, parts: Collection[str], date: int | None, writer: Writer
 ) -> None:
     """`date` is the first one that the change concerns, or None if it only extends the table."""
-    sql = f"SELECT 1 FROM tick_link WHERE {_OF_DATASET} AND last = first LIMIT 1"
+    sql = f"SELECT 1 FROM tick_link WHERE {OF_DATASET} AND last = first LIMIT 1"
     if tx.db.one(sql, (PARTITIONS + name,)):
         links = find_links(tx.db, name, parts, date)
         tx.db.execute(_MARK, (tx.batch.revision, as_json(links), date or 0, *writer))
@@ -164,7 +132,7 @@ def remember_missed(
 
 
 def outdate_all_readers(tx: RunTransaction, name: str) -> None:
-    sql = f"UPDATE tick_link SET stale = ?2 WHERE {_OF_DATASET} AND last = first"
+    sql = f"UPDATE tick_link SET stale = ?2 WHERE {OF_DATASET} AND last = first"
     tx.db.execute(sql, (PARTITIONS + name, tx.batch.revision))
 
 
@@ -192,11 +160,11 @@ def keep_partition_links(
 def _changed_meanwhile(
     db: Database, run: str, seen: VersionKey, date: int, links: list[str]
 ) -> set[str]:
-    if seen.version == _MISSED:
+    if seen.version == MISSED:
         return set(links)
-    if latest_key(db, seen.name, "") == seen:
+    if date == ANY_DATE or latest_key(db, seen.name, "") == seen:  # See `named_partitions.py`.
         return set()
-    # `_matching` compares the rest of each pattern, within its limit.
+    # `matching_patterns` compares the rest of each pattern, within its limit.
     selectors = ["".join(each.partition("/")[2].partition("*")[:2]) for each in links]
     follows = _HAS_RUN.format(workflow="p.workflow", date=date)
     since = f"iif(p.date IS NOT p.concerns AND {follows}, p.date, p.concerns)"
@@ -207,9 +175,11 @@ def _changed_meanwhile(
     dates = [(part, date) for part, version, date in changes if version not in own]
     patterns = list(filter(is_pattern, links))
     return {
-        *_exact_links(seen.name, (part for part, _ in dates)),
-        *_matching(patterns, {part for part, date in dates if date is not None}),
-        *_matching(filter(_is_narrow, patterns), {part for part, date in dates if date is None}),
+        *exact_links(seen.name, (part for part, _ in dates)),
+        *matching_patterns(patterns, {part for part, date in dates if date is not None}),
+        *matching_patterns(
+            filter(_is_narrow, patterns), {part for part, date in dates if date is None}
+        ),
     }
 
 

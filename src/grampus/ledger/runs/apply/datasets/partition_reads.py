@@ -6,17 +6,20 @@ That happens once for a whole `map`. The leader then works out each attempt's pa
 from __future__ import annotations
 
 from collections.abc import Sequence
-from posixpath import commonprefix
 
 from msgspec.structs import replace
 
-from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.partition_selection import Viewpoint, select_states
-from grampus.domain.flow.elements import element_index
 from grampus.ledger.runs.apply.datasets.later_dates import find_later_dates
-from grampus.ledger.runs.apply.datasets.partition_links import link_later_dates, link_reader
+from grampus.ledger.runs.apply.datasets.link_names import (
+    MAX_NAMES,
+    link_reader,
+    read_named,
+    within_limits,
+)
+from grampus.ledger.runs.apply.datasets.partition_links import link_later_dates
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.inputs import Inputs, Level, read_levels
+from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors
@@ -30,13 +33,6 @@ from grampus.ledger.runs.partition_rows import (
 )
 from grampus.storage.sqlite import Database
 
-#: A task that names more partitions or patterns counts as naming one pattern that covers them.
-MAX_NAMES, MAX_PATTERNS = 1_000, 50
-_OF_ELEMENTS = """
-SELECT DISTINCT j.value FROM task_selectors, json_each(CAST(selectors AS TEXT), '$."' || ? || '"') j
-WHERE run = ? AND idx >= ? AND idx < ? ORDER BY 1
-"""
-
 
 def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: VersionKey) -> None:
     db, name = tx.db, key.name
@@ -46,16 +42,15 @@ def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: Ve
     if not is_partitioned and key.version and not names_partitions(graph, reader, name):
         return
     inputs = Inputs(db, read_levels(db, tx.find_graph, run, reader))
-    shared = read_selectors(db, run, reader, name)
-    of_elements = () if shared else _read_of_elements(db, inputs.levels[0], name)
-    named = shared or of_elements
-    selectors = _within_limits(named)
+    named = read_named(db, inputs.levels[0], name)
+    is_per_element = bool(named) and not read_selectors(db, run, reader, name)
+    selectors = within_limits(named)
     view, lowest = find_viewpoint(db, inputs, name), read_layers(db, key)[0]
     seen = 0 if lowest.trial else lowest.version
     date = max([inputs.top.tick, *(each.date for each in (view.awaited.values() if view else ()))])
     is_tied = is_partitioned and not key.trial and name not in graph.latest_of(reader)
     if is_tied and view and view.floor < key.version:
-        if view.is_fresh or of_elements:
+        if view.is_fresh or is_per_element:
             view, seen = _settle(db, view, key, selectors, named, date)
         sql = "INSERT INTO partition_view VALUES (?, ?, ?, ?)"
         db.execute(sql, (run, reader, name, as_json(view)))
@@ -66,19 +61,6 @@ def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: Ve
     if named and not key.trial:
         later = find_later_dates(db, key, named, inputs.workflow, date, view if is_tied else None)
         link_later_dates(db, *link, dict(later[:MAX_NAMES]))
-
-
-def _read_of_elements(db: Database, task: Level, name: str) -> Sequence[str]:
-    if task.graph.is_dynamic or task.idx not in task.graph.maps:
-        return ()
-    elements = element_index(task.idx, 0), element_index(task.idx + 1, 0)
-    return [selector for (selector,) in db.query(_OF_ELEMENTS, (name, task.run, *elements))]
-
-
-def _within_limits(selectors: Sequence[str]) -> Sequence[str]:
-    if len(selectors) <= MAX_NAMES and sum(map(is_pattern, selectors)) <= MAX_PATTERNS:
-        return selectors
-    return [commonprefix(selectors).partition("*")[0] + "*"]
 
 
 def _settle(
