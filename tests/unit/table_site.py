@@ -47,13 +47,16 @@ class TableSite(Site):
 
     def _work(self, key, kind, task, date):
         if kind == "decide" and key[1] < FIRST_ELEMENT and partition_templates(task):
-            scope = Scope(key[0], "w", 1, {"date": date, "before": date - 1}, date, "UTC", {}, {})
+            scope = Scope(key[0], "w", 1, self.params_of(date), date, "UTC", {}, {})
             own, *elements = map(bytes, name_partitions(task, scope).rows)
             rows = [(element_index(key[1], number), row) for number, row in enumerate(elements)]
             self.do(AddSelectors(self.now, self.scheduler.epoch, *key, ((key[1], own), *rows)))
         super()._work(key, kind, task, date)
 
-    def stage(self, key, texts):
+    def params_of(self, date):
+        return {"date": date, "before": date - 1}
+
+    def stage(self, key, texts, dataset="sales"):
         changes = []
         for name, text in texts.items():
             partition = None
@@ -63,12 +66,12 @@ class TableSite(Site):
                 partition = Partition(name, blob(text), len(text), 1, fingerprint)
             changes.append(PartitionChange(name, partition))
         for piece in in_pieces(changes):
-            self.propose(StagePartitions(self.now, "sales", key, piece))
+            self.propose(StagePartitions(self.now, dataset, key, piece))
 
-    def put_some(self, texts, depth=1, **options):
+    def put_some(self, texts, depth=1, dataset="sales", **options):
         key = f"put {len(self.log)}"
-        self.stage(key, texts)
-        put = PutPartitions(self.now, "sales", key, len(texts), depth, 0, "ann", key, **options)
+        self.stage(key, texts, dataset)
+        put = PutPartitions(self.now, dataset, key, len(texts), depth, 0, "ann", key, **options)
         return self.do(put)
 
     def drop(self, *selectors):
@@ -81,12 +84,12 @@ class TableSite(Site):
         reversals = tuple(plan_undo(self.queries(), run))
         return self.do(UndoWrites(self.now, run, reversals, change("").content, "ann"))
 
-    def succeed(self, key, texts=None):
+    def succeed(self, key, texts=None, dataset="sales"):
         self.attempts.pop(key, None)
         if texts is not None:
-            self.stage(attempt_stage(*key), texts)
+            self.stage(attempt_stage(*key), texts, dataset)
             depth = next(iter(texts), "").count("/") + 1
-            self.propose(OfferPartitions(self.now, *key, "sales", len(texts), depth, 0))
+            self.propose(OfferPartitions(self.now, *key, dataset, len(texts), depth, 0))
         answer = self.report_on(key)
         self.lead()
         return answer
@@ -119,8 +122,8 @@ class TableSite(Site):
         self.lead()
         return self.seen_by(self.attempt_of(run))
 
-    def table(self, version=None, run=""):
-        key = latest_key(self.db, "sales", line_of(self.db, run))
+    def table(self, version=None, run="", dataset="sales"):
+        key = latest_key(self.db, dataset, line_of(self.db, run))
         found = read_partitions(self.db, key._replace(version=version or key.version))
         return {each.name: self.texts[each.partition.hash] for each in found}
 

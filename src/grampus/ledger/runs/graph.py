@@ -234,10 +234,14 @@ class Graph:
     def usages(self) -> dict[int, Usage]:
         """The datasets of the tasks that have any, by index."""
         return {
-            i: Usage(tuple(sorted(task.reads.keys() - self.latest_of(i))), tuple(task.writes))
+            i: Usage(tuple(sorted(task.reads.keys() - self._unordered(i))), tuple(task.writes))
             for i, task in enumerate(self.tasks)
             if task.reads or task.writes
         }
+
+    def _unordered(self, index: int) -> set[str]:
+        """Before `format: 3`, a reader of `NAME@latest` doesn't wait for its run's writers."""
+        return set() if self.workflow.data_rules else self.latest_of(index)
 
     @cached_property
     def _partly_written(self) -> dict[int, list[str]]:

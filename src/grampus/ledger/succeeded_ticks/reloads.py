@@ -1,24 +1,26 @@
 """Lets a run that somebody starts by hand stand for the newest date. Needs apply version 13.
 
 That is how people correct a load. It only counts with that date's params, and only for datasets: it
-starts no follower, and doesn't make a failed date succeed.
+starts no follower, and doesn't make a failed date succeed. With `format: 3`, it never counts.
 """
 
 from __future__ import annotations
 
 import msgspec
 
+from grampus.domain.datasets.runs_by_hand import OTHER_DATA
 from grampus.domain.flow.reused_results import changed_params
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import RELOAD_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import reload_date
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
-from grampus.ledger.runs.dataset_flow.writes import how_started
+from grampus.ledger.runs.dataset_flow.writes import has_mark, how_started
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunFinished, TaskFinished
 from grampus.ledger.runs.former_names import lives_of, workflow_of_run
 from grampus.ledger.succeeded_ticks.tick_links import names_of, stamp
+from grampus.storage.sqlite import Database
 
 _NEWEST_DATE = """
 SELECT max(tick) FROM (SELECT max(tick) AS tick FROM run_tick WHERE workflow = ?1 AND tick <= ?2
@@ -58,7 +60,7 @@ def record_reload(tx: RunTransaction, event: RunFinished | TaskFinished) -> None
         names = [name for name in names if name == f"{workflow}/{event.task}"]
     if not names or is_unpublished(db, run) or trial_of(db, run):
         return
-    if how_started(db, run) == "by hand" and (date := _find_date(tx, run, workflow)) is not None:
+    if (date := _find_date(tx, run, workflow)) is not None:
         _reload(tx, run, date, names, event.revision)
 
 
@@ -68,7 +70,7 @@ def record_early_reloads(tx: RunTransaction, event: RunFinished, workflow: str, 
     if event.state != RunState.SUCCEEDED:
         return
     for (run,) in tx.db.query(_OVERTAKING, (event.run, workflow)):
-        if how_started(tx.db, run) == "by hand" and _find_date(tx, run, workflow) == date:
+        if _find_date(tx, run, workflow) == date:
             _reload(tx, run, date, names_of(tx.db, workflow), event.revision)
 
 
@@ -87,15 +89,24 @@ def _reload(tx: RunTransaction, run: str, date: int, names: list[str], revision:
             stamp(tx, name, date, revision)
 
 
-def _find_date(tx: RunTransaction, run: str, workflow: str) -> int | None:
-    """Returns the last date before a run, if that had the same params. Dates in the future only
-    count if there are no others. A param that has been added since needs its default."""
-    db, sql = tx.db, "SELECT tick, params, workflow, version FROM run WHERE id = ?"
-    tick, params, *definition = db.one(sql, (run,))
-    defaults = {each.name: each.default for each in tx.graph(*definition).workflow.params}
+def find_newest_date(db: Database, workflow: str, tick: int) -> int | None:
+    """Returns the last date up to a time. Dates in the future only count if there are no others."""
     date: int | None = db.value(_NEWEST_DATE, (workflow, tick))
-    if date is None:
-        date = db.value(_NEWEST_DATE, (workflow, _END_OF_TIME))
+    return db.value(_NEWEST_DATE, (workflow, _END_OF_TIME)) if date is None else date
+
+
+def _find_date(tx: RunTransaction, run: str, workflow: str) -> int | None:
+    """Returns the date that a run reloads: the newest one, if that had the same params. A param
+    that has been added since needs its default."""
+    db, sql = tx.db, "SELECT tick, params, workflow, version FROM run WHERE id = ?"
+    if how_started(db, run) != "by hand":
+        return None
+    tick, params, *version = db.one(sql, (run,))
+    definition = tx.graph(*version).workflow
+    if definition.data_rules or has_mark(db, run, OTHER_DATA):
+        return None
+    defaults = {each.name: each.default for each in definition.params}
+    date = find_newest_date(db, workflow, tick)
     for life in lives_of(db, workflow):
         for of_date, _ in db.query(_PARAMS, (*life, date)):
             expected = defaults | msgspec.json.decode(of_date)

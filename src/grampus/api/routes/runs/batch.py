@@ -20,6 +20,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, document_of, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.dag_runs import with_claim
+from grampus.api.requests.runs_by_hand import check_run_by_hand, may_write
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow, not_published
@@ -133,6 +134,10 @@ async def submit_all(
                 for which in [(asked.workflow, asked.version)]
             ]
         )
+    for n, asked in enumerate(asked_for):
+        submit, view = prepared[n], views[asked.workflow, asked.version]
+        if view and isinstance(submit, SubmitRun) and asked.tick is None:
+            prepared[n] = await _check_by_hand(backend, view.definition, submit, asked)
     prepared = [
         await reuse_existing(backend, each, asked, id)
         for each, asked, id in zip(prepared, asked_for, ids, strict=True)
@@ -153,6 +158,17 @@ async def submit_all(
         item(id, each if isinstance(each, GrampusError) else next(answers))
         for id, each in zip(ids, prepared, strict=True)
     ]
+
+
+async def _check_by_hand(
+    backend: Backend, workflow: Workflow, submit: SubmitRun, asked: RunRequest
+) -> Prepared:
+    if not may_write(workflow):
+        return submit
+    try:
+        return await backend.reads.query(check_run_by_hand, workflow, submit, asked.params.keys())
+    except Refused as error:
+        return error
 
 
 async def _propose_slices(backend: Backend, slices: list[list[Start]]) -> list[object]:

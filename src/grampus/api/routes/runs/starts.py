@@ -24,6 +24,7 @@ from grampus.api.offloading.offload import offload_for
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.dag_runs import with_claim, without_inherited_id
+from grampus.api.requests.runs_by_hand import check_run_by_hand, may_write
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.reruns.dependent_backfills import (
     with_dependents_of_run,
@@ -144,7 +145,7 @@ async def submission(
     if workflow.trial:
         raise not_published(workflow)
     window, params = await window_and_params(backend, workflow.definition, body, source, at)
-    command: SubmitRun | SubmitPart = SubmitRun(
+    submit = SubmitRun(
         at=at,
         run=id,
         workflow=body.workflow,
@@ -154,6 +155,10 @@ async def submission(
         priority=body.priority,
         tick=window.end,
     )
+    if body.tick is None and not body.reuses and may_write(workflow.definition):
+        given = body.params.keys()
+        submit = await backend.reads.query(check_run_by_hand, workflow.definition, submit, given)
+    command: SubmitRun | SubmitPart = submit
     if source is not None and body.reuses:
         plan = await check_plan(
             backend, source.id, workflow.version, body.selection, params, rights.visible

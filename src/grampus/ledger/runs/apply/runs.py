@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from grampus.domain.access.caller import NODE_USER
+from grampus.domain.datasets.runs_by_hand import without_mark
 from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.large_params import (
     MARK,
@@ -86,7 +87,7 @@ def find_repeated(tx: RunTransaction, run: str, request: str) -> str | Refusal |
     found = tx.db.one("SELECT request FROM run WHERE id = ?", (run,))
     if found is None:
         return None
-    if found[0] == request:
+    if without_mark(found[0]) == without_mark(request):
         return "exists"
     return Refusal("conflict", f"run {run} exists, and was made by another request")
 

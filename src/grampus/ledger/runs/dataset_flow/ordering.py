@@ -15,7 +15,7 @@ import msgspec
 from grampus.domain.flow.dataset_order import Usage, find_ancestors, find_orders
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
+from grampus.ledger.apply_versions import DATA_RULES_VERSION, DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -76,6 +76,11 @@ def has_dataset_flow(db: Database) -> bool:
 def has_reloads(db: Database) -> bool:
     version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
     return version >= RELOAD_VERSION
+
+
+def has_data_rules(db: Database) -> bool:
+    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return version >= DATA_RULES_VERSION
 
 
 def plan_ordering(db: Database, find_graph: FindGraph, graph: Graph) -> Ordering | None:

@@ -12,6 +12,7 @@ import msgspec
 
 from grampus.domain.datasets.versions import version_name
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs
+from grampus.ledger.runs.dataset_flow.ordering import has_data_rules
 from grampus.ledger.runs.dataset_flow.writes import IS_DATED, has_date, how_started
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.story import listed
@@ -65,10 +66,19 @@ def why_passed_over(db: Database, inputs: Inputs, before: Sequence[Input], key: 
     ]
     if more := len(writes) - len(named):
         named.append(f"{more:,} more")
-    return (
+    text = (
         f"it reads {version_name(key.name, key.version)}, which belongs to its"
         f" {'run' if is_own else 'date'}, so it doesn't see {listed(named, len(named))}. To read"
         f" the newest version, use {key.name}@latest in `reads`"
+    )
+    if has_data_rules(db) and any(_is_by_hand(db, each) for each in writes[:_MAX_NAMED]):
+        text += ". To correct a date, start its load with --tick"
+    return text
+
+
+def _is_by_hand(db: Database, write: _Write) -> bool:
+    return (
+        write.offset is not None and not write.is_dated and how_started(db, write.run) == "by hand"
     )
 
 

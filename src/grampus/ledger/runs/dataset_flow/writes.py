@@ -38,6 +38,12 @@ def how_started(db: Database, run: str) -> Start:
     return "by another run" if has_sender else "by hand"
 
 
+def has_mark(db: Database, run: str, mark: str) -> bool:
+    """Looks for a mark from `runs_by_hand.py`. A rerun counts like its source."""
+    first = db.one(_FIRST_RUN, (run,))
+    return first is not None and first[0].endswith(mark)
+
+
 def is_repeated(db: Database, run: str) -> bool:
     """Returns True for a rerun, and from a run's second round on."""
     sql = "SELECT round > 1 OR EXISTS (SELECT 1 FROM rerun WHERE run = id) FROM run WHERE id = ?"

@@ -21,7 +21,9 @@ from grampus.ledger.apply_versions import (
     PARTITION_VERSION,
     RELOAD_VERSION,
 )
+from grampus.ledger.runs.apply.datasets.dated_partitions import warn_of_later_dates
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
+from grampus.ledger.runs.apply.datasets.named_partitions import has_links, link_named_partitions
 from grampus.ledger.runs.apply.datasets.partition_commits import add_partitions
 from grampus.ledger.runs.apply.datasets.partition_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.partition_stages import take_offer, why_bad_offer
@@ -34,7 +36,7 @@ from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.rivals import find_rival
-from grampus.ledger.runs.dataset_flow.selection import choose, is_about_order
+from grampus.ledger.runs.dataset_flow.selection import Choice, choose, is_about_order
 from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
@@ -51,7 +53,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of_line,
 )
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.partition_rows import changed_since, find_intact
+from grampus.ledger.runs.partition_rows import changed_since, find_intact, read_shape
 
 _CHANGE = msgspec.msgpack.Decoder(Change)
 #: The row of the version that a task has now. Rows of earlier rounds stay if they have written.
@@ -102,6 +104,10 @@ def give_versions(
     if trial and (task.writes or any(latest_key(db, name, trial).trial for name in task.reads)):
         forget_ticks(tx, trial)
     reader = reader_index(graph, index)
+    for name in sorted(task.reads.keys() & task.writes.keys()):
+        # It reads the version that this attempt builds on. A map is still repaired as a whole.
+        if reader == index or not has_links(tx, run, reader, name):
+            link_named_partitions(tx, run, reader, latest_key(db, name, line))
     for name in sorted(task.reads.keys() - task.writes.keys()):
         if _keeps_version(tx, run, graph, reader, name, round):
             continue
@@ -109,7 +115,9 @@ def give_versions(
         key = _select(tx, run, graph, reader, latest_key(db, name, line))
         if key.version or in_full(task.reads[name]).allow_missing:
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
-            if tx.version >= PARTITION_VERSION:
+            if graph.workflow.data_rules:
+                link_named_partitions(tx, run, reader, key)
+            elif tx.version >= PARTITION_VERSION:
                 record_view(tx, run, graph, reader, key)
 
 
@@ -129,7 +137,9 @@ def _select(
     if latest.name in as_latest or read_ordering(tx.db, graph, run) is None:
         return latest
     levels, choice = read_levels(tx.db, tx.find_graph, run, index), None
-    if tx.version >= RELOAD_VERSION and not writes:
+    if graph.workflow.data_rules and not writes and read_shape(tx.db, latest):
+        choice = Choice(latest)  # Rule 1 of `format: 3`.
+    elif tx.version >= RELOAD_VERSION and not writes:
         choice = choose_from_snapshot(tx, levels, latest.name)
     key, warning = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
     if key.version and not writes:
@@ -220,7 +230,7 @@ def why_no_commit(
         )
         if use is None:
             return f"its worker did not report what it has written to dataset {name}"
-        if tx.version >= PARTITION_VERSION and (why := why_bad_offer(db, report, run, index, name)):
+        if tx.version >= PARTITION_VERSION and (why := why_bad_offer(tx, report, run, index, name)):
             return why
         if not _is_holder(tx, report, run, graph, index, name):
             if why := _why_too_late(tx, run, graph, index, VersionKey(name, *use[:2])):
@@ -301,6 +311,7 @@ def commit_changes(
         )  # fmt: skip
         if tx.version >= PARTITION_VERSION and (commit := take_offer(db, report, name, line)):
             base = latest_key(db, name, line)  # Writers of other partitions may have come between.
+            warn_of_later_dates(tx, run, index, commit)
             wrote = add_partitions(tx, commit, source)
         elif change.content is not None:
             blobs = unpack_hashes(change.blobs)

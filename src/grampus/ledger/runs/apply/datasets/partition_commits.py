@@ -5,7 +5,7 @@ A commit only touches the rows of its own partitions. Their blobs were recorded 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -14,6 +14,8 @@ from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth
 from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
+from grampus.ledger.apply_versions import DATA_RULES_VERSION
+from grampus.ledger.runs.apply.datasets.named_partitions import outdate_naming_dates
 from grampus.ledger.runs.apply.datasets.partition_gaps import find_gaps
 from grampus.ledger.runs.apply.datasets.partition_links import (
     Writer,
@@ -181,6 +183,17 @@ def _compare(db: Database, before: Mapping[str, list[int]], changes: Changes) ->
     return differences
 
 
+def find_overwritten(db: Database, commit: Commit, parts: Iterable[str]) -> list[str]:
+    """Returns those of a commit's partitions that exist, and would get other data or none."""
+    changes = {part: commit.changes[part] for part in parts}
+    before = _read_before(db, latest_key(db, commit.name, commit.line), changes)
+    return [
+        each.part
+        for each in _compare(db, before, changes)
+        if each.part in before and each.old.fingerprint != each.new.fingerprint
+    ]
+
+
 def add_partitions(tx: RunTransaction, commit: Commit, source: Source) -> int | None:
     """Like `add_version`. An unpartitioned version below it counts as empty."""
     db, base = tx.db, latest_key(tx.db, commit.name, commit.line)
@@ -249,6 +262,18 @@ def _add_states(
         db.execute(_INSERT, (*key, as_json(ids), *state))
         if outdates and not key.trial:
             outdate_readers(tx, key.name, ids, concerns, Writer(workflow, tick, date or 0))
+    if tx.version >= DATA_RULES_VERSION and not key.trial:
+        if changed := [each.part for each in differences if _is_change(commit, each, top)]:
+            outdate_naming_dates(tx, key.name, changed, top)
+
+
+def _is_change(commit: Commit, change: _Difference, top: str) -> bool:
+    """For `format: 3`: other bytes, or a new or emptied partition. Only a run empties one."""
+    if change.part == LOOSE or commit.converts:
+        return False
+    if change.content == ABSENT:
+        return commit.goes_back or top != ""
+    return change.old.fingerprint != change.new.fingerprint
 
 
 def _outdates(commit: Commit, change: _Difference, date: int | None) -> bool:

@@ -7,7 +7,9 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.datasets.partition_names import takes_all
+from grampus.ledger.runs.apply.datasets.dated_partitions import why_needs_tick
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit, why_unfit
+from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_rows import latest_key, read_selectors
@@ -40,8 +42,11 @@ def close_stage(db: Database, name: str, key: str) -> None:
     db.execute("UPDATE partition_stage SET key = NULL WHERE name = ? AND key = ?", (name, key))
 
 
-def why_bad_offer(db: Database, report: ReportAttempt, run: str, index: int, name: str) -> str:
+def why_bad_offer(
+    tx: RunTransaction, report: ReportAttempt, run: str, index: int, name: str
+) -> str:
     """Returns why an attempt's changes don't suit the dataset's partitions, or ""."""
+    db = tx.db
     stage, line = read_stage(db, name, attempt_stage(report.session, report.n)), line_of(db, run)
     selectors = read_selectors(db, run, index, name)
     if stage.expected is None and not (selectors or read_shape(db, latest_key(db, name, line))):
@@ -50,7 +55,8 @@ def why_bad_offer(db: Database, report: ReportAttempt, run: str, index: int, nam
         return f"its worker did not report which partitions of dataset {name} it has written"
     if not takes_all(selectors) and (others := stage.changes.keys() - set(selectors)):
         return f"it has written {name}/{min(others)}, which isn't in its `writes`"
-    return why_unfit(db, Commit(name, line, stage.depth, stage.changes))
+    commit = Commit(name, line, stage.depth, stage.changes)
+    return why_unfit(db, commit) or why_needs_tick(tx, run, commit)
 
 
 def take_offer(db: Database, report: ReportAttempt, name: str, line: str) -> Commit | None:

@@ -1,0 +1,25 @@
+"""Says what a run that you start by hand, without `--tick`, has to do with the workflow's dates.
+
+`apply` knows neither time zones nor which params you gave. So the server that takes the request
+works that out, and adds one of these marks to the run's `request`.
+"""
+
+from __future__ import annotations
+
+#: With `format: 3`: you gave the day as a param, so the run may change that day's partitions.
+GIVEN_DAY = "+given-day"
+#: With the earlier rules: it loads other data than the newest date did, so it is no reload.
+OTHER_DATA = "+other-data"
+
+
+def without_mark(request: str) -> str:
+    """A request that is repeated later may get another mark, and is still the same request."""
+    return request.removesuffix(GIVEN_DAY).removesuffix(OTHER_DATA)
+
+
+def describe_missing_tick(workflow: str, partition: str, tick: str) -> str:
+    return (
+        f"a run without a date can't change {partition}, because {workflow} has written that for a"
+        f" date. To correct that date: grampus run start {workflow} --tick {tick}. To try the"
+        " workflow without changing any data, add --trial"
+    )
