@@ -9,10 +9,12 @@ from statistics import median
 import msgspec
 
 from grampus.domain.datasets.partition_names import MAX_PARTITIONS
-from grampus.domain.workflow import Schedule
+from grampus.domain.workflow import Schedule, Task
 from grampus.ledger.datasets.commands import DeleteDataset
 from grampus.ledger.runs.commands import CancelRun
 from tests.unit.table_site import ITEM, TODAY, TableSite, reads, writes
+
+MONTH, PATTERN = "day={{ params.month }}", "day={{ params.date }}*"
 
 
 class TimedSite(TableSite):
@@ -21,6 +23,9 @@ class TimedSite(TableSite):
     def __init__(self) -> None:
         self.entries: list[tuple[float, bool]] = []
         super().__init__()
+
+    def params_of(self, date):
+        return super().params_of(date) | {"month": list(range(date - 29, date + 1))}
 
     def propose(self, *commands):
         is_light = self.ledger.is_light([*map(msgspec.msgpack.encode, commands)])
@@ -51,17 +56,34 @@ def add_one(site: TimedSite, date: int) -> tuple[int, float]:
     return cost
 
 
-def compare_sizes() -> None:
+def compare_sizes(what: str, *readers: Task) -> None:
+    """The last 1,000 dates of each table have run these readers, under the rules of format 3."""
     sites = {10: TimedSite(), 5_000: TimedSite()}
     for count, site in sites.items():
-        site.publish("load", writes(TODAY))
+        site.publish("load", writes(TODAY), data_rules=3)
         for date in range(1, count + 1):
             site.play("load", date, {f"day={date}": f"old{date}"})
+        if readers:
+            site.publish("report", *readers, data_rules=3)
+            for date in range(max(1, count - 999), count + 1):
+                site.play("report", date, *[None] * len(readers))
         site.tidy()
     rounds = [[add_one(site, date) for site in sites.values()] for date in range(6_000, 6_080)]
-    for at, what in enumerate(("rows", "time")):
+    for at, unit in enumerate(("rows", "time")):
         ratio = median(large[at] / small[at] for small, large in rounds)
-        print(f"adding one to 5,000 against 10, with expiry: {ratio:.2f} times the {what}")
+        print(f"adding one to 5,000 against 10, {what}: {ratio:.2f} times the {unit}")
+
+
+def with_many_readers() -> None:
+    site, dates = TimedSite(), range(1, 1_001)
+    site.publish("load", writes("*"), data_rules=3)
+    site.publish("report", reads(MONTH), reads(PATTERN, name="pattern"), data_rules=3)
+    site.play("load", 1, days(MAX_PARTITIONS, "a"))
+    for date in dates:
+        site.play("report", date, None, None)
+    with site.longest("replace all, which 1,000 dates have read 31 times"):
+        site.play("load", 2, days(MAX_PARTITIONS, "b"))
+    assert len(site.outdated()) == len(dates)
 
 
 def at_the_limit() -> None:
@@ -109,8 +131,10 @@ def at_the_limit() -> None:
 
 
 def main() -> None:
-    compare_sizes()
+    compare_sizes("with expiry")
+    compare_sizes("after 1,000 dates have read it", reads(MONTH), reads(PATTERN, name="pattern"))
     at_the_limit()
+    with_many_readers()
 
 
 if __name__ == "__main__":
