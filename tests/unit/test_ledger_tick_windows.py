@@ -1,5 +1,6 @@
 """Windows meet across a change of schedule, and `tick.covered` stops at the first gap."""
 
+import warnings
 from datetime import datetime
 
 import pytest
@@ -299,7 +300,8 @@ def test_other_templates_reach_a_python_task_as_they_are(text):
     def literal():
         echo(template(text))
 
-    assert literal.local().outputs["echo"] == template(text) == text
+    with warnings.catch_warnings(action="ignore"):
+        assert literal.local().outputs["echo"] == template(text) == text
 
 
 def warnings_of(world, run):

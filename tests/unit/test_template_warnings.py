@@ -1,8 +1,14 @@
-"""`| int` and `| float` don't invent a zero in silence where a server renders them."""
+"""Templates don't go wrong in silence, with a zero from `| int` or the braces of `template()`."""
+
+from dataclasses import dataclass
+from datetime import date
 
 import pytest
 
+from grampus import task, template, workflow
+from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.load import load
+from grampus.sdk.tracing.strictness import tracing_with
 
 YAML = """workflow: w
 params:
@@ -40,3 +46,109 @@ def test_publishing_warns_about_templates_of_the_tick(tmp_path, name, text, fiel
     [loaded] = load(tmp_path / name)
     assert [note.field for note in loaded.notes] == fields * warns
     assert all(note.line and "with 0" in note.message for note in loaded.notes)
+
+
+TEXT, TICK = "{{ tick.date }}", "2026-11-05"
+DAY = template(TEXT)
+
+
+@dataclass
+class Query:
+    day: str
+
+
+@task
+def show(value, other=None):
+    return repr(value if other is None else other)
+
+
+@task
+def typed(region, day: date = DAY):
+    return repr(day)
+
+
+@workflow
+def called(day: date):
+    return show(day.isoformat())
+
+
+CALLS = {
+    "argument": (lambda: show(template(TEXT)), repr(TICK)),
+    "constant": (lambda: show(value=DAY), repr(TICK)),
+    "nested": (lambda: show({"days": [DAY]}), repr({"days": [TICK]})),
+    "object": (lambda: show(Query(DAY)), repr(Query(TICK))),
+    "annotated": (lambda: typed("eu", DAY), repr(date(2026, 11, 5))),
+    "default": (lambda: typed("eu"), repr(date(2026, 11, 5))),
+    "beside a map": (lambda: show.map([1], DAY), [repr(TICK)]),
+    "in a map": (lambda: show.map([DAY]), [repr(TICK)]),
+}
+ONLY_IN_FORMAT_3 = {
+    "as a map": (lambda: show.map(template("{{ [tick.day] }}")), ["5"]),
+    "workflow": (lambda: called(DAY), repr(TICK)),
+    "map of a workflow": (lambda: called.map([DAY]), [repr(TICK)]),
+    "beside plain text": (lambda: show([DAY, "{{ name }}"]), repr([TICK, "{{ name }}"])),
+    "equal plain text": (lambda: show(TEXT), repr(TEXT)),
+}
+
+
+def flow_of(call, **options):
+    @workflow(**options)
+    def flow():
+        return call()
+
+    return flow
+
+
+@pytest.mark.parametrize("case", CALLS | ONLY_IN_FORMAT_3)
+def test_format_3_fills_in_a_template_that_is_passed_on(case):
+    call, expected = (CALLS | ONLY_IN_FORMAT_3)[case]
+    run = flow_of(call, data_rules=3).local(tick=TICK)
+    assert (list(run.outputs.values())[-1], run.warnings) == (expected, [])
+
+
+@pytest.mark.parametrize("case", CALLS)
+def test_earlier_formats_keep_the_braces_and_warn(case):
+    with tracing_with("strict"), pytest.warns(UserWarning, match="`format: 3`"):
+        run = flow_of(CALLS[case][0]).local(tick=TICK)
+    assert TEXT in str(run.outputs)
+    assert len(run.warnings) == 1
+
+
+def test_only_a_template_that_keeps_its_braces_changes_the_definition():
+    @workflow
+    def flow(day: date = DAY):
+        typed.options(env={"DAY": DAY})(TEXT, day)
+        show(template("{{ tick.covered }}"))
+
+    assert flow.local().warnings == []
+
+
+def test_a_template_is_no_key():
+    with pytest.raises(InvalidInput, match="can't be a key"):
+        flow_of(lambda: show({DAY: 1}), data_rules=3).local()
+
+
+def call_dynamically(case, day):
+    return typed("eu", day) if case == "param" else CALLS[case][0]()
+
+
+@workflow(dynamic=True, data_rules=3, tasks=[show, typed])
+def newer(case: str, day: date = DAY):
+    return call_dynamically(case, day)
+
+
+@workflow(dynamic=True, tasks=[show, typed])
+def older(case: str, day: date = DAY):
+    return call_dynamically(case, day)
+
+
+@pytest.mark.parametrize("case", CALLS)
+def test_a_dynamic_workflow_refuses_it_or_warns(case):
+    with pytest.raises(UsageError, match="pass that param"):
+        newer.local(case=case)
+    with pytest.warns(UserWarning, match="keeps its braces"):
+        assert TEXT in str(older.local(case=case).outputs)
+
+
+def test_a_dynamic_workflow_passes_its_param_instead():
+    assert newer.local(case="param", tick=TICK).outputs["newer"] == repr(date(2026, 11, 5))

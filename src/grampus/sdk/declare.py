@@ -23,6 +23,7 @@ from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.lists import strictly
+from grampus.sdk.tracing.marked_templates import is_filled_in, marked_defaults
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of, note_creation
@@ -435,7 +436,8 @@ def task(
     `writes`: datasets to change, with their folders. Writers take turns. A success adds a version,
         and a failed attempt changes nothing in the folder. Writers of different partitions, such as
         "sales/day={{ item }}", run in parallel. To start from an empty folder, write
-        {"folder": "data", "replace": True}. Default: none.
+        {"folder": "data", "replace": True}. In format 3, the task can also name other partitions
+        of the dataset in `reads`, with another folder. Default: none.
     `description`: defaults to the first line of the docstring.
     """
     given = {key: value for key, value in locals().items() if key != "function"}
@@ -474,6 +476,9 @@ def _add(
         given["description"] = first_line(function)
     node = trace.claim_name(str(name or base or function.__name__), explicit=name is not None)
     arguments = bind_arguments(trace, node, function, args, kwargs)
+    for key, default in marked_defaults(function).items():
+        if key not in arguments and is_filled_in(default):
+            arguments[key] = default
     if trace.shared_state is not None:
         trace.shared_state.on_call(function, given)
         trace.shared_state.on_constants(function, arguments)

@@ -42,6 +42,9 @@ class DynamicChecks:
         self._calls = Counter[object]()
         self._seconds_left = _SECONDS
 
+    def warn(self, text: str) -> None:
+        self._warn_once(text, text)
+
     @contextmanager
     def watching(self, params: Mapping[str, Any]) -> Iterator[None]:
         """Checks the block that calls the function."""

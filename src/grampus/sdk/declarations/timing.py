@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration
 from grampus.sdk.tracing.known_options import checks_options
+from grampus.sdk.tracing.marked_templates import mark
 from grampus.sdk.tracing.trace import current_trace
 
 
@@ -207,26 +208,34 @@ def after(
 
 
 def template(text: str) -> Any:
-    """Marks a param's default as a template, which each run evaluates for its own tick.
+    """Marks a text as a template, which each run fills in for its own tick.
 
         @workflow(schedule=cron("0 3 * * *"))
         def report(day: date = template("{{ tick.yesterday }}")):
             load(since=template("{{ tick.covered }}"))
+            fetch.map(["eu", "us"], template("{{ tick.date }}"))
 
-    A default can also be a plain string, but type checkers reject that unless the param is a `str`.
-    A Python task's argument is only filled in if it uses `tick.covered`, which params can't.
-    In a dynamic workflow, put that value in the task's `env` instead.
+    Use it as a param's default, or pass it to a task or a workflow, also inside a list or a dict.
+    Mark the whole text: if you join it with another one, you get a plain string, which keeps its
+    braces. A param's default can also be a plain string, but type checkers reject that unless the
+    param is a `str`.
+
+    Before `format: 3`, an argument is only filled in if it uses `tick.covered`. A dynamic workflow
+    can't pass templates: use a param, or for `tick.covered`, the task's `env`.
     """
-    if "covered" not in text:  # Saves most tasks a slow import.
-        return text
-    from grampus.domain.required_version import text_uses_covered
+    if "covered" in text:  # Saves most tasks a slow import.
+        from grampus.domain.required_version import text_uses_covered
 
-    if not text_uses_covered(text):
-        return text
+        if text_uses_covered(text):
+            _expect_covered(text)
+    return mark(text) if type(text) is str and ("{{" in text or "{%" in text) else text
+
+
+def _expect_covered(text: str) -> None:
     if (trace := current_trace()) is None:
         raise UsageError(
             "`tick.covered` has no value here: call template() in the body of a workflow that isn't"
             ' dynamic, or declare the task with env={"SINCE": "{{ tick.covered }}"}'
         )
-    trace.templates.add(text)
-    return text
+    if not trace.data_rules:
+        trace.templates.add(text)

@@ -37,6 +37,7 @@ from grampus.sdk.dynamic.previews import calling_line, preview_of
 from grampus.sdk.dynamic.replay import Halt
 from grampus.sdk.dynamic.targets import key_of
 from grampus.sdk.tracing.lists import known_length, strictly
+from grampus.sdk.tracing.marked_templates import describe_unfilled, has_marked
 from grampus.sdk.tracing.target import Target
 from grampus.tasks.dynamic.arguments import Arguments, Batch, encode_arguments
 from grampus.tasks.own_copy import own_copy
@@ -59,11 +60,15 @@ def _in_batches(items: Iterable[Any], size: int) -> Iterator[Batch]:
 
 class Caller:
     def __init__(
-        self, driver: Driver, names: Mapping[str, str], checks: DynamicChecks | None = None
+        self,
+        driver: Driver,
+        names: Mapping[str, str],
+        checks: DynamicChecks | None = None,
+        data_rules: int = 0,
     ) -> None:
         """`names` maps the keys of the targets to the names of their tasks."""
         self._driver, self._names = driver, names
-        self._checks = checks
+        self._checks, self._data_rules = checks, data_rules
         self._history = driver.replay.history
         self._large = LargeResults(self._history.folders.received)
         self._submitted = count()
@@ -214,9 +219,15 @@ class Caller:
         return size if self._history.runs_batches else None
 
     def _check(self, target: Target, given: Given, line: str, next_given: object = None) -> bytes:
-        """Checks a call for lost changes, and returns its `later_uses`."""
+        """Checks a call for templates and lost changes, and returns its `later_uses`."""
         if self._checks is None:
             return b""
+        if has_marked():
+            from grampus.sdk.dynamic.templates import templates_in
+
+            if text := next(templates_in(target, given), None):
+                report = self.refuse if self._data_rules else self._checks.warn
+                report(describe_unfilled(text, is_dynamic=True))
         self._checks.on_call(target.function, target.options, line)
         return self._checks.later_uses(target.function, given, line, next_given)
 

@@ -77,6 +77,7 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
         ClusterHistory(spec, is_legacy),
         warn,
         checks,
+        spec.task.action.args.get("data_rules", 0),
     )
 
 

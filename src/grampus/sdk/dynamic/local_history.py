@@ -52,7 +52,15 @@ def drive_here(
     assert isinstance(action, Python)
     try:
         with _outside_event_loop():
-            return execute(function, params, action.args["tasks"], history, warnings.warn, checks)
+            return execute(
+                function,
+                params,
+                action.args["tasks"],
+                history,
+                warnings.warn,
+                checks,
+                workflow.data_rules,
+            )
     except Halt as halt:
         raise UsageError(str(halt)) from None
 

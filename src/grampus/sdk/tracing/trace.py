@@ -28,6 +28,7 @@ from grampus.errors import Problem
 from grampus.sdk.tracing.conditions import Group, read_after
 from grampus.sdk.tracing.field_reader import OPTIONS, FieldReader, read_retry, task_fields
 from grampus.sdk.tracing.lists import as_list
+from grampus.sdk.tracing.marked_templates import FILLS, describe_unfilled, is_filled_in, is_marked
 from grampus.sdk.tracing.recording import Place as Place
 from grampus.sdk.tracing.refs import (
     UNKNOWN,
@@ -122,7 +123,7 @@ class Trace:
         self.added = AddedTasks(self)
         #: What `repr` has returned for placeholders. No task may get such a text.
         self.reprs: set[str] = set()
-        #: The `template()` texts with `tick.covered`, which are filled in even for Python tasks.
+        #: Before format 3: the `template()` texts with `tick.covered`, which alone are filled in.
         self.templates: set[str] = set()
         #: Params that earlier releases refused, and that therefore always keep their types.
         self.typed_params: set[str] = set()
@@ -171,13 +172,23 @@ class Trace:
         #: the line that created them.
         self._uncalled: dict[int, tuple[object, Place]] = {}
         self._token: Any = None
+        self._fills_token: Any = None
 
     def __enter__(self) -> Trace:
-        self._token = _current.set(self)
+        self._token, self._fills_token = _current.set(self), FILLS.set(self._fills)
         return self
 
     def __exit__(self, *_: object) -> None:
         _current.reset(self._token)
+        FILLS.reset(self._fills_token)
+
+    def _fills(self, text: str) -> bool:
+        """Returns True if runs fill in a `template()` that is passed on. Otherwise they warn."""
+        if not self.data_rules:
+            self.warn(warning := describe_unfilled(text, is_dynamic=False))
+            if warning not in self.run_warnings:
+                self.run_warnings.append(warning)
+        return bool(self.data_rules)
 
     def add_problem(
         self, field: str | None, message: str, found: object = None, allowed: str | None = None
@@ -443,7 +454,9 @@ class Trace:
         return None
 
     def as_list(self, items: object, field: str | None = None) -> object:
-        """Returns the value of `map`: a list or a reference (`lists.as_list`)."""
+        """Returns the value of `map`: a list, a reference (`lists.as_list`) or a template."""
+        if self.data_rules and is_marked(items):
+            return items
         try:
             return as_list(items)
         except ValueError as error:
@@ -496,11 +509,11 @@ class Trace:
             case str():
                 if fault := json_fault(value):
                     self.add_problem(field, fault)
-                templates = templates or value in self.templates
-                if not templates and (found := _RUN_TEMPLATE.search(value)):
+                templates = templates or value in self.templates or is_filled_in(value)
+                if not (templates or is_marked(value)) and (found := _RUN_TEMPLATE.search(value)):
                     advice = 'Pass a param instead, such as day: date = "{{ tick.date }}"'
-                    if found[1].startswith("tick.covered"):
-                        advice = "To fill it in, wrap the argument in grampus.template()"
+                    if self.data_rules or found[1].startswith("tick.covered"):
+                        advice = "To fill it in, wrap the whole text in grampus.template()"
                     text = (
                         f"{found[0]} is passed literally, because arguments of Python tasks are not"
                         f" templates. {advice}"
@@ -529,6 +542,8 @@ class Trace:
     def _key(self, key: object, field: str) -> str:
         if not isinstance(key, str):
             self.add_problem(field, f"the key {key!r} is not text: JSON has no other keys")
+        elif is_filled_in(key):
+            self.add_problem(field, "a template() can't be a key: pass it as a value")
         return str(key)
 
 
