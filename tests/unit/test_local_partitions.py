@@ -7,6 +7,7 @@ import pytest
 from grampus import task, workflow
 from grampus.cli.submit import definition
 from grampus.errors import UsageError
+from grampus.sdk.local_run.project_reads import in_project
 from grampus.sdk.local_run.set_aside import SetAside
 from grampus.tasks.failure import TaskFailure
 
@@ -201,3 +202,8 @@ def test_what_you_keep_in_the_folder_that_it_reads_is_hidden_but_stays():
     with pytest.warns(UserWarning, match="Move what it should read to data"):
         add_days([3])
     assert (read()["y=1/d=3/a"], read("before"), kept()) == ("two 3", {"y=1/d=2/a": "mine"}, [])
+
+
+def test_setting_files_aside_is_no_read_of_the_project(tmp_path):
+    with in_project(tmp_path, tmp_path / "flow.py", ()):  # Its warning would be an error.
+        add_days([3])

@@ -36,6 +36,7 @@ def own_folders(
     """Gives an attempt its folders as a worker would. `warn` gets a warning's kind and text."""
     with ExitStack() as stack:
         folders = {use: SetAside(cwd / use.folder) for use in uses_of(task)}
+        DATASET_FOLDERS.get(set()).update(aside.place for aside in folders.values())
         narrowed = [use for use in folders if use.partitions or use.replaces or use.is_also_written]
         for use in sorted(folders, key=lambda use: folders[use].folder):
             if use in narrowed or folders[use].place.exists():
