@@ -215,7 +215,7 @@ def _why_not_both(task: Task, read: DatasetUse, write: DatasetUse, data_rules: i
         return ""
     folder = "earlier" if _overlap("before", write.folder) else "before"
     line = _spell_read(name + LATEST * is_latest, task, folder)
-    return f"what it reads and what it writes need separate folders: write `reads: {line}`"
+    return f"what it reads and what it writes need separate folders, as in `reads: {line}`"
 
 
 def _spell_read(key: str, task: Task, folder: str) -> str:
