@@ -1,11 +1,16 @@
 """Writers of different partitions run together on a real node, and readers get what they name."""
 
-import pytest
+import re
 
+import pytest
+import yaml
+
+from grampus import InvalidInput
 from tests.acceptance.node import Ground, until
 from tests.acceptance.test_datasets import deploy, succeed, warnings_of
 
 LIST = 'cd in; printf \'{"rows": "%s"}\' "$(echo $(cat */rows))" > "$GRAMPUS_OUTPUT"'
+PAUSED = {"cron": "0 7 * * *", "paused": True}
 CALLS = """
 from datetime import date
 from pathlib import Path
@@ -112,3 +117,81 @@ def test_a_running_balance_reads_one_day_and_writes_the_next(node):
     for _ in range(2):
         run = succeed(client, "balance")
         assert (client.result(run, "last"), warnings_of(client, run)) == ({"rows": "1 2 3"}, [])
+
+
+def put_days(ground, name, folder):
+    for day in ("2026-03-01", "2026-03-02", "2026-03-03"):
+        (folder / f"day={day}").mkdir(parents=True)
+        (folder / f"day={day}/rows").write_text(f"{day[-1]}\n")
+    assert ground.cli("dataset", "put", name, str(folder)).returncode == 0
+
+
+def cures_in(text, dataset):
+    return [yaml.safe_load(line) for line in re.findall(rf'`("{dataset}[^`]*)`', text)]
+
+
+def test_format_3_refuses_the_dates_that_share_their_partitions(node, tmp_path):
+    ground, client = node
+    put_days(ground, "days/*", tmp_path / "days")
+    put_days(ground, "plain", tmp_path / "plain")
+    lenient = {"folder": "in", "allow_missing": True}
+    reads = {
+        "pattern": {"days/day={{ tick.date | strftime('%Y-%m') }}-*": lenient},
+        "constant": {"days/day=2026-03-01": "in"},
+        "whole": {"days": "in"},
+        "week": {"days/day={{ tick.date | trailing('2d') }}": lenient},
+        "folder": {"plain/day=2026-03-01": "in"},
+    }
+    tasks = {name: {"shell": LIST, "reads": each} for name, each in reads.items()}
+    refused = ["constant", "pattern", "whole"]
+    with pytest.raises(InvalidInput) as caught:
+        deploy(ground, client, "shared", tasks, data_rules=3, schedule=PAUSED)
+    assert sorted(each.message.split()[0] for each in caught.value.problems) == refused
+
+    def failed(run):
+        return {x: client.task(run, x) for x in sorted(tasks) if client.task(run, x).reason}
+
+    file = deploy(ground, client, "shared", tasks, data_rules=3)
+    undated = succeed(client, "shared")
+    assert client.start(file, trial=True, wait=True).state == "SUCCEEDED"
+    again = ground.cli(
+        "run", "start", str(file), "--trial", "--like", undated.id, "--from", "whole", "--wait"
+    )
+    assert again.returncode == 0, again.stderr
+    assert list(failed(client.start(file, trial=True, tick="2026-03-02", wait=True))) == refused
+    found = failed(client.start("shared", tick="2026-03-02", wait=True))
+    assert list(found) == refused
+    assert not (found["pattern"].attempts or found["constant"].attempts)
+
+    cures = cures_in(found["whole"].reason, "days")
+    cured = {f"t{n}": {"shell": LIST, "reads": each} for n, each in enumerate(cures)}
+    deploy(ground, client, "cured", cured, data_rules=3, schedule=PAUSED)
+    run = client.start("cured", tick="2026-03-02", wait=True)
+    assert [client.result(run, name)["rows"] for name in cured] == ["2", "1 2", "1 2 3"]
+
+    # A sub-workflow has the ticks of its top run.
+    deploy(ground, client, "month", {"a": tasks["pattern"]}, data_rules=3)
+    for cron, state in (("0 0 1 * *", "SUCCEEDED"), ("0 0 * * *", "FAILED")):
+        schedule = PAUSED | {"cron": cron}
+        deploy(ground, client, "caller", {"a": {"workflow": "month"}}, schedule=schedule)
+        assert client.start("caller", tick="2026-03-01", wait=True).state == state
+
+    converted = ground.cli("dataset", "convert", "plain")
+    assert converted.returncode == 0
+    (line,) = (x for x in converted.stderr.splitlines() if "would fail" in x)
+    assert "dates of shared would fail: folder reads plain/day=2026-03-01" in line
+    assert cures_in(line, "plain")[0] == {"plain/day={{ tick.date }}": "in"}
+
+
+def test_format_3_knows_a_table_from_its_writers(node):
+    ground, client = node
+    load = {"shell": "mkdir out/day=1; echo > out/day=1/rows", "writes": {"fresh/day=1": "out"}}
+    tasks = {"load": load, "whole": {"shell": LIST, "reads": {"fresh": "in"}}}
+    with pytest.raises(InvalidInput, match="whole reads all of fresh"):
+        deploy(ground, client, "own_writer", tasks, data_rules=3, schedule=PAUSED)
+    tasks["one"] = {"shell": LIST, "reads": {"fresh/day=1": "in"}}
+    deploy(ground, client, "own_writer", tasks, data_rules=3, atomic=True)
+    with pytest.raises(InvalidInput, match="one reads fresh/day=1"):
+        deploy(ground, client, "other", {"one": tasks["one"]}, data_rules=3, schedule=PAUSED)
+    run = client.start("own_writer", tick="2026-03-01", wait=True)
+    assert all("own partitions" in client.task(run, x).reason for x in ("whole", "one"))

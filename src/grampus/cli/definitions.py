@@ -14,10 +14,17 @@ if TYPE_CHECKING:
     from grampus.sdk.loading.load import Loaded
 
 
-def load_all(files: list[str], *, projects: bool = False, format_2: bool = False) -> list[Loaded]:
+def load_all(
+    files: list[str],
+    *,
+    projects: bool = False,
+    format: int | None = None,
+    changes: dict[str, list[str]] | None = None,
+) -> list[Loaded]:
     """Returns the workflows that the files declare. Those that other workflows start come first.
     Raises InvalidInput with the problems of all files. `projects`: a folder with a project file is
-    read with its subfolders. `format_2`: projects are read as if they had that format."""
+    read with its subfolders. `format`: older projects are read as if they had that one.
+    `changes` then gets what format 3 would change, by workflow."""
     from grampus.sdk.loading.load import load
     from grampus.sdk.loading.loaded import link_started
     from grampus.sdk.notices import labeled
@@ -27,14 +34,16 @@ def load_all(files: list[str], *, projects: bool = False, format_2: bool = False
     if "" in files:
         raise UsageError("the name of a file is empty")
     for path in dict.fromkeys(map(Path, files)):
-        if format_2 and not is_project(path):
-            raise UsageError(f"--format 2 needs a folder with a grampus.yaml, and {path} isn't one")
+        if format and not is_project(path):
+            text = f"--format {format} needs a folder with a grampus.yaml, and {path} isn't one"
+            raise UsageError(text)
         try:
             # The user's module may print while it is imported. That is not output of the command.
             with stdout_to_stderr():
-                loaded += (
-                    _load_project(path, format_2) if projects and is_project(path) else load(path)
-                )
+                if projects and is_project(path):
+                    loaded += _load_project(path, format, {} if changes is None else changes)
+                else:
+                    loaded += load(path)
         except InvalidInput as error:
             problems += error.problems
     places: dict[str, str] = {}
@@ -55,8 +64,8 @@ def load_all(files: list[str], *, projects: bool = False, format_2: bool = False
     return loaded
 
 
-def _load_project(folder: Path, format_2: bool) -> list[Loaded]:
-    from grampus.sdk.deploying.format_preview import preview_format_2
+def _load_project(folder: Path, format: int | None, changes: dict[str, list[str]]) -> list[Loaded]:
+    from grampus.sdk.deploying.format_preview import preview_format_2, preview_format_3
     from grampus.sdk.deploying.reading import load_project, open_project
     from grampus.sdk.loading.dag_files import has_airflow_file
     from grampus.sdk.notices import labeled
@@ -64,7 +73,10 @@ def _load_project(folder: Path, format_2: bool) -> list[Loaded]:
     project = open_project(folder)
     if has_airflow_file(folder):
         note("note: the Airflow DAGs aren't checked here: use `grampus deploy --dry-run`")
-    if format_2 and not project.whole:
+    if format == 3 and project.file.format < 3:
+        loaded, notices, found = preview_format_3(project)
+        changes.update(found)
+    elif format == 2 and not project.whole:
         loaded, notices = preview_format_2(project)
     else:
         loaded = load_project(project)

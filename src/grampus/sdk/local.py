@@ -58,6 +58,7 @@ from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file
 from grampus.sdk.local_run.datasets import own_folders, warning_if_atomic
+from grampus.sdk.local_run.dated_reads import check_dated_reads
 from grampus.sdk.local_run.decisions import LocalDecisions
 from grampus.sdk.local_run.differences import Differences
 from grampus.sdk.local_run.flow import LocalFlow
@@ -142,12 +143,14 @@ def run_local(
     answers: Answers | None = None,
     later_uses: bytes = b"",
     called: SubRun | None = None,
+    dated_top: Workflow | None = None,
 ) -> LocalRun:
     """Runs `flow` in this process, and returns the result.
 
     `secrets` and `connections`: those that its tasks use, by name.
     `answers`: the answer to each approval, by task: True, False, or the values of its fields.
     `called`: for a sub-workflow, its arguments in place of `params`.
+    `dated_top`: for a sub-workflow, the workflow of its top run, if that was given a tick.
     `later_uses`: for a sub-workflow, what its caller does with the params afterward.
     `outputs`: gets the outputs of the tasks, also if the run fails.
     `tick`: the planned time of the run, as in `Client.start`, or in ms since 1970; None is now.
@@ -188,6 +191,7 @@ def run_local(
             Differences(flow.source, run.warnings),
         )  # fmt: skip
         worker.is_called = isinstance(tick, Window)
+        worker.dated_top = dated_top if worker.is_called or tick is None else workflow
         worker.later_uses = find_later_uses(workflow, decode_uses(later_uses))
         for text in warnings_for(workflow, (x.removesuffix(PARAM_INPUT) for x in called.inputs)):
             worker.differences.report(text)
@@ -239,12 +243,15 @@ class _Worker:
     later_uses: dict[str, bytes] = field(default_factory=dict)
     #: True in a sub-workflow.
     is_called: bool = False
+    #: The workflow of the top run, if that has a date.
+    dated_top: Workflow | None = None
     #: By the name of a task or element.
     selectors: dict[str, Selectors] = field(default_factory=dict)
 
     def run(self, task: Task) -> None:
         """Runs a task, or all elements of one with `map`. Raises the exception of the last attempt
         of a failure."""
+        self._check_reads(task)
         if task.map is None:
             self.selectors |= self.decisions.name_partitions(task)
             self.local.outputs[task.name] = self._try(task, task.name, {})
@@ -271,6 +278,10 @@ class _Worker:
         if len(failures) > task.max_failed:
             raise failures[0]
         self.local.outputs[task.name] = results
+
+    def _check_reads(self, task: Task) -> None:
+        if self.dated_top is not None and self.workflow.data_rules and task.reads:
+            check_dated_reads(task, self.workflow, self.dated_top)
 
     def _try(self, task: Task, name: str, item: Mapping[str, Any]) -> Any:
         """Returns the output of a task or element, after as many attempts as `retry` allows."""
@@ -450,6 +461,7 @@ class _Worker:
         def run_call(task: Task, name: str, load_arguments: Any, later_uses: bytes) -> Any:
             self.later_uses[task.name] = later_uses
             try:
+                self._check_reads(task)
                 if partition_templates(task):
                     function = self.functions[task.name]
                     self.selectors[name] = self.decisions.name_for_call(
@@ -520,7 +532,7 @@ class _Worker:
             run = run_local(
                 flow, {}, called=called, tick=window, delays=self.delays, secrets=secrets,
                 connections=connections, outputs=outputs, answers=self.answers,
-                later_uses=self._uses(task, name),
+                later_uses=self._uses(task, name), dated_top=self.dated_top,
             )  # fmt: skip
         except BaseException:
             if other.returns in outputs:

@@ -18,6 +18,7 @@ from grampus.api.definitions.atomic import find_blocking_waits
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.databases import check_databases
 from grampus.api.definitions.datasets import check_reserved_datasets
+from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.followed_workflows import with_followed_zones
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.definitions.notebook_folders import with_notebook_folders
@@ -71,6 +72,9 @@ async def admit(
     workflow = await receive_definition(backend, uploads, definition, purpose)
     workflow = await with_followed_zones(backend, workflow)
     workflow = await without_unknown_returns(backend, workflow)
+    if purpose == "publish":
+        if refused := await check_dated_reads(backend, [workflow], uploads.rights.visible):
+            raise InvalidInput(refused[workflow.name])
     return workflow, await packed_for_log(backend, workflow)
 
 

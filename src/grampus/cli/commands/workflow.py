@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from contextlib import suppress
 from enum import StrEnum
 from itertools import groupby, islice
@@ -20,7 +20,7 @@ from grampus.cli.output import note, print_json, print_line, print_table
 from grampus.cli.project import deploy as project
 from grampus.cli.project import history
 from grampus.cli.task_names import workflow_name
-from grampus.errors import Forbidden, UsageError
+from grampus.errors import Forbidden, InvalidInput, UsageError
 from grampus.system.project_root import is_project
 
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ def validate(
     format: Annotated[
         int | None,
         typer.Option(
-            min=2, max=2, metavar="2", help="Show what `format: 2` would change in a project."
+            min=2, max=3, metavar="2|3", help="Show what that `format` would change in a project."
         ),
     ] = None,
 ) -> None:
@@ -114,8 +114,10 @@ def validate(
     from grampus.domain.validation.datasets import mapped_writer_hints
     from grampus.sdk.tracing.strictness import tracing_with
 
+    changes: dict[str, list[str]] = {}
     with tracing_with("strict" if strict else "warn"):
-        loaded = load_all(files, projects=True, format_2=format == 2)
+        loaded = load_all(files, projects=True, format=format, changes=changes)
+    _check_dated_reads(loaded, previewed=changes)
     _note_outside_modules(loaded)
     for each in loaded:
         for hint in mapped_writer_hints(each.workflow):
@@ -123,6 +125,7 @@ def validate(
     if output is Format.json:
         rows = [
             {"source": source_text(x), "name": x.workflow.name, "tasks": len(x.workflow.tasks)}
+            | ({"changes": changes.get(x.workflow.name, [])} if format == 3 else {})
             for x in loaded
         ]
         print_json(rows)
@@ -133,7 +136,21 @@ def validate(
             continue
         count = len(each.workflow.tasks)
         tasks = "1 task" if count == 1 else f"{count} tasks"
-        print_line(f"{source_text(each)}: {each.workflow.name}, {tasks}, is valid")
+        found = changes.get(each.workflow.name, [])
+        verdict = "would change in format 3:" if found else "is valid"
+        print_line(f"{source_text(each)}: {each.workflow.name}, {tasks}, {verdict}")
+        for change in found:
+            print_line(f"  {change}")
+
+
+def _check_dated_reads(loaded: list[Loaded], previewed: Container[str]) -> None:
+    """Raises InvalidInput for the reads that publishing would refuse. A preview only lists them."""
+    from grampus.domain.validation.dated_reads import check_together
+
+    by_name = {each.workflow.name: each for each in loaded}
+    found = check_together([each.workflow for each in loaded])
+    if problems := [by_name[w.name].locate(x) for w, x in found if w.name not in previewed]:
+        raise InvalidInput(problems)
 
 
 def _note_outside_modules(loaded: list[Loaded]) -> None:

@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.datasets.own_partition_advice import DatedRead
 from grampus.domain.flow.conditions import (
     Condition,
     ItemList,
@@ -32,7 +33,7 @@ from grampus.domain.workflow import Param, Schedule, Task
 
 #: Processor time in seconds for one question. A limit of wall time would depend on other processes.
 CPU_LIMIT_S = 2.0
-#: The same for the partitions of all elements of a `map`.
+#: The same for the partitions of all elements of a `map`, or of many ticks.
 _MAP_CPU_LIMIT_S = 15.0
 #: Address space of this process, in bytes.
 MEMORY_LIMIT = 1 << 30
@@ -118,8 +119,18 @@ class PartitionQuestion(Struct, frozen=True, tag="partitions"):
         return name_partitions(self.task, self.scope)
 
 
+class ReadQuestion(Struct, frozen=True, tag="read"):
+    """A read of partitions in format 3. The answer is why it is refused, or ""."""
+
+    read: DatedRead
+
+    def answer(self) -> str:
+        return self.read.reason()
+
+
 Question = (
     PartitionQuestion
+    | ReadQuestion
     | TextQuestion
     | EventQuestion
     | ConditionQuestion
@@ -143,7 +154,8 @@ def main() -> None:
     for line in sys.stdin.buffer:
         asked = decoder.decode(line)
         is_map = isinstance(asked, PartitionQuestion) and asked.task.map is not None
-        signal.setitimer(signal.ITIMER_PROF, _MAP_CPU_LIMIT_S if is_map else CPU_LIMIT_S)
+        is_many = is_map or isinstance(asked, ReadQuestion)
+        signal.setitimer(signal.ITIMER_PROF, _MAP_CPU_LIMIT_S if is_many else CPU_LIMIT_S)
         answer: object
         try:
             answer = asked.answer()

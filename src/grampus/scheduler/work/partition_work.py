@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterator, Sequence
 
 import msgspec
 
 from grampus.clock import Clock
 from grampus.domain.datasets.options import partition_templates
+from grampus.domain.datasets.own_partition_advice import DatedRead
+from grampus.domain.datasets.own_partitions import is_quick
 from grampus.domain.flow.conditions import Condition, Scope
 from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.partitions import NamedPartitions, name_partitions
@@ -16,12 +19,13 @@ from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.flow_commands import AddSelectors
 from grampus.ledger.runs.queries.work.open_work import OpenWork
 from grampus.scheduler.expressions.evaluator import EvaluationFailed, Evaluator
-from grampus.scheduler.expressions.process import PartitionQuestion
+from grampus.scheduler.expressions.process import PartitionQuestion, ReadQuestion
 
 #: A command is full with so many rows, or bytes.
 _COMMAND_ROWS, _COMMAND_BYTES = 2_000, 64 * 1024
 #: Plain references into a scope of at most so many bytes need no separate process.
 _SMALL_SCOPE = 4 * 1024
+_MAX_KNOWN = 4096
 
 
 async def store_partitions(
@@ -39,6 +43,24 @@ async def store_partitions(
         if answer is not True:
             raise EvaluationFailed("the names of its partitions aren't stored yet")
     return Condition("go", warnings=named.warnings)
+
+
+async def refuse_reads(
+    evaluator: Evaluator, reads: Sequence[DatedRead], known: dict[bytes, str]
+) -> str:
+    """Returns why a task of format 3 fails, or "". `known` keeps the answers, which are the same
+    for all dates. Raises EvaluationFailed and ExpressionFailed."""
+    for each in reads:
+        if (key := hashlib.sha256(msgspec.json.encode(each)).digest()) not in known:
+            if len(known) >= _MAX_KNOWN:
+                known.clear()
+            if is_quick(each.read, each.dates):
+                known[key] = each.reason()
+            else:
+                known[key] = await evaluator.ask(ReadQuestion(each), str)
+        if known[key]:
+            return known[key]
+    return ""
 
 
 async def _render(evaluator: Evaluator, work: OpenWork, scope: Scope) -> NamedPartitions:

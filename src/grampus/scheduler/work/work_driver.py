@@ -126,6 +126,8 @@ class WorkDriver:
         self._outputs = TaskOutputs(blobs, clock)
         self._propose = propose
         self._evaluator = Evaluator()
+        #: For `refuse_reads`.
+        self._read_refusals: dict[bytes, str] = {}
         self._background = BackgroundWork(self._on_ready)
         #: Pieces of work to do now.
         self._open: dict[WorkKey, None] = {}
@@ -380,8 +382,10 @@ class WorkDriver:
         return Decision(*key, "go", found.reason, len(found.items))
 
     async def _name_partitions(self, epoch: int, work: OpenWork, scope: Scope) -> Condition:
-        from grampus.scheduler.work.partition_work import store_partitions
+        from grampus.scheduler.work.partition_work import refuse_reads, store_partitions
 
+        if reason := await refuse_reads(self._evaluator, work.dated_reads, self._read_refusals):
+            return Condition("fail", reason)
         named = await store_partitions(
             self._evaluator, self._proposer, self._clock, epoch, work, scope
         )

@@ -40,6 +40,7 @@ from grampus.ledger.runs.partition_rows import (
     read_shape,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.work.dated_reads import refuse_whole_tables
 from grampus.protocol import Assign
 from grampus.scheduler.workers.repeated_hours import describe_repeated_hours
 from grampus.storage.sqlite import Database
@@ -64,6 +65,8 @@ def read_assigned(
         return AssignedDatasets()
     new_blobs: dict[str, bytes] = {}
     with queries.database.transaction():
+        if reason := refuse_whole_tables(queries, graph, run, index):
+            return AssignedDatasets(refusal=reason)
         given, refusal = read_datasets(queries, graph, run, index, new_blobs)
         warnings = tuple(_describe_unmatched(queries.database, graph, run, index, given))
         warnings += () if is_trial else read_warnings(queries, graph, run, index)

@@ -243,7 +243,11 @@ class Datasets:
 
         Their depth is the number of `key=value` levels, or of the stars in "logs/*/*". The data
         passes through a temporary folder. Raises Refused if the dataset changes meanwhile.
+        It first warns about the readers in format 3 that would fail afterwards.
         """
+        # Imported here, because other commands need no schedules or templates.
+        from grampus.sdk.datasets.converted_readers import describe_failing_readers
+
         address = read_unversioned(name)
         if not takes_all(address.selectors):
             raise UsageError(f"a dataset is converted as a whole: write {address.name}")
@@ -252,6 +256,8 @@ class Datasets:
         if latest.depth is not None:
             return DatasetPut(name=latest.name, version=latest.version, created=False)
         upload.check_access()
+        for line in describe_failing_readers(self._api, latest.name, latest.version):
+            warn(line)
         with tempfile.TemporaryDirectory(prefix="grampus-convert-") as temporary:
             self.get(str(latest), copy := Path(temporary, latest.name), on_progress=on_progress)
             return self._add_partitions(upload, upload.stage_conversion(copy, latest.version))

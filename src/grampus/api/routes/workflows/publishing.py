@@ -19,6 +19,7 @@ from msgspec import Meta, Raw, Struct
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import packed_for_log, receive_definition
 from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.old_names import check_renames
@@ -168,10 +169,13 @@ async def read_members(
     for index, found in check_renames(workflows):
         problems.add(index, InvalidInput([found]))
     by_name = await with_zones_together(backend, workflows.values())
+    refused = await check_dated_reads(backend, list(by_name.values()), uploads.rights.visible)
     members, files, at = dict[int, Member](), BundleFiles(backend), backend.clock.now()
     for index, workflow in workflows.items():
         try:
             workflows[index] = complete = by_name[workflow.name]
+            if workflow.name in refused:
+                raise InvalidInput(refused[workflow.name])
             members[index] = await _member(backend, complete, items[index], author, files, at)
         except (InvalidInput, HttpProblem) as error:
             problems.add(index, error)

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.datasets.options import partition_templates
+from grampus.domain.datasets.own_partition_advice import DatedRead
 from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT
 from grampus.domain.flow.start_params import StartedWorkflow
 from grampus.domain.run import Value
@@ -19,6 +20,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.sub_runs import has_sub_run
 from grampus.ledger.runs.queries.windows import read_covered, read_started_workflow, read_window
 from grampus.ledger.runs.queries.work.arguments import passed_inputs, stored_arguments
+from grampus.ledger.runs.queries.work.dated_reads import find_dated_reads
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 
@@ -54,6 +56,8 @@ class OpenWork(Struct, frozen=True):
     #: The arguments that a bound call can pass.
     arguments: dict[str, Value] = {}
     tick_covered: int | None = None
+    #: In format 3: the reads that have to name their date's own partitions.
+    dated_reads: Sequence[DatedRead] = ()
 
 
 def open_work(queries: RunQueries, limit: int) -> list[tuple[str, int, int]]:
@@ -141,4 +145,5 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         is_replaced,
         arguments,
         read_covered(queries, run, graph, window),
+        find_dated_reads(queries, graph, run, index) if kind == "decide" else (),
     )

@@ -1,0 +1,90 @@
+"""Refuses to publish a workflow of format 3 whose dates would fail for what they read.
+
+The caller's right to read each dataset has been checked before, and only the writers that they may
+see count. So a refusal tells them nothing about another team that they couldn't look up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from typing import NamedTuple
+
+from grampus.api.backend import Backend
+from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.latest import written_by
+from grampus.domain.datasets.own_partitions import TICKS, Dates, unexplained_reads
+from grampus.domain.validation.dated_reads import (
+    check_reads,
+    datasets_to_check,
+    find_known_dates,
+    find_written_examples,
+)
+from grampus.domain.workflow import Workflow
+from grampus.errors import Problem
+from grampus.ledger.apply_versions import DATA_RULES_VERSION
+from grampus.ledger.datasets.users import find_users
+from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.queries.work.dated_reads import read_example
+from grampus.system.allowance import spend
+
+#: The microseconds that rendering a name for one tick takes.
+_RENDER_COST = 100
+
+
+class _Known(NamedTuple):
+    #: By the name of a reader.
+    dates: dict[str, list[Dates]]
+    #: The name of a partition, for each stored dataset that is partitioned.
+    examples: dict[str, str]
+    #: The datasets that don't exist yet, and the workflows that may write them.
+    missing: set[str]
+    writers: list[Workflow]
+
+
+async def check_dated_reads(
+    backend: Backend, workflows: Sequence[Workflow], visible: Visible
+) -> dict[str, list[Problem]]:
+    """Returns the problems of workflows that are published together, by name."""
+    if not any(map(datasets_to_check, workflows)):
+        return {}
+    if (known := await backend.reads.query(_read_known, workflows, visible)) is None:
+        return {}
+    for reader in (each for each in workflows if each.name in known.dates):
+        reads = (x for task in reader.tasks for x in unexplained_reads(task).values())
+        names = sum(len(read.partitions) for read in reads)
+        spend(_RENDER_COST * TICKS * names * len(known.dates[reader.name]))
+    return await asyncio.to_thread(_find_problems, workflows, known)
+
+
+def _read_known(
+    queries: RunQueries, workflows: Sequence[Workflow], visible: Visible
+) -> _Known | None:
+    if not queries.has_version(DATA_RULES_VERSION):
+        return None  # Publishing advises the upgrade.
+    dates = find_known_dates(workflows, partial(newest_version, queries))
+    known, db = _Known(dates, {}, set(), list(workflows)), queries.database
+    own = {each.name for each in workflows}
+    written = {name for each in workflows for task in each.tasks for name in written_by(task)}
+    for name in sorted({x for w in workflows if w.name in dates for x in datasets_to_check(w)}):
+        if not (key := latest_key(db, name, "")).version:
+            known.missing.add(name)
+            users = [] if name in written else find_users(queries, name, visible)
+            others = [x.workflow for x in users if x.writes and x.workflow not in own]
+            known.writers.extend(filter(None, (newest_version(queries, x) for x in others)))
+        elif (example := read_example(db, key)) is not None:
+            known.examples[name] = example
+    return known
+
+
+def _find_problems(workflows: Sequence[Workflow], known: _Known) -> dict[str, list[Problem]]:
+    examples = known.examples | find_written_examples(known.writers, known.missing)
+    return {
+        each.name: problems
+        for each in workflows
+        if each.name in known.dates
+        and (problems := list(check_reads(each, known.dates[each.name], examples)))
+    }

@@ -1,0 +1,23 @@
+"""Refuses a read in `local(tick=...)` that a run with that date would fail for, in format 3."""
+
+from __future__ import annotations
+
+from grampus.domain.datasets.own_partition_advice import DatedRead
+from grampus.domain.datasets.own_partitions import daily, find_dates, unexplained_reads
+from grampus.domain.validation.dated_reads import find_written_examples
+from grampus.domain.workflow import Task, Workflow
+from grampus.tasks.failure import TaskFailure
+
+
+def check_dated_reads(task: Task, workflow: Workflow, top: Workflow) -> None:
+    """`top` is the workflow that got the tick. Raises TaskFailure.
+
+    Only a server knows whether a dataset is partitioned. Here it counts as partitioned if the read
+    has a name with `key=value`, or if one of these two workflows writes its partitions."""
+    reads = unexplained_reads(task)
+    examples = find_written_examples([workflow, top], reads)
+    dates = find_dates(workflow, top, lambda name: None) or daily(workflow)
+    for name, read in reads.items():
+        if name in examples or any("=" in each for each in read.partitions):
+            if text := DatedRead(task.name, name, read, dates, examples.get(name, "")).refusal():
+                raise TaskFailure(text)
