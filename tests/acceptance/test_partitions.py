@@ -161,7 +161,7 @@ def test_format_3_refuses_the_dates_that_share_their_partitions(node, tmp_path):
     assert list(failed(client.start(file, trial=True, tick="2026-03-02", wait=True))) == refused
     found = failed(client.start("shared", tick="2026-03-02", wait=True))
     assert list(found) == refused
-    assert not (found["pattern"].attempts or found["constant"].attempts)
+    assert not any(found[name].attempts for name in ("pattern", "constant"))
 
     cures = cures_in(found["whole"].reason, "days")
     cured = {f"t{n}": {"shell": LIST, "reads": each} for n, each in enumerate(cures)}

@@ -355,3 +355,36 @@ def test_the_preview_accepts_cures_that_format_2_refuses(validate):
     cured = reader({"sales/day={{ item }}": {"folder": "in", "dated": True}}, data_rules=None)
     assert validate(2, [cured])[0] == 2
     assert validate(2, [cured], "--format", "3")[0] == 0
+
+
+TEMPLATES = """
+import random
+from grampus import task, template, workflow
+
+@task
+def fetch(region, day, seed=0, text="", hour=template("{{ tick.hour }}")): ...
+
+@workflow
+def inner(day: str = ""):
+    fetch("eu", day, hour=0)
+    fetch.options(name="pair")(("eu", template("{{ tick.day }}")), day, hour=0)
+
+@workflow
+def outer():
+    fetch.map(["eu"], [template("{{ tick.date }}")], random.random(), "{{ braces }}")
+    inner(day=template("{{ tick.date }}"))
+"""
+
+
+def test_the_preview_names_the_templates_that_would_be_filled_in(validate, tmp_path):
+    write_files(tmp_path, {"shop/flows/fetching.py": TEMPLATES})
+    code, out, err = validate(2, [], "--format", "3", "-o", "json")
+    assert code == 0, err
+    assert {row["name"]: row["changes"] for row in json.loads(out)} == {
+        "inner": ["pair would get `region` with its template() filled in"],
+        "outer": [
+            "fetch would get `day` with its template() filled in",
+            "fetch would get `hour` with its template() filled in",
+            "inner would get `day` with its template() filled in",
+        ],
+    }

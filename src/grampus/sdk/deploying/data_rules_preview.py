@@ -14,7 +14,7 @@ from grampus.domain.validation.dated_reads import (
     find_known_dates,
     find_written_examples,
 )
-from grampus.domain.workflow import Python, Task, Wait, Workflow
+from grampus.domain.workflow import Python, StartWorkflow, Task, Wait, Workflow
 
 
 def list_changes(before: Sequence[Workflow], after: Sequence[Workflow]) -> dict[str, list[str]]:
@@ -93,13 +93,16 @@ def _runs_by_hand(workflow: Workflow) -> Iterator[str]:
 def _filled_templates(old: Workflow, new: Workflow) -> Iterator[str]:
     """An argument that keeps its braces is stored with them escaped, so the two differ."""
     before = {task.name: _arguments(task) for task in old.tasks}
-    for task in new.tasks:
+    for task in (task for task in new.tasks if task.name in before):
         for name, value in _arguments(task).items():
-            if before.get(task.name, {}).get(name, value) != value:
-                if any(map(is_template, texts_in(value))):
-                    yield f"{task.name} would get `{name}` with its template() filled in"
+            if before[task.name].get(name) != value and any(map(is_template, texts_in(value))):
+                yield f"{task.name} would get `{name}` with its template() filled in"
 
 
 def _arguments(task: Task) -> dict[str, object]:
-    named = task.action.args if isinstance(task.action, Python) else {}
-    return {**named, "map": task.map}
+    match task.action:
+        case Python(args=args):
+            return {**args, "map": task.map}
+        case StartWorkflow(params=params):
+            return {**params, "map": task.map}
+    return {}
