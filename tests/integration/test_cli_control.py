@@ -62,7 +62,10 @@ def test_a_failed_run_is_run_again_and_watched_to_its_end(node: Node, grampus: C
     assert (code, out) == (4, "")
     assert "say from which task on, as --from TASK" in err
     code, out, _ = grampus("run", "retry", run, "--from", "report", "-o", "json")
-    assert (code, json.loads(out)) == (0, {"id": run, "round": 3, "tasks": ["report"]})
+    assert (code, json.loads(out)) == (
+        0,
+        {"id": run, "round": 3, "tasks": ["report"], "warnings": []},
+    )
     assert grampus("run", "cancel", run)[0] == 0
     code, _, err = grampus("run", "retry", run)
     assert code == 4

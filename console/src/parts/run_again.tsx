@@ -1,13 +1,24 @@
 import { useMutation } from "@tanstack/react-query"
 import { changeRun } from "../api/changes"
+import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
-import type { Run } from "../api/types"
+import type { RerunPlan, Run } from "../api/types"
 import { ProblemText } from "./problem_text"
 import { count } from "./text"
 
 interface RunAgainProps {
   run: Pick<Run, "id" | "workflow" | "failure">
+  /** Called instead of the retry if that may replace newer data, so that the user is asked. */
+  onWarning: () => void
 }
+
+/** The request for the plan of a plain retry. */
+export const retryPlan = ({ id, workflow }: RunAgainProps["run"]) => ({
+  workflow,
+  like: id,
+  unfinished: true,
+  in_place: true,
+})
 
 /** As "Run load again" or "Run 2 tasks again". */
 export function againText({ failure }: Pick<Run, "failure">): string {
@@ -16,18 +27,32 @@ export function againText({ failure }: Pick<Run, "failure">): string {
 }
 
 /** Runs the failed tasks of a run again, and those that were not reached because of them. */
-export function RunAgain({ run }: RunAgainProps) {
-  const again = useMutation({ mutationFn: () => changeRun(run.id, "retry") })
+export function RunAgain({ run, onWarning }: RunAgainProps) {
+  const again = useMutation({
+    mutationFn: async () => {
+      // During an upgrade, a cluster can retry but not plan.
+      const plan = await send<RerunPlan>(address(["runs:plan"]), { body: retryPlan(run) }).catch(
+        () => undefined,
+      )
+      if (plan?.warnings?.length) {
+        onWarning()
+        return false
+      }
+      await changeRun(run.id, "retry")
+      return true
+    },
+  })
+  const isStarting = again.isPending || again.data === true
   const mayChange = useMayAs("operator", run.workflow)
   return (
     <>
       <button
         type="button"
         className="button primary"
-        disabled={again.isPending || again.isSuccess || !mayChange}
+        disabled={isStarting || !mayChange}
         onClick={() => again.mutate()}
       >
-        {again.isPending || again.isSuccess ? "Starting…" : againText(run)}
+        {isStarting ? "Starting…" : againText(run)}
       </button>
       <ProblemText error={again.error} />
     </>

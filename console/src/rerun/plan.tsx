@@ -49,6 +49,27 @@ export function Notes({ notes = [] }: { notes: string[] | undefined }) {
   )
 }
 
+/** Why it may replace newer data. The link stands in for the advice for the command line. */
+export function Warnings({ warnings = [] }: { warnings: string[] | undefined }) {
+  return (
+    <>
+      {warnings.map((text) => {
+        const [warning = "", run] = text.split(" To see it: grampus run show ")
+        return (
+          <div key={text} className="plan-warning" role="alert">
+            <p>{warning.charAt(0).toUpperCase() + warning.slice(1).replaceAll("`", "")}</p>
+            {run && (
+              <a className="button" href={href(runPath(run))}>
+                View the later run
+              </a>
+            )}
+          </div>
+        )
+      })}
+    </>
+  )
+}
+
 interface DependentsProps {
   runs: RerunPlan["dependents"] | undefined
   isChosen: boolean

@@ -9,7 +9,7 @@ import type { RerunPlan, Run, Workflow } from "../api/types"
 import { Confirm } from "../parts/dialog"
 import { RunAgain } from "../parts/run_again"
 import { go, href, runPath } from "../routes/hash"
-import { Notes, PlanDialog, Steps } from "./plan"
+import { Notes, PlanDialog, Steps, Warnings } from "./plan"
 import { usePlan } from "./use_plan"
 
 /** Returns the version that a new run would use, or undefined while it is being read. */
@@ -83,6 +83,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
       onStart={() => start.mutate()}
       onClose={onClose}
     >
+      <Warnings warnings={plan.data?.warnings} />
       <p>
         {inPlace
           ? `This run continues with version ${version}. Tasks that run again lose their results.`
@@ -140,7 +141,15 @@ export function ViewRerun({ id }: { id: string }) {
 
 /** The main button of a failed run: the new code if there is some, and otherwise a retry. */
 export function NextAction({ run, newest = 0 }: { run: Run; newest: number | undefined }) {
+  const [isAsking, setAsking] = useState(false)
   if (run.replaced_by) return <ViewRerun id={run.replaced_by} />
-  if (newest <= run.version) return <RunAgain key={run.ended} run={run} />
+  if (newest <= run.version) {
+    return (
+      <>
+        <RunAgain key={run.ended} run={run} onWarning={() => setAsking(true)} />
+        {isAsking && <RerunDialog run={run} onClose={() => setAsking(false)} />}
+      </>
+    )
+  }
   return <RerunButton key={run.id} run={run} text={`Continue with version ${newest}`} isPrimary />
 }

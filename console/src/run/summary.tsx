@@ -5,14 +5,15 @@ import { address } from "../api/http"
 import { useMayAs } from "../api/me"
 import { useRead } from "../api/queries"
 import { newRunId } from "../api/run_id"
-import type { Explanation, Run, Workflow } from "../api/types"
+import type { Explanation, RerunPlan, Run, Workflow } from "../api/types"
 import { useKeys } from "../frame/keyboard"
 import { Confirm } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
-import { againText } from "../parts/run_again"
+import { againText, retryPlan } from "../parts/run_again"
 import { count, number } from "../parts/text"
 import { took } from "../parts/time"
 import { NextAction, RerunButton, RerunDialog, useNewestVersion, ViewRerun } from "../rerun/rerun"
+import { usePlan } from "../rerun/use_plan"
 import { go, href, runPath, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, shownState, word } from "../states/states"
@@ -158,7 +159,12 @@ export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   const mayChange = useMayAs("operator", run.workflow)
   const isEndpoint = useIsEndpoint(run)
   const newest = useNewestVersion(run, run.state === "FAILED")
-  const showsPlan = question === "retry" && ((newest ?? 0) > run.version || !!run.replaced_by)
+  const isRetrying = question === "retry"
+  // The request changes with each question, so that no earlier plan is kept.
+  const plan = usePlan<RerunPlan>("runs:plan", isRetrying && retryPlan(run), isRetrying)
+  const showsPlan =
+    isRetrying &&
+    ((newest ?? 0) > run.version || !!run.replaced_by || !!plan.data?.warnings?.length)
   const action = useMutation({
     mutationFn: async (what: "pause" | "resume" | Question) => {
       if (what === "now") return changeRun(run.id, "cancel", { now: true })
@@ -244,7 +250,7 @@ export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
       </div>
       <ProblemText error={action.error} />
       {showsPlan && <RerunDialog run={run} onClose={() => setQuestion(null)} />}
-      {question && !showsPlan && (
+      {question && !showsPlan && !plan.isFetching && (
         <Confirm
           title={`${titles[question]}?`}
           action={titles[question]}

@@ -137,3 +137,5 @@ RATE_VERSION = 13  # A pool can have a rate, and an attempt can ask for a delay 
 KEPT_EVENT_VERSION = 13  # Events without a run stay for a replay, and can have groups.
 
 DATA_RULES_VERSION = 14  # Workflows can follow the data rules of `format: 3`.
+LATER_RUN_VERSION = 14  # A retry warns if its date or group has succeeded since.
+LOOK_AHEAD_VERSION = 14  # A repair can list dates that it may outdate through partitions.

@@ -28,6 +28,7 @@ from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
+from grampus.ledger.runs.later_runs import describe_later_run
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.replacements import newest_repair
 
@@ -124,6 +125,12 @@ def why_replaced(queries: RunQueries, run: str, selection: Selection) -> str:
         return f"{text}, which succeeded. To see it: grampus run show {id}"
     names = f" --from {','.join(selection.names)}" if selection.names else ""
     return f"{text}. To continue from there: grampus run retry {id} --latest{names}"
+
+
+def warn_of_later_run(queries: RunQueries, run: str) -> list[str]:
+    """Returns the warning that a retry of the run gets, if any."""
+    text = queries.has_version(RERUN_VERSION) and describe_later_run(queries.database, run)
+    return [text] if text else []
 
 
 def preview_repair(

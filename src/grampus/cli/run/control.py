@@ -30,6 +30,7 @@ from grampus.cli.run.rerun_plan import (
     print_dependents,
     print_notes,
     print_plan,
+    print_plan_warnings,
     selected_tasks,
     summarize_plan,
 )
@@ -177,7 +178,8 @@ def retry(
     """Rerun the tasks that did not succeed in a finished run.
 
     Tasks that succeeded keep their results. The run keeps its version of the workflow, so add
-    --latest after you have deployed a fix.
+    --latest after you have deployed a fix. If a later run has succeeded for the same date or
+    `overlap_by` group, you get a warning, because the retry may replace its data.
 
     Exit codes with --wait: 0 the run succeeded, 1 failed, 5 was cancelled; 130 after Ctrl-C or
     --timeout (the run continues).
@@ -233,6 +235,8 @@ def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Ret
             name_outdating(plan)
     if view.warnings:  # The retry may have withdrawn or replaced them.
         print_warnings(find_run(client, view.id))
+    else:
+        print_plan_warnings(retried.warnings)
     if retried.tasks:
         _name_newer_version(client, view, task)
     if view.parent is not None:

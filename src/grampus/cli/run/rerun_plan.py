@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from grampus.cli.hints import repair_command
 from grampus.cli.options import Format
 from grampus.cli.output import escape, note, print_json, print_table
 from grampus.errors import Refused, UsageError
@@ -47,6 +48,7 @@ def print_plan(plan: RerunPlan, output: Format, dependents: bool = False) -> Non
         if plan.dynamic:
             note("A call is reused if the function makes it again with the same arguments.")
         print_notes(plan.notes)
+        print_plan_warnings(plan.warnings)
         print_dependents(plan.dependents, dependents)
         if dependents and not plan.dependents:
             note(NO_DEPENDENTS)
@@ -65,6 +67,11 @@ def summarize_plan(plan: RerunPlan) -> None:
     for step in remarks[:_MAX_NAMED]:
         note(f"  {step.name}: {escape(step.reason)}")
     print_notes(plan.notes)
+    print_plan_warnings(plan.warnings)
+
+
+def print_plan_warnings(texts: Sequence[str]) -> None:
+    print_notes([f"warning: {text}" for text in texts])
 
 
 def print_notes(notes: Sequence[str]) -> None:
@@ -87,7 +94,7 @@ def name_outdating(plan: RerunPlan) -> None:
     """Says what a rerun without --dependents leaves behind, and how to make up for it."""
     print_dependents(plan.dependents, are_included=False)
     if plan.dependents:
-        command = f"grampus backfill start {plan.workflow} --only outdated --dependents"
+        command = repair_command(plan.workflow)
         note(f"once it has succeeded, this brings their dates up to date: {command}")
 
 
@@ -97,10 +104,15 @@ def _some_of(names: Sequence[str]) -> str:
     return f"{', '.join(names[:_MAX_NAMED])} and {len(names) - _MAX_NAMED} more"
 
 
-def name_dependents(client: Client, cause: str) -> list[Backfill]:
-    """Prints and returns the backfills that have just started along with a run or backfill."""
+def find_dependents(client: Client, cause: str) -> list[Backfill]:
+    """Returns the backfills that have just started along with a run or backfill."""
     found = [each for each in client.backfills.list(limit=200) if each.cause == cause]
-    found = [each for each in reversed(found) if each.created == found[0].created]
+    return [each for each in reversed(found) if each.created == found[0].created]
+
+
+def name_dependents(client: Client, cause: str) -> list[Backfill]:
+    """Prints and returns them."""
+    found = find_dependents(client, cause)
     for each in found:
         when = "is repaired too" if each.only == "outdated" else "reruns afterwards"
         note(f"{each.schedule} {when}: grampus backfill show {each.id} --watch")

@@ -8,6 +8,7 @@ from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.runs.former_names import lives_of, with_workflow
+from grampus.ledger.runs.later_runs import successes_of_date
 from grampus.ledger.succeeded_ticks.apply import name_in_data
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 from grampus.storage.sqlite import Database
@@ -47,13 +48,9 @@ def repaired_by(db: Database, backfill: str, tick: int) -> str | None:
     )
     if selected == "all" and params != b"{}":
         return None
-    run: str | None = db.value(
-        "SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run WHERE t.workflow = ?"
-        " AND t.tick = ? AND t.schedule = ? AND r.state = 'SUCCEEDED' AND r.ended > ?"
-        " ORDER BY t.run LIMIT 1",
-        (workflow_of(schedule), tick, schedule if is_named(schedule) else "", created),
-    )
-    return run
+    named = schedule if is_named(schedule) else ""
+    runs = successes_of_date(db, workflow_of(schedule), tick)
+    return next((x.run for x in runs if x.schedule == named and x.ended > created), None)
 
 
 def _read_results(db: Database, schedule: str, first: int, last: int) -> Iterator[tuple[int, int]]:

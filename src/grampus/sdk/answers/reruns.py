@@ -43,6 +43,7 @@ class RerunPlan(Struct, frozen=True, kw_only=True):
     `obstacle`: why the rerun can't start, or None if it can.
     `add`: the tasks that you have to select as well, to remove the obstacle.
     `notes`: what you should know before it starts.
+    `warnings`: names a later run of its date or group, whose data it may replace.
     """
 
     source: str
@@ -55,3 +56,4 @@ class RerunPlan(Struct, frozen=True, kw_only=True):
     add: tuple[str, ...] = ()
     dependents: tuple[DependentRun, ...] = ()
     notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()

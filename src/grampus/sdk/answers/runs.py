@@ -170,11 +170,13 @@ class Retried(Struct, frozen=True, kw_only=True):
 
     `round`: number of the round, from 1 for the first execution.
     `tasks`: names of the tasks that run again.
+    `warnings`: names a later run of its date or group, whose data it may replace.
     """
 
     id: str
     round: int
     tasks: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 class StoryLine(Struct, frozen=True, kw_only=True):

@@ -17,7 +17,7 @@ from grampus.api.requests.author import author_name
 from grampus.api.reruns.dependent_backfills import (
     with_dependents_of_run,
 )
-from grampus.api.reruns.preview import check_plan, why_replaced
+from grampus.api.reruns.preview import check_plan, warn_of_later_run, why_replaced
 from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
@@ -105,10 +105,11 @@ async def retry_run(
             plan = await check_plan(backend, run, inputs[1], selection, None, rights.visible)
             if dependents:
                 command = await with_dependents_of_run(backend, rights, retry, run, plan)
+    warnings = await backend.reads.query(warn_of_later_run, run)
     answer = unwrap_answer(await backend.propose(command))
     assert isinstance(answer, tuple | list)
     number, tasks = answer
-    return RetryAnswer(id=run, round=number, tasks=tasks)
+    return RetryAnswer(id=run, round=number, tasks=tasks, warnings=warnings)
 
 
 @router.post(

@@ -19,7 +19,7 @@ from grampus.api.reruns.dependent_backfills import (
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
 from grampus.api.reruns.later_writers import advise_rerun
-from grampus.api.reruns.preview import preview_rerun
+from grampus.api.reruns.preview import preview_rerun, warn_of_later_run
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow, not_published
@@ -72,6 +72,7 @@ async def plan_rerun(
     found, _ = split_new(found)
     of_dependents = check_dependents(found, rights) if body.dependents else None
     written = await backend.reads.query(find_written, preview.repeated, rights.visible)
+    is_retry = (body.unfinished or body.in_place) and not drafts
     return RerunPlanAnswer(
         source=source.id,
         workflow=source.workflow,
@@ -87,6 +88,7 @@ async def plan_rerun(
             *advise_rerun(preview.versions.later_writers, body, source.id),
             *await backend.reads.query(rerun_notes, source.id, written),
         ],
+        warnings=await backend.reads.query(warn_of_later_run, source.id) if is_retry else [],
     )
 
 

@@ -55,3 +55,6 @@ class RerunPlanAnswer(Answer):
     add: list[str] = Field(description="Select these too, to remove the obstacle.")
     dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")
     notes: list[str] = Field(default=[], description="What you should know before it starts.")
+    warnings: list[str] = Field(
+        default=[], description="Names a later run of its date or group, whose data it may replace."
+    )

@@ -306,3 +306,6 @@ class RetryAnswer(Answer):
         description="Number of the round. The first is 1, and each retry adds one.", examples=[2]
     )
     tasks: list[str] = Field(description="Tasks that run again, in the order of their declaration.")
+    warnings: list[str] = Field(
+        default=[], description="Names a later run of its date or group, whose data it may replace."
+    )

@@ -19,6 +19,7 @@ from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.ledger.apply_versions import (
     FLOW_VERSION,
+    LATER_RUN_VERSION,
     RERUN_VERSION,
 )
 from grampus.ledger.runs.apply.attempts import report_attempt
@@ -45,6 +46,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
     table_of,
 )
 from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.runs import cancel_oldest, end_unstarted_tasks
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import (
@@ -61,6 +63,7 @@ from grampus.ledger.runs.dataset_flow.ordering import graph_of_run, read_orderin
 from grampus.ledger.runs.events import RunCancelling, RunPaused, RunResumed, RunRetried, TaskReset
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.later_runs import describe_later_run
 from grampus.ledger.runs.transitions import run_step, task_step
 
 
@@ -129,6 +132,8 @@ def retry_run(
         waiting = waiting._replace(refusal="", cancel_oldest=False)
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
+    if tx.version >= LATER_RUN_VERSION and (warning := describe_later_run(tx.db, row.id)):
+        add_warning(tx, row.id, warning, counts=False)
     number = _begin_round(tx, command, row, reset, waiting.reason)
     record_retry(tx, row.id, command.by, owned)
     tx.emit(

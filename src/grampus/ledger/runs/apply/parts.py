@@ -20,7 +20,7 @@ from grampus.domain.flow.rules import TaskEnd
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Task
-from grampus.ledger.apply_versions import RERUN_VERSION, WARNING_VERSION
+from grampus.ledger.apply_versions import LATER_RUN_VERSION, RERUN_VERSION, WARNING_VERSION
 from grampus.ledger.runs.apply import runs
 from grampus.ledger.runs.apply.control import planned_tick
 from grampus.ledger.runs.apply.expired_inputs import refuse_expired
@@ -35,6 +35,7 @@ from grampus.ledger.runs.apply.workflows.trials import is_trial, submit_trial
 from grampus.ledger.runs.commands import Refusal, SubmitRun, SubmitTrialPart
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.later_runs import describe_later_run
 from grampus.storage.sqlite import Database
 
 _AnyPart = SubmitPart | SubmitTrialPart
@@ -91,6 +92,9 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
         schedule=schedule,
         part=part,
     )
+    is_retry = tx.version >= LATER_RUN_VERSION and Selection.parse(command.task).unfinished
+    if is_retry and (warning := describe_later_run(tx.db, command.source)):
+        add_warning(tx, command.run, warning)
     if waiting.reason and waiting.cancel_oldest:
         runs.cancel_oldest(tx, command.at, command.workflow, command.run)
     return "created"
