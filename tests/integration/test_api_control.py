@@ -38,10 +38,10 @@ def test_a_run_is_paused_resumed_and_run_again(tmp_path: Path) -> None:
         await node.finish(await node.begin(run, 1), AttemptState.FAILED)
         problem_of(await post(node, f"/{run}/pause"), 409, "conflict")
         again = await post(node, f"/{run}/retry")
-        assert again.json() == {"id": run, "round": 2, "tasks": ["b"]}
+        assert again.json() == {"id": run, "round": 2, "tasks": ["b"], "warnings": []}
         await node.finish(await node.begin(run, 1, attempt=2))
         from_a = await post(node, f"/{run}/retry", params={"from": "a"})
-        assert from_a.json() == {"id": run, "round": 3, "tasks": ["a", "b"]}
+        assert from_a.json() == {"id": run, "round": 3, "tasks": ["a", "b"], "warnings": []}
         await post(node, f"/{run}/cancel")
         refused = problem_of(await post(node, f"/{run}/retry"), 409, "conflict")
         assert "in a new run" in refused["detail"]

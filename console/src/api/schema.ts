@@ -38,6 +38,8 @@ export interface components {
             created: boolean;
             files?: components["schemas"]["FileCounts"] | null;
             name: string;
+            /** @default [] */
+            to_repair: string[];
             trial: string;
             /** @default [] */
             undone: components["schemas"]["UndoneDateAnswer"][];
@@ -370,6 +372,8 @@ export interface components {
         };
         BackfillPreview: {
             /** @default [] */
+            circle: string[];
+            /** @default [] */
             dates: components["schemas"]["DateAnswer"][];
             /** @default [] */
             dependents: components["schemas"]["DependentRun"][];
@@ -398,6 +402,8 @@ export interface components {
             id: string | null;
             /** @default null */
             last: string | null;
+            /** @default false */
+            look_ahead: boolean;
             /** @default 10 */
             max_failed: number;
             /** @default 1 */
@@ -412,6 +418,8 @@ export interface components {
             };
             /** @default false */
             reverse: boolean;
+            /** @default null */
+            since: string | null;
             tasks?: string[];
             /** @default null */
             version: number | null;
@@ -735,6 +743,8 @@ export interface components {
         DatasetRead: {
             /** @default false */
             allow_missing: boolean;
+            /** @default false */
+            dated: boolean;
             folder: string;
             /** @default [] */
             partitions: string[];
@@ -2576,6 +2586,8 @@ export interface components {
             source: string;
             steps: components["schemas"]["RerunStepAnswer"][];
             version: number;
+            /** @default [] */
+            warnings: string[];
             workflow: string;
         };
         RerunPlanRequest: {
@@ -2695,6 +2707,8 @@ export interface components {
             id: string;
             round: number;
             tasks: string[];
+            /** @default [] */
+            warnings: string[];
         };
         RevisionAnswer: {
             changes: components["schemas"]["ChangeAnswer"][];
@@ -4033,6 +4047,11 @@ export interface components {
             atomic: boolean;
             /** @default null */
             bundle: string | null;
+            /**
+             * @default 0
+             * @enum {unknown}
+             */
+            data_rules: 0 | 3;
             /** @default null */
             deadline: components["schemas"]["Deadline"] | null;
             /** @default  */

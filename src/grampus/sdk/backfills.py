@@ -65,6 +65,8 @@ class Backfills:
         from_failure: bool = False,
         without_run: Literal["stop", "skip", "run"] = "stop",
         dependents: bool = False,
+        look_ahead: bool = False,
+        id: str | None = None,
     ) -> Backfill:
         """Starts a backfill, and returns it.
 
@@ -88,14 +90,17 @@ class Backfills:
         `without_run`: in a repair, whether a tick that has no run raises Refused, is skipped, or
             runs every task. Followers without a run start only with "run".
         `dependents`: in a repair, also reruns whatever depends on these ticks.
+        `look_ahead`: with "outdated", also queues the ticks that read partitions which the repair
+            may change. Each runs after its inputs, if it is outdated by then.
+        `id`: "bf-" and 12 characters from a-z and 2-7. A call with the same ID starts nothing new.
         """
         body = _body(workflow, first, last, params, only, version, reverse) | {
             "max_parallel": max_parallel,
             "max_failed": max_failed,
             # With an id the request can be repeated.
-            "id": BACKFILL_PREFIX + run_id(os.urandom(8)),
+            "id": id or BACKFILL_PREFIX + run_id(os.urandom(8)),
         }
-        body |= _repair_fields(tasks, from_failure, without_run, dependents)
+        body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
         with self._needing(body):
             started = self._api.post("/backfills", _Started, body, work=_work(body))
         for text in started.warnings:
@@ -116,10 +121,17 @@ class Backfills:
         from_failure: bool = False,
         without_run: Literal["stop", "skip", "run"] = "stop",
         dependents: bool = False,
+        look_ahead: bool = False,
+        since: str | None = None,
     ) -> BackfillPreview:
-        """Returns how many runs `start` would make, and starts none."""
+        """Returns how many runs `start` would make, and starts none.
+
+        `since`: the ID of the first backfill, if you repeat a repair of outdated ticks. Stop
+            repeating once the result has a `circle`.
+        """
         body = _body(workflow, first, last, params, only, version, reverse)
-        body |= _repair_fields(tasks, from_failure, without_run, dependents)
+        body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
+        body |= {"since": since} if since else {}
         with self._needing(body):
             return self._api.post("/backfills:preview", BackfillPreview, body, work=_work(body))
 
@@ -192,6 +204,8 @@ class Backfills:
         return view
 
     def _needing(self, body: Mapping[str, Any]) -> AbstractContextManager[None]:
+        if "look_ahead" in body or "since" in body:
+            return needing(self._api, 14, "a repair that looks ahead needs apply version 14")
         if body.get("only") == "outdated":
             return needing(self._api, 11, _OUTDATED)
         if _is_repair(body):
@@ -229,7 +243,11 @@ def _body(
 
 
 def _repair_fields(
-    tasks: str | Sequence[str], from_failure: bool, without_run: str, dependents: bool
+    tasks: str | Sequence[str],
+    from_failure: bool,
+    without_run: str,
+    dependents: bool,
+    look_ahead: bool,
 ) -> dict[str, Any]:
     """Leaves out the defaults, because older servers refuse these fields."""
     fields = {
@@ -237,6 +255,7 @@ def _repair_fields(
         "from_failure": from_failure,
         "without_run": without_run != "stop" and without_run,
         "dependents": dependents,
+        "look_ahead": look_ahead,
     }
     return {name: value for name, value in fields.items() if value}
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 
 import msgspec
@@ -16,12 +16,14 @@ from grampus.api.rights.rights import Rights
 from grampus.api.schemas.runs.backfills import BackfillPreview, BackfillRequest, DateAnswer
 from grampus.domain.reruns.selection import UNFINISHED
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.domain.schedules.tick_names import describe_tick
 from grampus.errors import Refused
 from grampus.ids import BACKFILL_PREFIX, run_id
 from grampus.ledger.backfills.commands import StartRepair
-from grampus.ledger.backfills.repairs import NEW_RUN
+from grampus.ledger.backfills.repairs import MAY_CHANGE, NEW_RUN
 from grampus.ledger.dependents.commands import DependentTick, RepairOutdated, pack_ticks
 from grampus.ledger.runs.commands import COMMAND_LIMIT
+from grampus.ledger.runs.story import listed
 from grampus.ledger.runs.views import WorkflowView
 
 _TOO_MANY = "too many dates are outdated for one backfill. Repair the older ones first, with --to"
@@ -50,7 +52,7 @@ def describe_plan(
             tasks=sorted(each.tasks),
         )
 
-    dates = list(plan.dates.values())[:MAX_DATES]
+    dates = [each for each in plan.dates.values() if not each.is_expected][:MAX_DATES]
     ends = sorted(dates, key=lambda each: each.tick)
     first, last = [answer(ends[at]).tick if ends else local_text(now, "UTC") for at in (0, -1)]
     notes = [
@@ -60,6 +62,11 @@ def describe_plan(
         for name, count in plan.unknown.items()
         if rights.visible.has(name)
     ]
+    expected = Counter(each.schedule for each in plan.dates.values() if each.is_expected)
+    if expected:
+        counts = listed([f"{count:,} of {name}" for name, count in expected.items()])
+        notes.append(f"More dates follow if this changes what they read: up to {counts}.")
+    zones = {workflow_of(name): facts.tz for name, facts in plan.schedules.items()}
     return BackfillPreview(
         workflow=view.name,
         version=view.version,
@@ -72,6 +79,12 @@ def describe_plan(
             answer(each) for each in new if rights.visible.has(workflow_of(each.schedule))
         ],
         notes=notes,
+        circle=[
+            describe_tick(name, tick, zones.get(name, "UTC"))
+            if rights.visible.has(name)
+            else "another workflow"
+            for name, tick in plan.circle
+        ],
     )
 
 
@@ -114,7 +127,10 @@ def make_repair(
 
 
 def _listed(date: PlannedDate, ids: dict[str, str]) -> DependentTick:
-    needs = tuple((ids[name], tick) for name, tick in sorted(date.needs))
+    needs = tuple(
+        (MAY_CHANGE + ids[name] if (name, tick) in date.writers else ids[name], tick)
+        for name, tick in sorted(date.needs)
+    )
     return DependentTick(
         date.tick, "", NEW_RUN if date.is_new else ",".join(sorted(date.tasks)), needs
     )

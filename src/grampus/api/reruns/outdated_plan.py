@@ -14,7 +14,9 @@ from grampus.api.reruns.dependents import followers_without_run, selection_for
 from grampus.api.reruns.preview import preview_repair
 from grampus.domain.access.visible import Visible
 from grampus.domain.reruns.selection import Selection
+from grampus.domain.schedules.date_flow import DateFlow, date_of
 from grampus.domain.schedules.outdated import (
+    ANY_DATE,
     PARTITIONS,
     Date,
     Link,
@@ -28,6 +30,7 @@ from grampus.domain.schedules.schedule_names import is_named, time_zone_of, work
 from grampus.domain.schedules.tick_names import describe_cause, describe_tick
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.links.commands import AcceptDates
+from grampus.ledger.links.flow_queries import read_flow, read_reruns
 from grampus.ledger.links.queries import (
     dates_of_successes,
     find_causes,
@@ -54,9 +57,11 @@ class Wanted(NamedTuple):
     last: int
     dependents: bool
 
+    def names(self, schedule: str) -> bool:
+        return self.name == (schedule if is_named(self.name) else workflow_of(schedule))
+
     def covers(self, date: Date) -> bool:
-        schedule = date[0] if is_named(self.name) else workflow_of(date[0])
-        return schedule == self.name and self.first <= date[1] <= self.last
+        return self.names(date[0]) and self.first <= date[1] <= self.last
 
 
 @dataclass
@@ -68,8 +73,12 @@ class PlannedDate:
     tasks: set[str] = field(default_factory=set)
     #: The dates of the plan that have to be repaired first.
     needs: set[Date] = field(default_factory=set)
+    #: Those of its needs that only write partitions which it reads.
+    writers: set[Date] = field(default_factory=set)
     #: True for a follower that has never had a run for this tick.
     is_new: bool = False
+    #: True if it is current, and only runs if the repair changes its inputs.
+    is_expected: bool = False
 
 
 class ScheduleFacts(NamedTuple):
@@ -87,6 +96,8 @@ class OutdatedPlan:
     considered: set[Success] = field(default_factory=set)
     #: Current tasks that run again with their date, and have users.
     replaced: dict[Success, Date] = field(default_factory=dict)
+    #: A date whose own rerun has outdated it again, and the dates in between.
+    circle: list[Success] = field(default_factory=list)
 
     def drop_new(self) -> list[PlannedDate]:
         """Takes out the followers without a run, and returns them."""
@@ -95,21 +106,84 @@ class OutdatedPlan:
         return new
 
 
-async def plan_outdated(backend: Backend, wanted: Wanted, visible: Visible) -> OutdatedPlan:
+async def plan_outdated(
+    backend: Backend,
+    wanted: Wanted,
+    visible: Visible,
+    *,
+    looks_ahead: bool = False,
+    since: str | None = None,
+) -> OutdatedPlan:
     """Some of its dates may be hidden from the caller. A plan with more than MAX_DATES is left
-    unfinished."""
-    plan = await _plan_once(backend, wanted, visible, {})
-    while plan.replaced.keys() - plan.considered and len(plan.dates) <= MAX_DATES:
-        plan = await _plan_once(backend, wanted, visible, plan.replaced)
+    unfinished. `since` is the first backfill of a repair that this plan continues."""
+    plan = await _plan_fully(backend, wanted, visible, ())
+    if (looks_ahead or since) and 0 < len(plan.dates) <= MAX_DATES:
+        workflows = {workflow for workflow, _ in _by_workflow(plan)}
+        flow = await backend.reads.query(lambda queries: read_flow(queries.database, workflows))
+        if looks_ahead:
+            plan = await _look_ahead(backend, wanted, visible, plan, flow)
+        if since:
+            plan.circle = await backend.reads.query(_find_circle, plan, flow, since)
     plan.unknown = await backend.reads.query(count_unknown, workflow_of(wanted.name), *wanted[1:])
     await asyncio.to_thread(order_dates, plan)
     return plan
 
 
-async def _plan_once(
-    backend: Backend, wanted: Wanted, visible: Visible, replaced: dict[Success, Date]
+async def _look_ahead(
+    backend: Backend, wanted: Wanted, visible: Visible, certain: OutdatedPlan, flow: DateFlow
 ) -> OutdatedPlan:
-    plan = await backend.reads.query(find_dates, wanted, visible, replaced)
+    """Adds the dates that the plan may outdate through partitions. The ledger skips each of them
+    unless it is outdated when its turn comes."""
+    _, expected = await asyncio.to_thread(flow.follow, _by_workflow(certain))
+    if not expected:
+        return certain
+    plan = await _plan_fully(backend, wanted, visible, expected)
+    if len(plan.dates) > MAX_DATES:
+        return certain
+    for date, each in plan.dates.items():
+        each.is_expected = date not in certain.dates
+        each.cause = certain.dates.get(date, each).cause
+    await asyncio.to_thread(_put_writers_first, plan, flow, expected)
+    return plan
+
+
+def _by_workflow(plan: OutdatedPlan) -> dict[Success, Date]:
+    return {(workflow_of(schedule), tick): (schedule, tick) for schedule, tick in plan.dates}
+
+
+def _put_writers_first(plan: OutdatedPlan, flow: DateFlow, links: Iterable[Link]) -> None:
+    planned = _by_workflow(plan)
+    for link in links:
+        if each := plan.dates.get((link.schedule, link.tick)):
+            writers = {planned[writer] for writer in flow.writers_first(link, planned)}
+            each.writers |= writers - each.needs
+            each.needs |= writers
+
+
+def _find_circle(
+    queries: RunQueries, plan: OutdatedPlan, flow: DateFlow, since: str
+) -> list[Success]:
+    stale = (x for x in read_outdated(queries).stale if (x.schedule, x.tick) in plan.dates)
+    return flow.find_circle(stale, read_reruns(queries.database, since))
+
+
+async def _plan_fully(
+    backend: Backend, wanted: Wanted, visible: Visible, expected: Sequence[Link]
+) -> OutdatedPlan:
+    plan = await _plan_once(backend, wanted, visible, {}, expected)
+    while plan.replaced.keys() - plan.considered and len(plan.dates) <= MAX_DATES:
+        plan = await _plan_once(backend, wanted, visible, plan.replaced, expected)
+    return plan
+
+
+async def _plan_once(
+    backend: Backend,
+    wanted: Wanted,
+    visible: Visible,
+    replaced: dict[Success, Date],
+    expected: Sequence[Link],
+) -> OutdatedPlan:
+    plan = await backend.reads.query(find_dates, wanted, visible, replaced, expected)
     todo = list(plan.dates.values())
     while todo and len(plan.dates) <= MAX_DATES:
         some, todo = todo[:_CHUNK], todo[_CHUNK:]
@@ -118,13 +192,17 @@ async def _plan_once(
 
 
 def find_dates(
-    queries: RunQueries, wanted: Wanted, visible: Visible, replaced: dict[Success, Date]
+    queries: RunQueries,
+    wanted: Wanted,
+    visible: Visible,
+    replaced: dict[Success, Date],
+    expected: Sequence[Link] = (),
 ) -> OutdatedPlan:
     """Returns the wanted dates, their outdated inputs, and with `dependents` what follows them."""
     db = queries.database
     with db.transaction():
         as_of_now = read_outdated(queries)
-        outdated = read_outdated(queries, replaced) if replaced else as_of_now
+        outdated = read_outdated(queries, replaced, expected) if replaced or expected else as_of_now
         plan = OutdatedPlan(considered=outdated.successes, replaced=replaced)
         inputs = _inputs_by_date(outdated, replaced)
         chosen = reach(_choose(queries, outdated, inputs, wanted), inputs)
@@ -167,18 +245,32 @@ def _choose(
     if not wanted.dependents:
         return chosen
     downstream = read_downstream(queries.database, workflow_of(wanted.name))
-    chosen.update(
-        (link.schedule, link.tick)
-        for link in outdated.stale
-        if workflow_of(link.used) in downstream
-        and (link.first <= wanted.last or link.used.startswith(PARTITIONS))
-        and link.last >= wanted.first
-    )
+    beyond = cache(partial(_follow_range, queries.database, wanted))
+    for link in outdated.stale:
+        first, last = (link.tick, link.tick) if link.first == ANY_DATE else (link.first, link.last)
+        if workflow_of(link.used) not in downstream or last < wanted.first:
+            continue
+        if not link.used.startswith(PARTITIONS):
+            is_chosen = first <= wanted.last
+        elif wanted.names(link.schedule):
+            is_chosen = False  # Its own dates end at `last`, although each may read the one before.
+        else:
+            is_chosen = link.tick <= wanted.last or date_of(link) in beyond()
+        if is_chosen:
+            chosen.add((link.schedule, link.tick))
     users = defaultdict[Date, list[Date]](list)
     for date, used in inputs.items():
         for each in used:
             users[each].append(date)
     return reach(chosen, users)
+
+
+def _follow_range(db: Database, wanted: Wanted) -> set[Success]:
+    """Returns the dates that depend on the wanted ones, such as those of a trailing window."""
+    workflow = workflow_of(wanted.name)
+    sql = "SELECT name, tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
+    starts = db.query(sql, (workflow, wanted.first, wanted.last))
+    return read_flow(db, [workflow]).follow(starts)[0]
 
 
 def _facts(queries: RunQueries, plan: OutdatedPlan, schedule: str) -> ScheduleFacts:

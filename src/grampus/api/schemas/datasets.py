@@ -165,6 +165,11 @@ class AddedDatasetVersion(UndoneWork):
         default=None, description="What an upload has changed, if known."
     )
     warning: str = Field(default="", description="Says if older versions have expired early.")
+    to_repair: list[str] = Field(
+        default=[],
+        description="If readers of its partitions are outdated: the workflows whose outdated dates"
+        " you have to repair, with their dependents.",
+    )
 
 
 class DatasetParts(Request):

@@ -14,6 +14,7 @@ from grampus.cli.backfill.repair_plan import print_dates, print_group, print_wit
 from grampus.cli.backfill.summary import (
     name_newer_version,
     name_outdated,
+    name_pause,
     print_backfill,
     short_time,
 )
@@ -153,8 +154,12 @@ def start(
     skipped, so you can safely repeat the command. Other runs of the workflow take priority, so a
     backfill never delays the nightly run.
 
-    Exit codes with --wait: 0 every tick succeeded, 1 one did not or the backfill is paused, 5 it
-    was cancelled; 130 after Ctrl-C or --timeout (the backfill continues).
+    With --only outdated, --wait also repairs the dates that the repair outdates in turn, until none
+    is left within --from, --to and --dependents. It stops if a date fails, or if dates keep
+    changing each other's input.
+
+    Exit codes with --wait: 0 every tick succeeded, 1 one did not, the backfill is paused or the
+    repair can't finish, 5 it was cancelled; 130 after Ctrl-C or --timeout (the backfill continues).
 
     \b
     Examples:
@@ -162,7 +167,7 @@ def start(
       grampus backfill start report --from 2026-01-01 --max-parallel 4 --wait
       grampus backfill start report --from 2026-01-01 --reverse
       grampus backfill start report --from 2026-01-01 --task clean --dry-run
-      grampus backfill start report --only outdated --dependents
+      grampus backfill start report --only outdated --dependents --wait
       grampus backfill start report --from 2026-01-01 --to 2026-01-31 --accept
     """
     from grampus.cli.run.arguments import definition, given_params, values_for, with_suggestion
@@ -210,8 +215,17 @@ def start(
         what: dict[str, Any] = {"params": params, "only": only.value, "version": version}
         what.update(reverse=reverse, from_failure=from_failure)
         what.update(tasks=selected or (), without_run=without_run.value, dependents=dependents)
+        repair = None
+        if is_outdated and wait:
+            from grampus.cli.backfill.rounds import Repair
+
+            scope = workflow, first, last, dependents, without_run.value
+            repair = Repair(client, *scope, max_parallel, max_failed)
         try:
-            plan = client.backfills.preview(workflow, first, last, **what)
+            if repair is not None:
+                plan = repair.preview()
+            else:
+                plan = client.backfills.preview(workflow, first, last, **what)
         except NotFound as error:
             raise with_suggestion(client, workflow, error) from error
         except InvalidInput as error:
@@ -241,14 +255,15 @@ def start(
             return
         if sys.stdin.isatty() and sys.stderr.isatty():
             confirm("Start?", yes)
+        if repair is not None:
+            raise typer.Exit(repair.finish(plan, output, limit))
         # The backfill has the version that was shown above, even if a newer one exists by now.
         what["version"] = None if is_outdated else plan.version
         with warnings.catch_warnings(action="ignore"):  # The plan has shown them.
             view = client.backfills.start(
                 workflow, first, last, max_parallel=max_parallel, max_failed=max_failed, **what
             )
-        if view.reason == f"workflow {view.workflow} is paused":
-            note(f"note: {view.reason}. To resume it: grampus workflow resume {view.workflow}")
+        name_pause(view)
         if output is Format.text:
             print_data(view.id)
         elif not wait:

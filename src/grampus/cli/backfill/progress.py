@@ -33,27 +33,41 @@ def follow_backfill(
     """Prints the progress and then the result. Returns the exit code. `timeout` is in ms."""
     try:
         with deadline(timeout):
-            view = _watch_bar(client, id) if has_colours(sys.stderr) else _watch_lines(client, id)
+            view = watch_backfill(client, id)
     except (KeyboardInterrupt, TimeoutReached) as stop:
-        if isinstance(stop, TimeoutReached):
-            note(f"{id} has not ended after {format_duration(timeout or 0)} and is still running")
-        else:
-            note(f"\ndetached: {id} continues")
-        note(f"  follow it again: grampus backfill show {id} --watch")
-        note(f"  cancel it:       grampus backfill cancel {id}")
+        note_detached(id, timeout if isinstance(stop, TimeoutReached) else None)
         return INTERRUPTED
     if output is Format.text:
         print_backfill(view)
     elif as_json:
         print_json(view)
-    if view.state == "PAUSED":
-        note(f"  to go on:              grampus backfill resume {id}")
-        if view.failed:
-            note(f"  with what has failed:  grampus backfill retry {id}")
-    elif view.state == "FAILED":
-        note(f"  to retry the failed runs: grampus backfill retry {id}")
+    advise_next(view)
+    if view.state == "FAILED":
         advise_fixed_code(view)
     return EXIT.get(view.state, 1)
+
+
+def watch_backfill(client: Client, id: str) -> Backfill:
+    return _watch_bar(client, id) if has_colours(sys.stderr) else _watch_lines(client, id)
+
+
+def note_detached(id: str, timeout: int | None) -> None:
+    """`timeout` is None after Ctrl-C."""
+    if timeout is None:
+        note(f"\ndetached: {id} continues")
+    else:
+        note(f"{id} has not ended after {format_duration(timeout)} and is still running")
+    note(f"  follow it again: grampus backfill show {id} --watch")
+    note(f"  cancel it:       grampus backfill cancel {id}")
+
+
+def advise_next(view: Backfill) -> None:
+    if view.state == "PAUSED":
+        note(f"  to go on:              grampus backfill resume {view.id}")
+        if view.failed:
+            note(f"  with what has failed:  grampus backfill retry {view.id}")
+    elif view.state == "FAILED":
+        note(f"  to retry the failed runs: grampus backfill retry {view.id}")
 
 
 def _watch_lines(client: Client, id: str) -> Backfill:

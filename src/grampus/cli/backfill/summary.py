@@ -6,6 +6,7 @@ import shlex
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from grampus.cli.hints import repair_command
 from grampus.cli.output import escape, note, param_text, print_line, print_table
 
 if TYPE_CHECKING:
@@ -46,7 +47,12 @@ def name_outdated(view: Backfill) -> None:
         dates = "1 date is" if view.outdated == 1 else f"{view.outdated:,} dates are"
         what = "still outdated" if view.only == "outdated" else "now outdated by these runs"
         note(f"{dates} {what}. To bring everything up to date:")
-        note(f"  grampus backfill start {view.workflow} --only outdated --dependents")
+        note(f"  {repair_command(view.workflow)}")
+
+
+def name_pause(view: Backfill) -> None:
+    if view.reason == f"workflow {view.workflow} is paused":
+        note(f"note: {view.reason}. To resume it: grampus workflow resume {view.workflow}")
 
 
 def name_newer_version(view: Backfill, newest: int) -> None:
@@ -73,7 +79,7 @@ def name_newer_version(view: Backfill, newest: int) -> None:
 def advise_fixed_code(view: Backfill) -> None:
     """Prints how to continue the failed runs of a backfill with the newest version."""
     if view.only == "outdated":
-        words = [*_start_words(view), "--only", "outdated"]
+        words = [*_start_words(view), "--only", "outdated", "--wait"]
         note(f"  after you deploy a fix:   {escape(shlex.join(words))}")
     elif not view.cause and all(each.run for each in view.failures):
         words = [*_start_words(view), "--from-failure", "--without-run", "skip"]

@@ -10,6 +10,7 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.commands.dataset_undone import note_undone
+from grampus.cli.hints import repair_command
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import (
     ago,
@@ -222,6 +223,10 @@ def put(
     else:
         note(f"added {version} from {escape(earlier or source)}{_changes(added)}")
     note_undone(added)
+    if added.to_repair:
+        note("some dates have read older data, and are outdated. To bring everything up to date:")
+    for workflow in added.to_repair:
+        note(f"  {repair_command(workflow)}")
 
 
 def _version_to_restore(target: Address, source: str) -> str:

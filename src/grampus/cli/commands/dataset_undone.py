@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from grampus.cli.hints import repair_command
 from grampus.cli.output import count_text, note
 
 if TYPE_CHECKING:
@@ -38,4 +39,4 @@ def _note_dates(answer: DatasetPut | DatasetUndo) -> None:
     if answer.undone_count > MAX_DATES:
         note(f"  and {answer.undone_count - MAX_DATES:,} more")
     for schedule in sorted({each.schedule for each in answer.undone}):
-        note(f"to run them again: grampus backfill start {schedule} --only outdated --dependents")
+        note(f"to run them again: {repair_command(schedule)}")

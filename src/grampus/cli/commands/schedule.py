@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.hints import repair_command
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import count_text, note, print_json, print_table
 from grampus.cli.task_names import workflow_name
@@ -161,7 +162,7 @@ def ticks(connect: Connect, name: Name, limit: Limit = 20, output: Output = Form
     head = ("TICK", "OUTCOME", "RUN", "AFTER", "REASON")
     print_table(("EVENT", "CAME", *head[1:]) if is_event else head, rows)
     if any(each.outdated for each in found):
-        note(f"to bring them up to date: grampus backfill start {name} --only outdated")
+        note(f"to bring them up to date: {repair_command(name)}")
     _note_kept(name, info.kept)
 
 

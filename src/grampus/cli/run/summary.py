@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from grampus.cli.hints import repair_command
 from grampus.cli.origin import print_origin
 from grampus.cli.output import ago, escape, note, param_text, print_table, short_duration, to_ms
 from grampus.cli.run.datasets import print_datasets
@@ -93,7 +94,7 @@ def print_run(
         print(f"late      {escape(run.late)}")
     if run.outdated:
         print(f"outdated  its date {escape(run.outdated)}")
-        print(f"          to repair it: grampus backfill start {run.workflow} --only outdated")
+        print(f"          to repair it: {repair_command(run.workflow)}")
     for warning in describe_warnings(run.warnings):
         print(f"warning   {warning}")
     for name, value in shown_params(run).items():

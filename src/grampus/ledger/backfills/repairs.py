@@ -60,6 +60,9 @@ _GAVE_UP = f"SELECT 1 FROM backfill WHERE id = ? AND state = '{PAUSED}' AND fail
 _NO_RUN = "there is no run to reuse results from"
 #: In place of the tasks of a listed tick: a follower that has never had a run for it.
 NEW_RUN = "+new"
+#: Before the backfill that a listed tick needs: that one may change the tick's partitions. If it
+#: fails, the tick is left as it is. Since apply version 14.
+MAY_CHANGE = "?"
 
 
 class Repair(NamedTuple):
@@ -128,8 +131,10 @@ def decide_tick(db: Database, repair: Repair, tick: int) -> TickRepair:
             (repair.id, tick),
         )
         for upstream, its_tick in msgspec.json.decode(needs):
-            if held := _held_by(db, repair, upstream or repair.cause, its_tick, is_started):
-                return held
+            needed = upstream.removeprefix(MAY_CHANGE) or repair.cause
+            if held := _held_by(db, repair, needed, its_tick, is_started):
+                is_left = held.action == "stop" and upstream.startswith(MAY_CHANGE)
+                return TickRepair("skip", held.reason) if is_left else held
     source = source_in(db, repair.id, repair.schedule, tick)
     state, version, params, earlier = db.one(_EARLIER, (source,)) or (None, 0, b"", None)
     if source is not None and state not in FINAL_RUN:

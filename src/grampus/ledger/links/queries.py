@@ -11,6 +11,7 @@ from typing import NamedTuple
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.outdated import (
+    ANY_DATE,
     PARTITIONS,
     UNDONE,
     Date,
@@ -26,6 +27,7 @@ from grampus.ledger.runs.former_names import has_dates
 from grampus.ledger.runs.partition_rows import as_json, has_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN
+from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
 from grampus.storage.sqlite import Database
 
 _NOT_PRUNED = """(SELECT * FROM tick_link WHERE substr(name, 1, instr(name || '/', '/') - 1)
@@ -50,6 +52,10 @@ _WRITTEN_PARTS = """
 SELECT DISTINCT part FROM dataset_partition WHERE name = ? AND line = '' AND part != ''
 AND workflow = ? AND date IN (SELECT value FROM json_each(?))
 """
+_WRITERS = """
+SELECT w.name FROM workflow w WHERE NOT w.deleted
+AND EXISTS (SELECT 1 FROM dataset_write WHERE name = ? AND workflow = w.name) ORDER BY w.name
+"""
 
 
 class Cause(NamedTuple):
@@ -72,13 +78,15 @@ def _select(db: Database) -> str:
     return f"SELECT {', '.join(Link._fields)} FROM {_links(db)}"
 
 
-def read_outdated(queries: RunQueries, replaced: Iterable[Success] = ()) -> Outdated:
-    """`replaced` is as in `find_outdated`."""
+def read_outdated(
+    queries: RunQueries, replaced: Iterable[Success] = (), expected: Iterable[Link] = ()
+) -> Outdated:
+    """`replaced` is as in `find_outdated`. The `expected` links count as stale."""
     if not queries.has_version(LINK_VERSION):
         return Outdated((), (), set())
     db = queries.database
     stale = list(map(Link._make, db.query(f"{_select(db)} WHERE stale > 0")))
-    return find_outdated(stale, partial(_links_to, db), replaced)
+    return find_outdated([*stale, *expected], partial(_links_to, db), replaced)
 
 
 def _links_to(db: Database, name: str) -> list[Link]:
@@ -135,7 +143,7 @@ def find_causes(
 
 def _changed_tick(db: Database, link: Link) -> int:
     if link.first == link.last:
-        return link.first
+        return link.tick if link.first == ANY_DATE else link.first
     sql = " UNION ALL ".join(
         f"SELECT tick, stamp FROM {table} WHERE name = ?1 AND tick BETWEEN ?2 AND ?3"
         for table in (("data", "period_run") if has_dates(db) else ("data",))
@@ -164,6 +172,12 @@ def read_users(db: Database, name: str, tick: int) -> tuple[list[tuple[str, str]
     runs = " UNION ALL ".join(f"{of_runs} {each}" for each in _USING)
     links = " UNION ALL ".join(f"{_select(db)} WHERE {each}" for each in _USING)
     return db.query(runs, (name, tick)), list(map(Link._make, db.query(links, (name, tick))))
+
+
+def read_links_of(db: Database, workflow: str) -> list[Link]:
+    """Returns what the dates of a workflow have used."""
+    sql = f"{_select(db)} WHERE {OF_WORKFLOW}"
+    return list(map(Link._make, db.query(sql, name_range(workflow))))
 
 
 def dates_of_successes(outdated: Outdated) -> dict[tuple[str, int], set[Date]]:
@@ -205,10 +219,29 @@ def read_partition_users(db: Database, workflow: str, ticks: Collection[int]) ->
     found: list[Link] = []
     for name in read_written(db, workflow) if ticks else ():
         parts = [part for (part,) in db.query(_WRITTEN_PARTS, (name, workflow, as_json([*ticks])))]
-        used = as_json(find_links(db, name, parts, min(ticks)))
-        sql = "WHERE used IN (SELECT value FROM json_each(?)) AND last = first AND first >= ?"
-        found += map(Link._make, db.query(f"{_select(db)} {sql}", (used, min(ticks))))
+        used = as_json(find_links(db, name, parts, ANY_DATE))
+        sql = (
+            f"{_select(db)} WHERE used IN (SELECT value FROM json_each(?)) AND last = first"
+            " AND (first >= ? OR first = ?)"
+        )
+        found += map(Link._make, db.query(sql, (used, min(ticks), ANY_DATE)))
     return found
+
+
+def find_repair_starts(queries: RunQueries, dataset: str, visible: Visible) -> list[str]:
+    """Returns the workflows whose repairs, with their dependents, cover all outdated readers of a
+    dataset's partitions. If it has several, one of its writers stands for them all."""
+    db = queries.database
+    if not has_partitions(db):
+        return []
+    sql = f"SELECT DISTINCT schedule FROM {_links(db)} WHERE stale > 0 AND +used > ? AND +used < ?"
+    rows = db.query(sql, name_range(PARTITIONS + dataset)[1:])
+    readers = sorted(filter(visible.has, {workflow_of(schedule) for (schedule,) in rows}))
+    if len(readers) > 1:
+        for (writer,) in db.query(_WRITERS, (dataset,)):
+            if visible.has(writer):
+                return [writer]
+    return readers
 
 
 def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> int:

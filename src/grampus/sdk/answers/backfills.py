@@ -52,6 +52,7 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     `dates`: with `only="outdated"`, the plan.
     `without_run`: followers that have no run, and only get one with `without_run="run"`.
     `notes`: what you should know before it starts.
+    `circle`: with `since`, a date whose own rerun has outdated it again, and those in between.
     """
 
     workflow: str
@@ -66,6 +67,7 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     dates: tuple[PlannedDate, ...] = ()
     without_run: tuple[PlannedDate, ...] = ()
     notes: tuple[str, ...] = ()
+    circle: tuple[str, ...] = ()
 
 
 class FailedTick(Struct, frozen=True, kw_only=True):

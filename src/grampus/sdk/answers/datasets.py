@@ -158,6 +158,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     `warning`: says if older versions have expired early to make room.
     `undone_runs`: the runs whose writes going back has undone.
     `undone_uploads`: the uploaded versions that are undone too, such as `stock@3`.
+    `to_repair`: if readers are outdated, the workflows to repair, with their dependents.
     """
 
     name: str
@@ -171,6 +172,7 @@ class DatasetPut(Struct, frozen=True, kw_only=True):
     undone_runs: tuple[UndoneRun, ...] = ()
     undone_uploads: tuple[str, ...] = ()
     partitions: FileCounts | None = None
+    to_repair: tuple[str, ...] = ()
 
 
 class DatasetUse(Struct, frozen=True, kw_only=True):

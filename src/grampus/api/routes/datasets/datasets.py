@@ -53,7 +53,7 @@ from grampus.datasets.entries import show_path
 from grampus.datasets.file_changes import compare_files
 from grampus.datasets.index import MAX_PACK_BYTES, Index
 from grampus.domain.access.roles import Role
-from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.expiry import describe_early_expiry
 from grampus.domain.datasets.formats import FIRST_FORMAT
 from grampus.domain.datasets.partition_names import MAX_NAME_BYTES, normal_selector, why_invalid
@@ -85,6 +85,7 @@ from grampus.ledger.datasets.commands import (
 )
 from grampus.ledger.datasets.early_expiry import has_expired_early
 from grampus.ledger.datasets.queries import DatasetView, StoredVersion, VersionView
+from grampus.ledger.links.queries import find_repair_starts
 from grampus.ledger.runs.dataset_formats import choose_format
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -178,11 +179,19 @@ async def require_writable(backend: Backend, name: str) -> None:
 async def propose_version(
     backend: Backend,
     command: PutDataset | RestoreDataset | PutPartitions | DeletePartitions | RestorePartitions,
+    visible: Visible | None = None,
 ) -> AddedDatasetVersion:
+    """With `visible`, the answer says how to repair the outdated readers."""
     answer = await propose_newer(backend, command, _newer)
     assert isinstance(answer, tuple | list)
     trial = await backend.reads.query(queries.read_trial, command.sender)
-    return AddedDatasetVersion(name=command.name, version=answer[0], created=answer[1], trial=trial)
+    added = AddedDatasetVersion(
+        name=command.name, version=answer[0], created=answer[1], trial=trial
+    )
+    if visible is None or trial:
+        return added
+    to_repair = await backend.reads.query(find_repair_starts, command.name, visible)
+    return added.model_copy(update={"to_repair": to_repair})
 
 
 @router.get("", operation_id="listDatasets", summary="List datasets by name")
@@ -383,9 +392,9 @@ async def restore_version(
 ) -> AddedDatasetVersion:
     if selectors := read_selector(partitions):
         some = RestorePartitions(backend.clock.now(), name, version, selectors, author, key, sender)
-        return await propose_version(backend, some)
+        return await propose_version(backend, some, rights.visible)
     command = RestoreDataset(backend.clock.now(), name, version, author, key, sender)
-    if (added := await propose_version(backend, command)).trial:
+    if (added := await propose_version(backend, command, rights.visible)).trial:
         return added
     # If the content was the same, nothing has gone back.
     reversal = Reversal(name, added.version - 1 if added.created else version, version)

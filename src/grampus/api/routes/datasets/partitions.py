@@ -195,6 +195,7 @@ async def stage_partitions(
 )
 async def put_partitions(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     sender: TheSender,
     author: TheAuthor,
@@ -212,7 +213,7 @@ async def put_partitions(
         sender=sender,
         **dict(asked),
     )
-    added = await propose_version(backend, command)
+    added = await propose_version(backend, command, rights.visible)
     return added.model_copy(update={"warning": describe_early_expiry(name) if was_short else ""})
 
 

@@ -12,6 +12,7 @@ from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
 from grampus.api.reruns.dataset_notes import Written, backfill_notes, find_written
 from grampus.api.reruns.done_elsewhere import plan_done_elsewhere
+from grampus.api.reruns.latest_readers import describe_latest_readers
 from grampus.api.reruns.outdated_backfills import check_plan, describe_plan, make_repair
 from grampus.api.reruns.outdated_plan import OutdatedPlan, Wanted, plan_acceptance, plan_outdated
 from grampus.api.rights.rights import Rights, TheRights
@@ -28,7 +29,7 @@ from grampus.domain.schedules.schedule_names import (
 from grampus.domain.schedules.tick_range import read_range
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput, Problem, Refused
-from grampus.ledger.apply_versions import DATE_VERSION, LINK_VERSION
+from grampus.ledger.apply_versions import DATE_VERSION, LINK_VERSION, LOOK_AHEAD_VERSION
 from grampus.ledger.dependents.commands import RepairOutdated
 from grampus.ledger.links.queries import is_filled
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -68,7 +69,11 @@ async def _plan(
     if given := [name for name in _NOT_FOR_OUTDATED if getattr(body, name)]:
         raise InvalidInput([Problem(text, field=name) for name in given])
     view, wanted = await _read_wanted(backend, rights, body)
-    plan = await plan_outdated(backend, wanted, rights.visible)
+    if body.look_ahead:
+        await require_version(backend, LOOK_AHEAD_VERSION, "a repair that looks ahead")
+    plan = await plan_outdated(
+        backend, wanted, rights.visible, looks_ahead=body.look_ahead, since=body.since
+    )
     left_out = [] if body.without_run == "run" else plan.drop_new()
     obstacle = check_plan(plan, rights, wanted)
     answer = await asyncio.to_thread(
@@ -77,6 +82,8 @@ async def _plan(
     written = await backend.reads.query(_find_written, plan, rights)
     ticks = [tick for schedule, tick in plan.dates if workflow_of(schedule) == view.name]
     notes = answer.notes + await backend.reads.query(backfill_notes, view.name, ticks, written)
+    workflows = {view.name, *(workflow_of(schedule) for schedule, _ in plan.dates)}
+    notes += await backend.reads.query(describe_latest_readers, workflows, rights.visible)
     return plan, wanted, answer.model_copy(update={"notes": notes, "obstacle": obstacle})
 
 
@@ -102,7 +109,13 @@ async def repair_outdated(
         raise Refused(answer.obstacle)
     if not plan.dates:
         raise Refused(f"no date of {body.workflow} is outdated")
-    return await asyncio.to_thread(make_repair, backend, plan, wanted, body, id)
+    try:
+        return await asyncio.to_thread(make_repair, backend, plan, wanted, body, id)
+    except Refused:
+        if not body.look_ahead:
+            raise
+    # It was too large for one command. The dates that are outdated already may still fit.
+    return await repair_outdated(backend, rights, body.model_copy(update={"look_ahead": False}), id)
 
 
 @router.post(

@@ -81,6 +81,16 @@ class BackfillRequest(Request):
         description="Also rerun the runs that waited for the repaired ones or started after them,"
         " also later ones of this workflow. Each of these workflows gets a backfill.",
     )
+    look_ahead: bool = Field(
+        default=False,
+        description="With `only: outdated`: also queue the dates that read partitions which the"
+        " repair may change. Each runs after its inputs, if it is outdated by then.",
+    )
+    since: BackfillId | None = Field(
+        default=None,
+        description="With `only: outdated`: the first backfill of the repair that this continues."
+        " The preview then looks for a `circle`.",
+    )
     id: BackfillId | None = Field(
         default=None,
         description="Chosen by the client, so that the request can be repeated.",
@@ -154,6 +164,11 @@ class BackfillPreview(Answer):
         description="Followers that have no run, and get none without `without_run: run`.",
     )
     notes: list[str] = Field(default=[], description="What you should know before it starts.")
+    circle: list[str] = Field(
+        default=[],
+        description="With `since`: a date whose own rerun has led to outdating it again, and the"
+        " dates in between.",
+    )
 
 
 class BackfillStarted(Answer):

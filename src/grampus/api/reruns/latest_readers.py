@@ -1,0 +1,53 @@
+"""Points out the readers with `@latest` in the plan of a repair, which can't make them right."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from grampus.domain.access.visible import Visible
+from grampus.domain.datasets.latest import LATEST
+from grampus.domain.datasets.options import uses_of
+from grampus.domain.workflow import StartWorkflow
+from grampus.ledger.datasets.users import find_users
+from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.partition_rows import has_partitions, read_depth
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.story import listed
+
+_MAX_NOTES = 10
+
+
+def describe_latest_readers(
+    queries: RunQueries, workflows: Iterable[str], visible: Visible
+) -> list[str]:
+    """Covers the datasets that the workflows or their sub-workflows write or read."""
+    todo, seen, datasets = set(workflows), set[str](), set[str]()
+    while todo:
+        seen.add(name := todo.pop())
+        workflow = newest_version(queries, name) if visible.has(name) else None
+        for task in workflow.tasks if workflow else ():
+            datasets.update(use.dataset for use in uses_of(task))
+            if isinstance(task.action, StartWorkflow) and task.action.name not in seen:
+                todo.add(task.action.name)
+    notes = [text for name in sorted(datasets) for text in _describe(queries, name, visible)]
+    if more := len(notes[_MAX_NOTES:]):
+        notes[_MAX_NOTES:] = [f"There are {more:,} more readers with {LATEST}."]
+    return notes
+
+
+def _describe(queries: RunQueries, dataset: str, visible: Visible) -> Iterator[str]:
+    db, key = queries.database, dataset + LATEST
+    for user in find_users(queries, dataset, visible):
+        if user.writes or (workflow := newest_version(queries, user.workflow)) is None:
+            continue
+        if not (tasks := [task.name for task in workflow.tasks if key in task.reads]):
+            continue
+        is_table = has_partitions(db) and read_depth(db, latest_key(db, dataset, "")) is not None
+        # The earlier rules outdate the readers of partitions even with `@latest`.
+        is_tracked = is_table and workflow.data_rules != 3
+        yield (
+            f"{user.workflow} reads {key} in {listed(tasks)}, so"
+            f" {'' if is_tracked else 'a correction never outdates it, and '}a rerun of an old"
+            " date gets today's data."
+        )

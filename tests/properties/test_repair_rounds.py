@@ -1,0 +1,191 @@
+"""One repair gives dates that are linked by partitions the same values as computing them afresh."""
+
+from collections import Counter
+from functools import cache
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from grampus.api.reruns.latest_readers import describe_latest_readers
+from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.schedules.date_flow import DateFlow, Output
+from grampus.domain.schedules.outdated import ANY_DATE, Link
+from grampus.ledger.links.queries import find_repair_starts
+from tests.examples import examples
+from tests.unit.repair_site import RepairSite, part
+from tests.unit.table_site import reads
+
+DAYS = range(11, 16)
+FORMATS = pytest.mark.parametrize("rules", [2, 3])
+
+
+def total(name, day, values):
+    return sum(values)
+
+
+def rounded(name, day, values):
+    """Small corrections often change nothing."""
+    return sum(values) // 3
+
+
+@st.composite
+def pipelines(draw):
+    """Returns the inputs of each workflow, and the one that it waits for."""
+    flows = {}
+    for name in "abc"[: draw(st.integers(1, 3))]:
+        earlier = st.tuples(st.sampled_from(["raw", *flows]), st.integers(0, 2))
+        inputs = draw(st.sets(earlier, min_size=1, max_size=3))
+        inputs |= draw(st.sets(st.just((name, 1))))
+        flows[name] = sorted(inputs), draw(st.sampled_from([None, None, *flows]))
+    return flows
+
+
+@FORMATS
+@settings(max_examples=examples(6), deadline=None)
+@given(
+    pipelines(),
+    st.dictionaries(st.sampled_from(DAYS), st.integers(2, 9), min_size=1, max_size=3),
+    st.integers(1, 3),
+)
+def test_each_date_gets_its_rows_in_one_run_at_most(rules, flows, corrections, max_parallel):
+    def model(raw):
+        @cache
+        def value(name, day):
+            if day not in DAYS or name == "raw":
+                return raw.get(day, 0)
+            return rounded(name, day, [value(other, day - back) for other, back in flows[name][0]])
+
+        return {(name, day): value(name, day) for name in ("raw", *flows) for day in DAYS}
+
+    raw = dict.fromkeys(DAYS, 1)
+    before, after = model(raw), model(raw | corrections)
+    with pytest.MonkeyPatch.context() as patch:
+        site = RepairSite(patch, rules, rounded)
+        site.correct("raw", raw)
+        for name, (inputs, waits_for) in flows.items():
+            site.add(name, *inputs, waits_for=waits_for)
+            site.fill(name, DAYS)
+        assert site.outdated() == []
+        site.correct("raw", corrections)
+        for name in find_repair_starts(site.queries(), "sales", ALL_NAMES):
+            assert site.repair(name, max_parallel=max_parallel) == []
+
+    assert site.table() == {part(*date): str(value) for date, value in after.items()}
+    assert site.outdated() == []
+    needed = []
+    for name, (inputs, waits_for) in flows.items():
+        for day in DAYS:
+            used = [(other, day - back) for other, back in inputs]
+            if (waits_for, day) in needed or any(before.get(x) != after.get(x) for x in used):
+                needed.append((name, day))
+    assert sorted(site.ran if needed else ()) == needed
+    assert len(site.rounds) <= 1
+
+
+@pytest.fixture
+def site(monkeypatch, rules):
+    site = RepairSite(monkeypatch, rules, total)
+    site.correct("raw", dict.fromkeys(DAYS, 1))
+    return site
+
+
+def with_balance(site):
+    site.add("balance", ("raw", 0), ("balance", 1))
+    site.add("report", ("balance", 0), ("balance", 1))
+    site.fill("balance", DAYS)
+    site.fill("report", DAYS)
+
+
+@FORMATS
+@pytest.mark.parametrize("dependents", [False, True])
+def test_it_stays_within_its_scope(site, dependents):
+    with_balance(site)
+    site.correct("raw", {11: 5, 12: 5})
+    assert site.repair("balance", 12, 13, dependents) == []
+    reports = [("report", 12), ("report", 13), ("report", 14)] * dependents
+    assert sorted(site.ran) == [("balance", 12), ("balance", 13), *reports]
+    assert {("balance", 11), ("balance", 14)} <= set(site.outdated())
+
+
+@FORMATS
+def test_later_dependents_are_left_alone_unless_they_read_the_range(site):
+    site.add("load", ("raw", 0))
+    site.add("report", ("load", 0), ("load", 1))
+    site.fill("load", DAYS)
+    site.fill("report", DAYS)
+    site.correct("raw", {12: 5, 15: 5})
+    site.repair("load", dependents=False)
+    site.repair("load", last=12)
+    assert site.ran == [("report", 12), ("report", 13)]
+
+
+@FORMATS
+def test_a_failure_leaves_the_dates_after_it_for_the_next_repair(site):
+    with_balance(site)
+    site.correct("raw", {11: 5, 14: 5})
+    site.compute = lambda name, day, values: None if day == 13 else sum(values)
+    site.repair("balance")
+    assert sorted(site.ran) == [("balance", day) for day in (11, 12, 13)] + [
+        ("report", day) for day in (11, 12)
+    ]
+    assert Counter((x.state, x.failed) for x in site.backfills()) == Counter(
+        [("FAILED", 1), ("SUCCEEDED", 0)]
+    )
+    site.compute = total
+    site.repair("balance")
+    assert (site.table()[part("balance", 15)], site.outdated()) == ("13", [])
+
+
+def test_a_date_that_comes_up_twice_is_no_circle(monkeypatch):
+    site = RepairSite(monkeypatch, 3, total)
+    site.correct("raw", dict.fromkeys(DAYS, 1))
+    site.add("rest", ("raw", 0), ("rest", -1))
+    site.fill("rest", reversed(DAYS))
+    site.correct("raw", {12: 5, 14: 5})
+    assert site.repair("rest") == []
+    assert site.ran.count(("rest", 12)) == 2
+    assert (site.table()[part("rest", 11)], site.outdated()) == ("13", [])
+
+
+@FORMATS
+@pytest.mark.parametrize("waits_for", [None, "a"])
+def test_two_workflows_that_change_each_other_are_a_circle(site, waits_for):
+    site.add("a", ("raw", 0), ("b", 0))
+    site.add("b", ("raw" if waits_for else "a", 0), waits_for=waits_for)
+    site.compute = lambda *_: len(site.log)
+    site.fill("a", [11])
+    site.fill("b", [11])
+    assert sorted(site.repair("a")) == [("a", 11), ("b", 11)]
+    assert len(site.ran) <= 3
+
+
+@FORMATS
+def test_workflows_that_read_each_other_are_no_circle_if_one_changes_nothing(site):
+    site.add("a", ("raw", 0), ("b", 0))
+    site.add("b", ("raw", 0), ("a", 0))
+    site.compute = lambda name, day, values: 0 if name == "a" else sum(values)
+    site.fill("a", [11])
+    site.fill("b", [11])
+    site.correct("raw", {11: 5})
+    assert (site.repair("a"), site.outdated()) == ([], [])
+
+
+@pytest.mark.parametrize("selector", ["m=1", "m=1/d=2", "m=*/d=2", "*"])
+@pytest.mark.parametrize(("first", "is_reached"), [(ANY_DATE, True), (2, True), (1, False)])
+def test_a_write_reaches_the_readers_that_it_concerns(selector, first, is_reached):
+    link = Link("report", 1, "report", "read", f"#t/{selector}", first, first)
+    others = [link._replace(tick=7, used=used) for used in ("#t/m=11", "#t/m=*/d=3", "#tt/*")]
+    flow = DateFlow([link, *others], [Output(2, "load", "#t/m=1/d=2", "run")])
+    assert flow.follow([("load", 2)])[1] == [link] * is_reached
+    assert flow.writers_first(link, {("load", 2)}) == ({("load", 2)} if is_reached else set())
+
+
+@FORMATS
+def test_a_plan_points_out_readers_of_the_latest(site, rules):
+    site.add("load", ("raw", 0))
+    site.publish("train", reads(name="fit", dataset="sales@latest"), **site.rules)
+    site.publish("other", reads(dataset="stock@latest"), **site.rules)
+    (text,) = describe_latest_readers(site.queries(), ["load"], ALL_NAMES)
+    assert text.startswith("train reads sales@latest in fit, so ")
+    assert ("never outdates" in text) == (rules == 3)
