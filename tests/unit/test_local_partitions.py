@@ -205,5 +205,6 @@ def test_what_you_keep_in_the_folder_that_it_reads_is_hidden_but_stays():
 
 
 def test_setting_files_aside_is_no_read_of_the_project(tmp_path):
+    Path("grampus.yaml").write_text("project: p\nformat: 3\nworkflows: [.]")
     with in_project(tmp_path, tmp_path / "flow.py", ()):  # Its warning would be an error.
         add_days([3])
