@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import json
 import re
+from datetime import date, timedelta
 from pathlib import Path
 
 import pytest
@@ -290,6 +291,36 @@ def test_local_runs_apply_the_rule_if_they_have_a_tick(tmp_path, monkeypatch):
     calls.local()
     with pytest.raises(Exception, match='"dated": True'):
         calls.local(tick="2026-03-02")
+
+
+@pytest.mark.parametrize("rules", [None, 3])
+def test_params_in_f_strings_are_templates_in_format_3(rules):
+    @workflow(data_rules=rules)
+    def flow(day: date = "{{ tick.date }}", shop: str = "a", is_new: bool = True):
+        count.options(reads={f"sales/year={day:%Y}/day={day}/{shop}/{shop:>3}/{is_new}": "in"})()
+
+    *computing, reading = flow.trace().workflow.tasks
+    (name,) = reading.reads["sales"].partitions
+    plain = "year={{ params.day | strftime('%Y') }}/day={{ params.day }}/{{ params.shop }}/{{ tasks"
+    assert (name.startswith(plain), len(computing)) == ((True, 2) if rules else (False, 5))
+
+
+def test_the_cures_for_a_computed_name_show_no_added_task(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_files(tmp_path, {"in/day=2026-03-01/rows": ""})
+
+    def run(entry):
+        @workflow(data_rules=3)
+        def flow(day: date = "{{ tick.date }}"):
+            count.options(reads={f"sales/day={day - timedelta(1)}": entry})()
+
+        return flow.local(tick="2026-03-02")
+
+    with pytest.raises(TaskFailure, match="count reads sales/day=…, but") as caught:
+        run("in")
+    assert "tasks." not in str(caught.value)
+    (entry,) = re.findall(r"`(\{.*\})` in place of the folder", str(caught.value))
+    assert run(ast.literal_eval(entry)).outputs["count"] == 1
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST
+from grampus.domain.datasets.options import in_full
 from grampus.domain.datasets.own_partitions import (
     INSERTION,
     Dates,
@@ -17,8 +18,8 @@ from grampus.domain.datasets.own_partitions import (
     passes,
 )
 from grampus.domain.scalars.stored_reason import MAX_REASON_CHARS, storable_reason
-from grampus.domain.templates.template import is_template
-from grampus.domain.workflow import DatasetRead
+from grampus.domain.templates.template import is_template, references_in
+from grampus.domain.workflow import RESULT_CALL, DatasetRead, Python, Task, Workflow
 
 _ISO = "%Y-%m-%d"
 #: The format of a level, by a pattern for the level. The first that matches counts.
@@ -46,6 +47,21 @@ class DatedRead(Struct, frozen=True):
     dates: list[Dates]
     #: The name of any partition, which shows the table's levels; "" if none is known.
     example: str = ""
+    #: True if Python code of the workflow computes a name, so its author has never written the
+    #: template.
+    is_computed: bool = False
+
+    @classmethod
+    def of(
+        cls, workflow: Workflow, task: Task, dataset: str, dates: list[Dates], example: str
+    ) -> DatedRead:
+        read = in_full(task.reads[dataset])
+        outputs = references_in(read.partitions).outputs
+        actions = (
+            [each.action for each in workflow.tasks if each.name in outputs] if outputs else []
+        )
+        is_computed = any(isinstance(x, Python) and x.call == RESULT_CALL for x in actions)
+        return cls(task.name, dataset, read, dates, example, is_computed)
 
     def refusal(self) -> str:
         """Returns "" if it passes."""
@@ -66,7 +82,9 @@ class DatedRead(Struct, frozen=True):
     def _sentence(self, cures: dict[str, str]) -> str:
         what = f"all of {self.dataset}"
         if names := find_repeating(self.read, self.dates):
-            what = f"{self.dataset}/{names[0]}"
+            what = (
+                f"{self.dataset}/{INSERTION.sub('…', names[0]) if self.is_computed else names[0]}"
+            )
         return (
             f"{self.task} reads {what}, but each date must name its own partitions, or read"
             f" {LATEST}. In `reads`, write {'; '.join(cures.values())}"
@@ -83,13 +101,18 @@ class DatedRead(Struct, frozen=True):
                 ("day", "tick.date", "its own day"),
                 ("list", _MONTH_SO_FAR, "the month so far"),
             ):
-                if name := _name_for(levels, days):
+                name = _name_for(levels, days)
+                if name and not (self.is_computed and references_in([name, others]).outputs):
                     entry = replace(read, partitions=tuple(dict.fromkeys((*others, name))))
                     cures[cure] = f"`{_line(self.dataset, entry)}` for {meaning}"
-        cures["latest"] = f"`{_line(self.dataset + LATEST, read)}` if today's data suits any date"
+        latest = f"`{_line(self.dataset + LATEST, read)}`"
         dated = 'the partition and `"dated": True`'
-        if repeating and all(map(is_template, repeating)):
+        if self.is_computed:
+            latest = f"`{LATEST}` after {self.dataset}"
+            dated = f'`{{"folder": {_quoted(read.folder)}, "dated": True}}` in place of the folder'
+        elif repeating and all(map(is_template, repeating)):
             dated = f"`{_line(self.dataset, replace(read, dated=True))}`"
+        cures["latest"] = f"{latest} if today's data suits any date"
         cures["dated"] = f"or {dated} if a param, item or output gives the day"
         return cures
 

@@ -85,10 +85,9 @@ def check_reads(
 ) -> Iterator[Problem]:
     """`examples` has the datasets that are partitioned, as `DatedRead.example`."""
     for task in workflow.tasks:
-        for name, read in unexplained_reads(task).items():
-            if name in examples:
-                if text := DatedRead(task.name, name, read, dates, examples[name]).refusal():
-                    yield Problem(text, field=f"tasks.{task.name}.reads")
+        for name in (name for name in unexplained_reads(task) if name in examples):
+            if text := DatedRead.of(workflow, task, name, dates, examples[name]).refusal():
+                yield Problem(text, field=f"tasks.{task.name}.reads")
 
 
 def check_together(workflows: Sequence[Workflow]) -> Iterator[tuple[Workflow, Problem]]:

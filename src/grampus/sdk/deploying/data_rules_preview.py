@@ -41,11 +41,11 @@ def _refused_reads(
     workflow: Workflow, dates: list[Dates] | None, examples: Mapping[str, str], written: set[str]
 ) -> Iterator[str]:
     for task in workflow.tasks:
-        for name, read in unexplained_reads(task).items():
+        for name in unexplained_reads(task):
             if name in written and name not in examples:
                 continue  # It isn't partitioned.
-            check = DatedRead(
-                task.name, name, read, dates or daily(workflow), examples.get(name, "")
+            check = DatedRead.of(
+                workflow, task, name, dates or daily(workflow), examples.get(name, "")
             )
             if text := check.refusal():
                 where = "" if dates else " in runs with a date"

@@ -19,5 +19,5 @@ def check_dated_reads(task: Task, workflow: Workflow, top: Workflow) -> None:
     dates = find_dates(workflow, top, lambda name: None) or daily(workflow)
     for name, read in reads.items():
         if name in examples or any("=" in each for each in read.partitions):
-            if text := DatedRead(task.name, name, read, dates, examples.get(name, "")).refusal():
+            if text := DatedRead.of(workflow, task, name, dates, examples.get(name, "")).refusal():
                 raise TaskFailure(text)

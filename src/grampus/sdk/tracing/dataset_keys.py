@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from grampus.sdk.tracing.refs import Computed, Reference, expression_of, owner_of, tree_of
 
 TemplateOf = Callable[[Reference], str]
+_DATE_FORMAT = re.compile(r"%[%\w/=.-]+", re.ASCII)
 
 
 class DatasetKey:
@@ -26,6 +28,20 @@ def with_templates(datasets: Mapping[Any, Any], template_of: TemplateOf) -> dict
             key = _as_template(key.reference, template_of)
         entries[key] = entry
     return entries
+
+
+def param_template(value: Reference, kinds: Mapping[str, type]) -> str | None:
+    """Returns the template for `{day}` or `{day:%Y}` in an f-string, or None if a task has to
+    compute the value. Only a template shows that each date names its own partitions. `kinds` has
+    the params that are a `str` or a `date`, by their templates."""
+    match tree_of(value) if isinstance(value, Computed) else None:
+        case ["format", ["value", param] | ["typed", ["value", param], _], ["value", spec]]:
+            kind = kinds.get(str(param))
+            if kind is not None and spec == "":
+                return str(param)
+            if kind is not None and kind is not str and _DATE_FORMAT.fullmatch(str(spec)):
+                return f"{param.removesuffix('}}')}| strftime('{spec}') }}}}"
+    return None
 
 
 def _as_template(value: object, template_of: TemplateOf) -> object:

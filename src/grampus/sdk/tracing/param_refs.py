@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
+from datetime import date
 from typing import Any
 
 from grampus.domain.scalars.json_value import json_fault
@@ -32,6 +33,8 @@ def param_refs(
             hint = hint | None
         ref = refs[name] = ParamRef(trace, f"params.{name}")
         ref._hint = hint
+        if trace.data_rules and hint in (str, date):
+            trace.name_params[tree_of(ref)[1]] = hint
         if name not in annotations_of(function):
             trace.untyped_params.add(ref._root)
         if not param.required and json_fault(as_json(default)):

@@ -127,6 +127,8 @@ class Trace:
         self.templates: set[str] = set()
         #: Params that earlier releases refused, and that therefore always keep their types.
         self.typed_params: set[str] = set()
+        #: In format 3: the `kinds` of `dataset_keys.param_template`.
+        self.name_params: dict[str, type] = {}
         #: Params without an annotation, to which a calling workflow can pass anything.
         self.untyped_params: set[str] = set()
         #: The params whose types have answered `is` or `isinstance`, so `when` may get a bool.
@@ -407,9 +409,12 @@ class Trace:
         return Output(self, f"tasks.{name}.output")
 
     def _with_partitions(self, datasets: Mapping[Any, Any], field: str) -> dict[Any, Any]:
-        from grampus.sdk.tracing.dataset_keys import with_templates
+        from grampus.sdk.tracing.dataset_keys import param_template, with_templates
 
-        return with_templates(datasets, lambda value: self.template_of(value, field))
+        def template_of(value: Reference) -> str:
+            return param_template(value, self.name_params) or self.template_of(value, field)
+
+        return with_templates(datasets, template_of)
 
     def _is_python_condition(self, when: object, *, is_cleanup: bool) -> bool:
         """Returns True if a task has to evaluate `when`, although it has a template."""

@@ -40,7 +40,7 @@ def find_dated_reads(
     if not (dates := read_dates(queries, graph, run, index)):
         return []
     return [
-        DatedRead(task.name, name, reads[name], dates, example)
+        DatedRead.of(graph.workflow, task, name, dates, example)
         for name, example in examples.items()
         if example is not None
     ]
