@@ -170,6 +170,8 @@ def _send(
         work = time_to_check(body) + len(items) // _ITEMS_PER_S
         answer = server.api.post(path, Deployment, body=msgspec.Raw(body), work=work)
     except (InvalidInput, RefusedParts) as error:
+        with suppress(Forbidden):  # A token may be limited to deploying.
+            server.check_versions(loaded)
         problems = [_locate(each, project) for each in locate_items(error.problems, loaded)]
         failure = InvalidInput(problems) if isinstance(error, InvalidInput) else refusal(problems)
         raise with_outcome(failure, NOTHING) from None

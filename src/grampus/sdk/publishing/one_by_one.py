@@ -12,13 +12,11 @@ from functools import cache
 from msgspec import Struct
 
 from grampus.domain.model import ModelReference
-from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Serve
-from grampus.errors import GrampusError, NotFound, OutcomeUnknown, Problem, VersionMismatch
+from grampus.errors import GrampusError, NotFound, OutcomeUnknown, Problem
 from grampus.sdk.answers import Applied
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.versions import UPGRADE, cluster_version
 from grampus.sdk.loading.loaded import Loaded, started_names
 from grampus.sdk.publishing.refusals import NOTHING, locate, locate_error, refusal, with_outcome
 from grampus.sdk.publishing.server import Server
@@ -32,7 +30,7 @@ class _Anything(Struct):
 
 
 def publish_one_by_one(server: Server, loaded: Sequence[Loaded]) -> list[Applied]:
-    _check_versions(server, loaded)
+    server.check_versions(loaded)
     checks = _Checks(server, loaded)
     if problems := [locate(each, found) for each in loaded for found in checks.problems(each)]:
         raise with_outcome(refusal(problems), NOTHING)
@@ -76,19 +74,6 @@ def _outcome(loaded: Sequence[Loaded], answers: Sequence[Applied], *, is_unsure:
     }
     lines = [f"{what}: {', '.join(names)}" for what, names in lists.items() if names]
     return "\n  ".join(["this cluster is too old to publish all or nothing", *lines])
-
-
-def _check_versions(server: Server, loaded: Sequence[Loaded]) -> None:
-    needs = [required_apply_version(each.workflow) for each in loaded]
-    if max(needs) == 1:
-        return
-    known = cluster_version(server.api)
-    if problems := [
-        each.locate(Problem(f"{describe_new_features(each.workflow, known)}, {UPGRADE}"))
-        for each, needed in zip(loaded, needs, strict=True)
-        if needed > known
-    ]:
-        raise with_outcome(refusal(problems, VersionMismatch), NOTHING)
 
 
 class _Checks:

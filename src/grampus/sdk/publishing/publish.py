@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
-from grampus.errors import GrampusError, InvalidInput, OutcomeUnknown, Problem, TooLarge
+from grampus.errors import Forbidden, GrampusError, InvalidInput, OutcomeUnknown, Problem, TooLarge
 from grampus.http_client.problems import RefusedParts
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers import Applied
@@ -59,6 +60,8 @@ def _publish_several(
     try:
         answers = server.apply_all(sent, dry_run=bool(known)) if sent else None
     except (InvalidInput, RefusedParts) as error:
+        with suppress(Forbidden):  # A token may be limited to publishing.
+            server.check_versions(sent)
         problems = [*known, *locate_items(error.problems, sent)]
         is_invalid = known or isinstance(error, InvalidInput)
         failure = InvalidInput(problems) if is_invalid else refusal(problems)

@@ -15,13 +15,14 @@ from grampus import ids
 from grampus.domain.flow.downgrade import UPGRADED_VERSION, downgraded
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
-from grampus.errors import NotFound, VersionMismatch
+from grampus.errors import NotFound, Problem, VersionMismatch
 from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, WorkflowInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.versions import cluster_version, needing
+from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
+from grampus.sdk.publishing.refusals import NOTHING, refusal, with_outcome
 
 #: The apply version that knows `Workflow.is_job`.
 _JOB_VERSION = 11
@@ -79,6 +80,20 @@ class Server:
             return self.api.get(f"/workflows/{segment(name)}", WorkflowInfo)
         except NotFound:
             return None
+
+    def check_versions(self, loaded: Sequence[Loaded]) -> None:
+        """Raises VersionMismatch if the cluster is too old for any of these workflows. Its own
+        error about an unknown field would read like a typo."""
+        needs = [required_apply_version(each.workflow) for each in loaded]
+        if max(needs, default=1) == 1:
+            return
+        known = cluster_version(self.api)
+        if problems := [
+            each.locate(Problem(f"{describe_new_features(each.workflow, known)}, {UPGRADE}"))
+            for each, needed in zip(loaded, needs, strict=True)
+            if needed > known
+        ]:
+            raise with_outcome(refusal(problems, VersionMismatch), NOTHING) from None
 
     def apply_all(self, loaded: Sequence[Loaded], *, dry_run: bool) -> list[Applied] | None:
         """Publishes all definitions or none. Returns None if the cluster is too old for that."""
