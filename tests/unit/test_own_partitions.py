@@ -12,10 +12,10 @@ import pytest
 import yaml
 
 from grampus import task, template, workflow
-from grampus.domain.datasets.own_partition_advice import DatedRead
-from grampus.domain.datasets.own_partitions import daily, is_quick, unexplained_reads
 from grampus.domain.datasets.partition_names import matches
 from grampus.domain.datasets.selectors import render_selectors
+from grampus.domain.flow.own_partition_advice import DatedRead
+from grampus.domain.flow.own_partitions import daily, is_quick, unexplained_reads
 from grampus.domain.scalars.stored_reason import MAX_REASON_CHARS
 from grampus.domain.templates.template import tick_scope
 from grampus.domain.validation.dated_reads import check_together

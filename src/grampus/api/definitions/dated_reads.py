@@ -14,7 +14,7 @@ from typing import NamedTuple
 from grampus.api.backend import Backend
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.latest import written_by
-from grampus.domain.datasets.own_partitions import TICKS, Dates, unexplained_reads
+from grampus.domain.flow.own_partitions import TICKS, Dates, unexplained_reads
 from grampus.domain.validation.dated_reads import (
     check_reads,
     datasets_to_check,

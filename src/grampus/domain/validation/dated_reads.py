@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from grampus.domain.datasets.options import uses_of
-from grampus.domain.datasets.own_partition_advice import DatedRead
-from grampus.domain.datasets.own_partitions import (
+from grampus.domain.datasets.partition_names import takes_all
+from grampus.domain.flow.own_partition_advice import DatedRead
+from grampus.domain.flow.own_partitions import (
     Dates,
     daily,
     find_dates,
@@ -18,7 +19,6 @@ from grampus.domain.datasets.own_partitions import (
     scopes_of,
     unexplained_reads,
 )
-from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.schedules.window import Find, tick_sources
 from grampus.domain.workflow import StartWorkflow, Workflow

@@ -16,7 +16,6 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.datasets.own_partition_advice import DatedRead
 from grampus.domain.flow.conditions import (
     Condition,
     ItemList,
@@ -24,6 +23,7 @@ from grampus.domain.flow.conditions import (
     evaluate_condition,
     evaluate_list,
 )
+from grampus.domain.flow.own_partition_advice import DatedRead
 from grampus.domain.flow.questions import render_question
 from grampus.domain.flow.start_params import StartedWorkflow, StartParams, evaluate_start
 from grampus.domain.scalars.database_values import encode_marked

@@ -9,10 +9,10 @@ import msgspec
 
 from grampus.clock import Clock
 from grampus.domain.datasets.options import partition_templates
-from grampus.domain.datasets.own_partition_advice import DatedRead
-from grampus.domain.datasets.own_partitions import is_quick
 from grampus.domain.flow.conditions import Condition, Scope
 from grampus.domain.flow.elements import element_index
+from grampus.domain.flow.own_partition_advice import DatedRead
+from grampus.domain.flow.own_partitions import is_quick
 from grampus.domain.flow.partitions import NamedPartitions, name_partitions
 from grampus.domain.templates.template import is_simple
 from grampus.ledger.proposer import Proposer

@@ -10,7 +10,7 @@ from functools import cache, partial
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.datasets.own_partitions import daily, find_dates
+from grampus.domain.flow.own_partitions import daily, find_dates
 from grampus.domain.validation.dated_reads import check_reads, datasets_to_check
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.errors import Forbidden, NotFound

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from grampus.domain.datasets.latest import LATEST, written_by
 from grampus.domain.datasets.options import uses_of
-from grampus.domain.datasets.own_partition_advice import DatedRead
-from grampus.domain.datasets.own_partitions import Dates, daily, unexplained_reads
+from grampus.domain.flow.own_partition_advice import DatedRead
+from grampus.domain.flow.own_partitions import Dates, daily, unexplained_reads
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.template import is_template, texts_in
 from grampus.domain.validation.dated_reads import (

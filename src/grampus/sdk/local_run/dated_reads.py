@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from grampus.domain.datasets.own_partition_advice import DatedRead
-from grampus.domain.datasets.own_partitions import daily, find_dates, unexplained_reads
+from grampus.domain.flow.own_partition_advice import DatedRead
+from grampus.domain.flow.own_partitions import daily, find_dates, unexplained_reads
 from grampus.domain.validation.dated_reads import find_written_examples
 from grampus.domain.workflow import Task, Workflow
 from grampus.tasks.failure import TaskFailure

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from grampus.domain.datasets.own_partition_advice import DatedRead
-from grampus.domain.datasets.own_partitions import Dates, daily, find_dates, unexplained_reads
 from grampus.domain.flow.elements import task_index
+from grampus.domain.flow.own_partition_advice import DatedRead
+from grampus.domain.flow.own_partitions import Dates, daily, find_dates, unexplained_reads
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.writes import has_date

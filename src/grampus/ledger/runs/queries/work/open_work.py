@@ -8,8 +8,8 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.datasets.options import partition_templates
-from grampus.domain.datasets.own_partition_advice import DatedRead
 from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT
+from grampus.domain.flow.own_partition_advice import DatedRead
 from grampus.domain.flow.start_params import StartedWorkflow
 from grampus.domain.run import Value
 from grampus.domain.templates.references import References, TemplateError

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import in_full
-from grampus.domain.datasets.own_partitions import (
+from grampus.domain.flow.own_partitions import (
     INSERTION,
     Dates,
     find_repeating,
