@@ -355,3 +355,25 @@ def test_a_download_has_the_server_repair_a_damaged_part(node, datasets, monkeyp
     del node.blobs.distrust
     with pytest.raises(Refused, match="is missing"):
         datasets.get("shop", "other")
+
+
+def test_the_list_names_missing_dates_with_the_backfill_for_them(grampus, datasets):
+    assert grampus("dataset", "put", "shop", "data")[0] == 0
+    for day in (1, 3, 6):
+        write("table", **{f"day=2026-03-0{day}/rows": b"1"})
+    datasets.put("sales/*", "table")
+    _, out, err = grampus("dataset", "list")
+    assert [line.endswith("3 days") for line in out.splitlines()] == [False, True, False]
+    assert "2026-03-04 to 2026-03-05. To fill the gap: grampus dataset put 'sales/*'" in err
+    assert "earlier gaps: grampus dataset show sales" in err
+    assert "sales is missing 2026-03-02. " in grampus("dataset", "show", "sales")[2]
+    sales, shop = json.loads(grampus("dataset", "list", "-o", "json")[1])
+    assert (sales["gaps"]["missing"], shop["gaps"]) == (3, None)
+
+    load = "{shell: 'true', writes: {'sales/day={{ tick.date }}': t}}"
+    Path("w.yaml").write_text(f"workflow: w\nschedule: 0 2 * * *\ntasks:\n  load: {load}")
+    assert grampus("workflow", "apply", "w.yaml")[0] == 0
+    command = grampus("dataset", "list")[2].splitlines()[0].partition("gap: grampus ")[2]
+    code, out, err = grampus(*command.split(), "--accept", "--yes")
+    assert code == 0, err
+    assert [gap.first for gap in datasets.show("sales").gaps.newest] == ["2026-03-02"]

@@ -673,6 +673,7 @@ export interface components {
         };
         DatasetAnswer: {
             count: number;
+            gaps: components["schemas"]["DatasetGaps"] | null;
             latest: components["schemas"]["DatasetVersionAnswer"];
             name: string;
             writer: components["schemas"]["DatasetTask"] | null;
@@ -692,6 +693,7 @@ export interface components {
         };
         DatasetDetails: {
             count: number;
+            gaps: components["schemas"]["DatasetGaps"] | null;
             latest: components["schemas"]["DatasetVersionAnswer"];
             name: string;
             versions: components["schemas"]["DatasetVersionAnswer"][];
@@ -708,10 +710,22 @@ export interface components {
             items: components["schemas"]["DatasetFile"][];
             next?: string | null;
         };
+        DatasetGap: {
+            command: string;
+            first: string;
+            last: string;
+        };
+        DatasetGaps: {
+            missing: number;
+            newest: components["schemas"]["DatasetGap"][];
+            /** @enum {string} */
+            unit: "hour" | "day" | "month";
+        };
         DatasetGraph: {
             nodes: components["schemas"]["DatasetGraphNode"][];
         };
         DatasetGraphNode: {
+            gaps: components["schemas"]["DatasetGaps"] | null;
             /** @enum {string} */
             kind: "dataset" | "model" | "service";
             latest: components["schemas"]["LatestDatasetVersion"] | null;
@@ -2286,6 +2300,7 @@ export interface components {
         };
         PartitionStrip: {
             loader: components["schemas"]["PartitionLoader"] | null;
+            missing: string[];
             outdated: string[];
             sizes: {
                 [key: string]: number;

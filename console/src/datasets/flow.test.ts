@@ -12,9 +12,19 @@ const nodesOf = (sources: number[][]): DataNode[] =>
     latest: null,
     writers: [`w${Math.floor(at / 10)}`],
     troubles: [],
+    gaps: null,
   }))
 
 const draw = (nodes: DataNode[]) => layoutGraph(toRows(nodes, [...nodes.keys()]))?.nodes
+
+test("a table with gaps doesn't look current, and a failure comes first", () => {
+  const gaps = { unit: "day" as const, missing: 2, newest: [] }
+  const [table] = nodesOf([[]]) as [DataNode]
+  const shown = (node: DataNode) => toRows([node], [0]).map(({ state, note }) => [state, note])
+  expect(shown(table)).toEqual([["CURRENT", ""]])
+  expect(shown({ ...table, gaps })).toEqual([["INCOMPLETE", "incomplete"]])
+  expect(shown({ ...table, gaps, state: "failed" })).toEqual([["FAILED", "failed"]])
+})
 
 test("a lineage has no siblings", () =>
   expect(withLineage(nodesOf([[], [0], [0], [1, 4], []]), [1]).sort()).toEqual([0, 1, 3]))

@@ -4,15 +4,26 @@ import type { DataNode } from "../api/types"
 import type { GraphRow } from "../run/graph_datasets"
 
 /** From the worst to the best. */
-export const STATES = ["rejected", "failed", "late", "outdated", "empty", "current"] as const
+export const STATES = [
+  "rejected",
+  "failed",
+  "late",
+  "incomplete",
+  "outdated",
+  "empty",
+  "current",
+] as const
 /** A larger graph folds each workflow's datasets, and leaves unconnected ones to the list. */
 export const MANY_NODES = 40
 
 /** A model, its service and a dataset can all have the same name. */
 export const idOf = ({ kind, name }: DataNode): string =>
   kind === "dataset" ? name : `${kind}/${name}`
-export const stateOf = ({ state }: Pick<DataNode, "state">): string => state?.toUpperCase() ?? ""
-export const urgencyOf = ({ state }: DataNode): number => STATES.indexOf(state ?? "current")
+/** The server's state only speaks of the writers, so this one adds the missing dates. */
+export const shownState = ({ state, gaps }: DataNode) =>
+  gaps && (state === "current" || state === "outdated") ? "incomplete" : state
+export const stateOf = (node: DataNode): string => shownState(node)?.toUpperCase() ?? ""
+export const urgencyOf = (node: DataNode): number => STATES.indexOf(shownState(node) ?? "current")
 
 function targetsOf(nodes: DataNode[]): number[][] {
   const targets: number[][] = nodes.map(() => [])
@@ -97,7 +108,7 @@ export function toRows(nodes: DataNode[], wanted: number[]): GraphRow[] {
       // A kind of its own keeps it from being folded with others.
       kind: idOf(node),
       operator: node.kind,
-      note: node.state === "current" ? "" : (node.state ?? node.kind),
+      note: shownState(node) === "current" ? "" : (shownState(node) ?? node.kind),
       caption: node.writers.join(", "),
       task_group: isGrouped ? writerOf(at) : "",
       after: (sources.get(at) ?? []).flatMap((up) => indexes.get(up) ?? []),

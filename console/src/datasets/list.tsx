@@ -12,10 +12,11 @@ const HEAD = ["Dataset", "State", "Version", "Size", "Files", "Written", "Writer
 
 export function List({ datasets }: { datasets: DataNode[] }) {
   const [limit, setLimit] = useState(PAGE)
+  const rows = datasets.slice(0, limit).map((node) => ({ ...node, state: stateOf(node) }))
   return (
     <>
       <Table label="Datasets" head={HEAD}>
-        {datasets.slice(0, limit).map(({ name, state, latest, writers }) => (
+        {rows.map(({ name, state, latest, writers }) => (
           <tr key={name}>
             <th scope="row">
               <a className="text" href={href(datasetPath(name))}>
@@ -23,7 +24,7 @@ export function List({ datasets }: { datasets: DataNode[] }) {
               </a>
             </th>
             <td>
-              <State state={stateOf({ state })} />
+              <State state={state} />
             </td>
             <td>{latest?.version}</td>
             <td>{latest && bytes(latest.size)}</td>

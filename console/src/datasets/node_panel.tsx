@@ -4,8 +4,7 @@ import { bytes } from "../parts/text"
 import { datasetPath, href, modelPath, servicePath } from "../routes/hash"
 import { State } from "../states/mark"
 import { idOf, stateOf } from "./flow"
-import { GapsLink } from "./strip"
-import { Troubles } from "./troubles"
+import { hasTroubles, Troubles } from "./troubles"
 import { Workflows } from "./workflows"
 
 const PAGES = { dataset: datasetPath, model: modelPath, service: servicePath }
@@ -25,9 +24,8 @@ export function NodePanel({ node, nodes }: { node: DataNode; nodes: DataNode[] }
           Version {latest.version}, {bytes(latest.size)}, written <Ago time={latest.at} />
         </p>
       )}
-      {node.state && node.troubles.length === 0 && <State state={stateOf(node)} />}
+      {node.state && !hasTroubles(node) && <State state={stateOf(node)} />}
       <Troubles node={node} />
-      {latest && <GapsLink name={name} version={latest.version} />}
       {kind === "dataset" && <Workflows name={name} />}
       {sources.length > 0 && (
         <p className="dataset-workflows dataset-uses">

@@ -4,7 +4,7 @@ import { count, number } from "../parts/text"
 import { Graph } from "../run/graph"
 import { State } from "../states/mark"
 import { useSettings } from "../tracking/settings"
-import { idOf, STATES, stateOf, toRows, urgencyOf, withLineage } from "./flow"
+import { idOf, STATES, shownState, toRows, urgencyOf, withLineage } from "./flow"
 import { List } from "./list"
 import { NodePanel } from "./node_panel"
 
@@ -18,7 +18,7 @@ function applyFilters(nodes: DataNode[], text: string, state: string, focus: str
   const matches = positions(
     (node, at) =>
       within.has(at) &&
-      (!state || node.state === state) &&
+      (!state || shownState(node) === state) &&
       [node.name, ...node.writers].some((name) => name.toLowerCase().includes(wanted)),
   )
   const drawn = withLineage(nodes, matches).filter((at) => within.has(at))
@@ -56,7 +56,7 @@ export function Overview({ nodes }: { nodes: DataNode[] }) {
           onChange={(event) => change({ q: event.target.value, node: "" })}
         />
         {STATES.map((each) => {
-          const total = nodes.filter((node) => node.state === each).length
+          const total = nodes.filter((node) => shownState(node) === each).length
           if (total === 0 && each !== state) return null
           return (
             <button
@@ -66,7 +66,7 @@ export function Overview({ nodes }: { nodes: DataNode[] }) {
               aria-pressed={each === state}
               onClick={() => change({ state: each === state ? "" : each, node: "" })}
             >
-              <State state={stateOf({ state: each })} text={`${number(total)} ${each}`} />
+              <State state={each.toUpperCase()} text={`${number(total)} ${each}`} />
             </button>
           )
         })}

@@ -1,4 +1,5 @@
-/** Reads the hours, days and months in the names of partitions. They have no time zone. */
+/** Reads the hours, days and months in the names of partitions. They have no time zone.
+ * The server reads the same forms, in `domain/datasets/periods.py`. */
 
 export type Unit = "hour" | "day" | "month"
 
@@ -8,7 +9,7 @@ export interface Period {
   time: number
 }
 
-export const HOUR_MS = 3_600_000
+const HOUR_MS = 3_600_000
 export const DAY_MS = 24 * HOUR_MS
 const YEAR = String.raw`(?:^|[=/])([12]\d{3})`
 const HOUR = String.raw`(?:(?:[T _-]|%20|/hour=|/hr=|/)(\d\d?)(?:(?::|%3A)[^/]*)?)?`
@@ -44,19 +45,3 @@ const LENGTHS = { hour: 16, day: 10, month: 7 }
 
 export const textOf = (unit: Unit, time: number): string =>
   new Date(time).toISOString().slice(0, LENGTHS[unit]).replace("T", " ")
-
-/** Returns a test for the hours that a zone's clocks skip in spring. */
-export function findSkippedHours(timeZone: string): (time: number) => boolean {
-  let clock: Intl.DateTimeFormat
-  try {
-    // Swedish has the format of ISO 8601.
-    clock = new Intl.DateTimeFormat("sv", { timeZone, dateStyle: "short", timeStyle: "medium" })
-  } catch {
-    return () => false // The browser doesn't know this zone.
-  }
-  const offsetAt = (time: number) => readLocal(clock.format(time).replace(" ", "T")) - time
-  return (time) =>
-    [time - DAY_MS, time + DAY_MS]
-      .map(offsetAt)
-      .every((offset) => Math.abs(offsetAt(time - offset) - offset) > 0)
-}

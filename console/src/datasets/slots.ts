@@ -1,10 +1,9 @@
-/** Lines up the partitions of a table. If their names are dates, that shows which are missing. */
+/** Lines up the partitions of a table, with the dates that the server has found missing. */
 
 import type { PartitionStrip } from "../api/types"
 import type { Range } from "../calendar/days"
 import {
   DAY_MS,
-  findSkippedHours,
   numberOf,
   type Period,
   readLocal,
@@ -35,11 +34,6 @@ export interface Slots {
 /** The first and the last of some slots, by position. */
 export type Span = [first: number, last: number]
 
-/** Dates that lie further apart are lined up without their gaps. */
-const MAX_SLOTS = 200_000
-/** The periods of a day, a week and a year. */
-const CYCLES = { hour: 24, day: 7, month: 12 }
-
 function unitOf(periods: Period[]): Unit {
   if (periods.some(({ unit }) => unit === "hour")) return "hour"
   if (periods.every(({ unit }) => unit === "month")) return "month"
@@ -50,21 +44,7 @@ function unitOf(periods: Period[]): Unit {
   return times.length > 2 && (isSameDay || isLastDay) ? "month" : "day"
 }
 
-/** A table that has had no Sunday in three weeks isn't missing its Sundays. */
-function findRhythm(unit: Unit, numbers: number[]): (number: number) => boolean {
-  const cycle = CYCLES[unit]
-  const length = (numbers.at(-1) ?? 0) - (numbers[0] ?? 0) + 1
-  const counts = new Map<number, number>()
-  for (const number of numbers) counts.set(number % cycle, (counts.get(number % cycle) ?? 0) + 1)
-  const isRegular = length > 2 * cycle && [...counts.values()].every((count) => count > 1)
-  const fitsCycle = (number: number) => !isRegular || counts.has(number % cycle)
-  if (unit !== "hour") return fitsCycle
-  const dayOf = (hour: number) => Math.floor(hour / CYCLES.hour)
-  const fitsWeek = findRhythm("day", [...new Set(numbers.map(dayOf))])
-  return (hour) => fitsCycle(hour) && fitsWeek(dayOf(hour))
-}
-
-export function toSlots({ sizes, outdated, loader }: PartitionStrip): Slots {
+export function toSlots({ sizes, outdated, missing, loader }: PartitionStrip): Slots {
   const stale = new Set(outdated)
   const all = Object.entries(sizes).map(([key, size]) => ({
     period: readPeriod(key),
@@ -90,25 +70,16 @@ export function toSlots({ sizes, outdated, loader }: PartitionStrip): Slots {
     sum.isOutdated ||= slot.isOutdated
     present.set(number, sum)
   }
-  const numbers = [...present.keys()].sort((a, b) => a - b)
-  const [first = 0, newest = 0] = [numbers[0], numbers.at(-1)]
-  let [lag, last] = [0, newest]
+  for (const period of missing.flatMap((text) => readPeriod(text) ?? [])) {
+    const number = numberOf(unit, period.time)
+    present.set(number, present.get(number) ?? gap(number))
+  }
+  const slots = [...present].sort(([a], [b]) => a - b).map(([, slot]) => slot)
   const example = loader && readPeriod(loader.partition)
-  if (example && loader.tick) {
-    lag = numberOf(unit, readLocal(loader.tick)) - numberOf(unit, example.time)
-    if (loader.last) last = Math.max(newest, numberOf(unit, readLocal(loader.last)) - lag)
-  }
-  if (last - first > MAX_SLOTS) return byName()
-
-  const isExpected = findRhythm(unit, numbers)
-  // With a lag, the names could also be in UTC, which skips nothing.
-  const isSkipped = unit === "hour" && lag === 0 && loader ? findSkippedHours(loader.tz) : null
-  const slots: Slot[] = []
-  for (let number = first; number <= last; number++) {
-    const beginsGap = !present.has(number) && present.has(number - 1)
-    if (beginsGap && isSkipped?.(timeOf(unit, number))) continue
-    if (isExpected(number)) slots.push(present.get(number) ?? gap(number))
-  }
+  const lag =
+    example && loader.tick
+      ? numberOf(unit, readLocal(loader.tick)) - numberOf(unit, example.time)
+      : 0
   const undated = all.flatMap(({ period, slot }) => (period ? [] : slot))
   return { unit, slots: [...slots, ...undated], lag }
 }

@@ -5,7 +5,6 @@ import type { DatasetVersion, PartitionStrip } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count, number } from "../parts/text"
 import { useWidth } from "../parts/width"
-import { datasetPath, href } from "../routes/hash"
 import { findGaps, nameOf, rangeOf, type Slots, type Span, sumUp, toBars, toSlots } from "./slots"
 import { BackfillButton } from "./strip_backfill"
 import "./strip.css"
@@ -23,21 +22,6 @@ function useStrip(name: string, version: number) {
   useRefreshAfter(String(version), path)
   const table = useMemo(() => data && toSlots(data), [data])
   return { table, schedule: data?.loader?.schedule, error }
-}
-
-/** Says how much of a table is missing, which its state doesn't. */
-export function GapsLink({ name, version }: { name: string; version: number }) {
-  const { table } = useStrip(name, version)
-  const missing = table ? sumUp(table.slots, [0, table.slots.length - 1]).missing : 0
-  if (!table?.unit || missing === 0) return null
-  return (
-    <p className="dataset-workflows dataset-uses">
-      <span className="quiet">Gaps</span>
-      <a className="text" href={href(datasetPath(name))}>
-        {count(missing, table.unit)} missing
-      </a>
-    </p>
-  )
 }
 
 /** The partitions of the latest version, with their sizes and gaps. */

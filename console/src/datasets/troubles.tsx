@@ -9,7 +9,6 @@ import { count } from "../parts/text"
 import { datasetPath, href, runPath, workflowPath } from "../routes/hash"
 import { dataDate } from "../run/tick"
 import { State } from "../states/mark"
-import { stateOf } from "./flow"
 
 const REFRESH_MS = 10_000
 
@@ -21,13 +20,43 @@ interface TroubleProps {
   trouble: DataNode["troubles"][number]
 }
 
+export const hasTroubles = ({ troubles, gaps }: DataNode) => troubles.length > 0 || gaps !== null
+
 /** What is wrong with a dataset, and what you can do about it. */
 export function Troubles({ node }: { node: DataNode }) {
+  return (
+    <>
+      <OfWriters node={node} />
+      <Gaps node={node} />
+    </>
+  )
+}
+
+function Gaps({ node: { name, gaps } }: { node: DataNode }) {
+  const newest = gaps?.newest[0]
+  if (!gaps || !newest) return null
+  const dates = [...new Set([newest.first, newest.last])].join(" to ")
+  return (
+    <article className="dataset-trouble">
+      <State state="INCOMPLETE" />
+      <p>
+        <a className="text" href={href(datasetPath(name))}>
+          {count(gaps.missing, gaps.unit)} missing
+        </a>
+        . To fill {gaps.newest.length > 1 && "the newest gap, "}
+        {dates}:
+      </p>
+      <pre>{newest.command || `grampus dataset put '${name}/*' FOLDER`}</pre>
+    </article>
+  )
+}
+
+function OfWriters({ node }: { node: DataNode }) {
   return node.troubles.map((trouble) => {
     const Remedy = REMEDIES[trouble.state]
     return (
       <article key={`${trouble.state} ${trouble.writer}`} className="dataset-trouble">
-        <State state={stateOf(trouble)} />
+        <State state={trouble.state.toUpperCase()} />
         {trouble.writer ? (
           <Remedy name={node.name} trouble={trouble} />
         ) : (

@@ -12,7 +12,7 @@ import { idOf, stateOf } from "./flow"
 import { focusPath } from "./node_panel"
 import { isRecords, Table, TaskLink, WrittenBy } from "./parts"
 import { Strip } from "./strip"
-import { Troubles, useDatasetGraph } from "./troubles"
+import { hasTroubles, Troubles, useDatasetGraph } from "./troubles"
 import { Workflows } from "./workflows"
 
 /** One dataset: its versions, and the files of the chosen one. `trial` shows a private copy. */
@@ -34,7 +34,7 @@ export function Versions(props: {
     <main className="page" aria-busy={!data && !error}>
       <header className="dataset-head dataset-uses">
         <h1>{name}</h1>
-        {node && !trial && node.troubles.length === 0 && <State state={stateOf(node)} />}
+        {node && !trial && !hasTroubles(node) && <State state={stateOf(node)} />}
         {node && <a href={href(focusPath(name))}>Lineage</a>}
       </header>
       <ProblemText error={isUnwritten ? null : error} />

@@ -29,6 +29,7 @@ const LOOKS: Record<string, Look> = {
   CANCELLED: { tone: "off", word: "cancelled" },
   CURRENT: { tone: "ok", word: "current" },
   REJECTED: { tone: "bad", word: "rejected" },
+  INCOMPLETE: { tone: "warn", word: "incomplete" },
   OUTDATED: { tone: "warn", word: "outdated" },
   EMPTY: { tone: "wait", word: "not written yet" },
 }

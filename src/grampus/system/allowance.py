@@ -69,6 +69,17 @@ def extend_allowance(cost: float) -> None:
         allowance.left += cost
 
 
+@contextmanager
+def extra_allowance(cost: float) -> Iterator[None]:
+    """Like `extend_allowance`, for one part of a query. What that part leaves over expires."""
+    allowance = current_allowance()
+    before = allowance.left if allowance else 0
+    extend_allowance(cost)
+    yield
+    if allowance:
+        allowance.left = min(allowance.left, before)
+
+
 def lift_allowance() -> None:
     """Call it before an effect, after which the work must not start again."""
     if allowance := _CURRENT.get():

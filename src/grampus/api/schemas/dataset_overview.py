@@ -21,6 +21,20 @@ class DatasetTrouble(Answer):
     dates: int = Field(description="How many dates are outdated.")
 
 
+class DatasetGap(Answer):
+    first: str = Field(examples=["2026-03-01"])
+    last: str
+    command: str = Field(description="The backfill that loads it, or empty if you can see none.")
+
+
+class DatasetGaps(Answer):
+    """The dates that a partitioned dataset is missing."""
+
+    unit: Literal["hour", "day", "month"]
+    missing: int = Field(description="How many of those it lacks; at most 10,000.")
+    newest: list[DatasetGap] = Field(description="Up to ten gaps, the newest first.")
+
+
 class LatestDatasetVersion(Answer):
     version: int
     at: Time
@@ -35,11 +49,13 @@ class DatasetGraphNode(Answer):
         description="The positions of up to 500 nodes that it is made from. They can form cycles."
     )
     state: Literal["rejected", "failed", "late", "outdated", "current", "empty"] | None = Field(
-        description="Only datasets have one. `empty` means that nothing has written it yet."
+        description="Only datasets have one. It follows from their writers, so see `gaps` too."
+        " `empty` means that nothing has written it yet."
     )
     latest: LatestDatasetVersion | None
     writers: list[str] = Field(description="The published workflows that write it.")
     troubles: list[DatasetTrouble] = Field(description="The worst first.")
+    gaps: DatasetGaps | None = Field(description="Null if no date is missing.")
 
 
 class DatasetGraph(Answer):
@@ -59,4 +75,5 @@ class PartitionLoader(Answer):
 class PartitionStrip(Answer):
     sizes: dict[str, int] = Field(description="The bytes of each partition, by name.")
     outdated: list[str] = Field(description="The partitions that an outdated date has written.")
+    missing: list[str] = Field(description="The hours, days or months that it lacks, in order.")
     loader: PartitionLoader | None = Field(description="Null if it is unclear, or hidden from you.")

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
+from grampus.api.schemas.dataset_overview import DatasetGaps
 from grampus.domain.datasets.partition_names import MAX_DEPTH, MAX_NAME_BYTES, MAX_PARTITIONS
 from grampus.domain.datasets.partitions import MAX_STAGED_AT_ONCE
 from grampus.domain.datasets.versions import MAX_BLOBS, MAX_BYTES, MAX_FILES
@@ -54,6 +55,7 @@ class DatasetAnswer(Answer):
     latest: DatasetVersionAnswer
     count: int = Field(description="How many versions are kept.")
     writer: DatasetTask | None = Field(description="The task that is writing it now.")
+    gaps: DatasetGaps | None = Field(description="Null if no date is missing, and for trials.")
 
 
 class DatasetList(Answer):

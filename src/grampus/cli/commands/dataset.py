@@ -28,6 +28,7 @@ from grampus.errors import NotFound, UsageError
 if TYPE_CHECKING:
     from grampus.sdk.answers import (
         DatasetFile,
+        DatasetGap,
         DatasetInfo,
         DatasetPartition,
         DatasetPut,
@@ -65,7 +66,7 @@ MAX_READERS = 2
 
 @app.command("list")
 def list_(connect: Connect, run: Trial = None, output: Output = Format.text) -> None:
-    """List datasets with their latest versions."""
+    """List datasets with their latest versions, and the dates that tables are missing."""
     with connect() as client:
         found = client.datasets.list(run=run)
     if output is Format.json:
@@ -85,10 +86,24 @@ def list_(connect: Connect, run: Trial = None, output: Output = Format.text) -> 
                 _age(each.latest),
                 _written_by(each.latest),
                 _task(each.writer) if each.writer else "",
+                count_text(each.gaps.missing, each.gaps.unit) if each.gaps else "",
             )
             for each in found
         ]
-        print_table(("NAME", "VERSION", "SIZE", "FILES", "WRITTEN", "BY", "WRITING NOW"), rows)
+        print_table(
+            ("NAME", "VERSION", "SIZE", "FILES", "WRITTEN", "BY", "WRITING NOW", "MISSING"), rows
+        )
+        for each in found:
+            if each.gaps:
+                _note_gap(each.name, each.gaps.newest[0])
+            if each.gaps and len(each.gaps.newest) > 1:
+                note(f"to see its earlier gaps: grampus dataset show {each.name}")
+
+
+def _note_gap(name: str, gap: DatasetGap) -> None:
+    dates = gap.first if gap.first == gap.last else f"{gap.first} to {gap.last}"
+    command = gap.command or f"grampus dataset put '{name}/*' FOLDER"
+    note(f"{name} is missing {dates}. To fill the gap: {command}")
 
 
 @app.command()
@@ -401,6 +416,8 @@ def _print_versions(dataset: DatasetInfo) -> None:
         note(f"and {count_text(dataset.count - len(rows), 'older version')}")
     if dataset.writer:
         note(f"{_task(dataset.writer)} is writing the next version")
+    for gap in dataset.gaps.newest if dataset.gaps else ():
+        _note_gap(dataset.name, gap)
     if dataset.latest.depth is not None:
         run = f" --run {dataset.latest.trial}" if dataset.latest.trial else ""
         note(f"to list its partitions: grampus dataset show '{dataset.name}/*'{run}")

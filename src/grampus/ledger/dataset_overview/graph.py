@@ -13,6 +13,7 @@ from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.dataset_overview.definitions import Definitions, Edge, Kind, Node, find_edges
+from grampus.ledger.dataset_overview.gaps import Gaps, read_gaps
 from grampus.ledger.dataset_overview.troubles import Trouble, read_troubles
 from grampus.ledger.lineage.queries import read_lineage
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -47,6 +48,7 @@ class NodeView(NamedTuple):
     latest: Latest | None = None
     writers: tuple[str, ...] = ()
     troubles: tuple[Trouble, ...] = ()
+    gaps: Gaps | None = None
 
 
 def read_graph(queries: RunQueries, visible: Visible) -> list[NodeView]:
@@ -54,7 +56,7 @@ def read_graph(queries: RunQueries, visible: Visible) -> list[NodeView]:
     but still counts for the state of what it writes."""
     if not queries.has_version(DATASET_VERSION):
         return []
-    db = queries.database
+    db, gaps = queries.database, read_gaps(queries, visible)
     with db.transaction():
         definitions = Definitions(db)
         latest = {name: Latest(*rest) for name, *rest in db.query(_LATEST)}
@@ -89,7 +91,9 @@ def read_graph(queries: RunQueries, visible: Visible) -> list[NodeView]:
         own = tuple(dict.fromkeys(_masked(each, visible) for each in troubles.get(name, ())))
         state = own[0].state if own else "current" if name in latest else "empty"
         by = tuple(sorted(writers[name]))
-        views.append(NodeView(kind, name, sources, state, latest.get(name), by, own))
+        views.append(
+            NodeView(kind, name, sources, state, latest.get(name), by, own, gaps.get(name))
+        )
     return views
 
 

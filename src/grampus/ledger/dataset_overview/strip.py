@@ -1,4 +1,4 @@
-"""Reads the sizes of a table's partitions, and the schedule that can fill its gaps."""
+"""Reads the sizes of a table's partitions, its missing dates, and the schedule that loads it."""
 
 from __future__ import annotations
 
@@ -7,46 +7,28 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.access.visible import Visible
-from grampus.domain.schedules.schedule_names import schedules_of, time_zone_of, workflow_of
-from grampus.ledger.datasets.users import find_users
+from grampus.domain.datasets.periods import text_of
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.dataset_overview.gaps import read_gaps
+from grampus.ledger.dataset_overview.loader import PRESENT, Loader, find_loader
 from grampus.ledger.links.queries import read_outdated
-from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.partition_rows import as_json, has_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import newest_version
 
-_PRESENT = "p.name = ? AND p.line = '' AND p.part > '' AND p.last IS NULL AND p.content > 0"
 _SIZES = f"""
 SELECT json_group_object(p.part, c.size) FROM dataset_partition p
-CROSS JOIN partition_content c ON c.id = p.content WHERE {_PRESENT}
-"""
-_NEWEST_DATED = f"""
-SELECT p.part, p.date, p.workflow, p.top FROM dataset_partition p
-WHERE {_PRESENT} AND p.is_dated ORDER BY p.part DESC LIMIT 1
+CROSS JOIN partition_content c ON c.id = p.content WHERE {PRESENT}
 """
 _OUTDATED = f"""
-SELECT p.part FROM dataset_partition p WHERE {_PRESENT} AND p.is_dated
+SELECT p.part FROM dataset_partition p WHERE {PRESENT} AND p.is_dated
 AND (p.workflow, p.date) IN (SELECT value ->> 0, value ->> 1 FROM json_each(?))
 """
-_LAST_ENDED = """
-SELECT t.tick FROM run_tick t CROSS JOIN run r ON r.id = t.run
-WHERE t.workflow = ? AND r.ended IS NOT NULL ORDER BY t.tick DESC LIMIT 1
-"""
-
-
-class Loader(NamedTuple):
-    schedule: str
-    tz: str
-    #: A partition and the tick that wrote it. They show how names relate to ticks.
-    partition: str
-    tick: int | None
-    #: The newest tick whose run has ended.
-    last: int | None
 
 
 class Strip(NamedTuple):
     sizes: dict[str, int]
     outdated: list[str]
+    missing: list[str]
     loader: Loader | None
 
 
@@ -58,31 +40,7 @@ def read_strip(queries: RunQueries, name: str, visible: Visible) -> Strip:
         sizes = msgspec.json.decode(db.value(_SIZES, (name,)), type=dict[str, int])
         dates = [(workflow_of(each), tick) for each, tick in read_outdated(queries).dates()]
         outdated = db.query(_OUTDATED, (name, as_json(dates))) if dates else []
-        return Strip(sizes, [part for (part,) in outdated], _find_loader(queries, name, visible))
-
-
-def _find_loader(queries: RunQueries, name: str, visible: Visible) -> Loader | None:
-    """Returns the schedule that wrote the last dated partition, or else the only one that could."""
-    db = queries.database
-    partition, tick, writer, run = db.one(_NEWEST_DATED, (name,)) or ("", None, "", "")
-    zones = _read_zones(queries, present_name(db, writer), visible) if writer else {}
-    if not zones:
-        partition, tick = "", None
-        for user in find_users(queries, name, visible):
-            if user.writes:
-                zones |= _read_zones(queries, user.workflow, visible)
-    schedule = db.value("SELECT schedule FROM run_tick WHERE run = ?", (run,))
-    if len(zones) == 1:
-        (schedule,) = zones
-    if schedule not in zones:
-        return None
-    last = db.value(_LAST_ENDED, (workflow_of(schedule),))
-    return Loader(schedule, zones[schedule], partition, tick, last)
-
-
-def _read_zones(queries: RunQueries, name: str, visible: Visible) -> dict[str, str]:
-    """Returns the schedules of a workflow that can be backfilled, with their time zones."""
-    if not visible.has(name) or (workflow := newest_version(queries, name)) is None:
-        return {}
-    schedules = schedules_of(workflow).items()
-    return {each: time_zone_of(workflow, each) for each, rule in schedules if not rule.event}
+        loader = find_loader(queries, name, visible)
+    gaps = read_gaps(queries, visible, name).get(name)
+    missing = [text_of(gaps.unit, each) for each in gaps.periods] if gaps else []
+    return Strip(sizes, [part for (part,) in outdated], missing, loader)

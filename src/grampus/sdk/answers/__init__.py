@@ -30,6 +30,8 @@ from grampus.sdk.answers.cluster import (
 )
 from grampus.sdk.answers.datasets import (
     DatasetFile,
+    DatasetGap,
+    DatasetGaps,
     DatasetInfo,
     DatasetPartition,
     DatasetPut,
@@ -172,6 +174,8 @@ __all__ = [
     "DagReport",
     "DagRun",
     "DatasetFile",
+    "DatasetGap",
+    "DatasetGaps",
     "DatasetInfo",
     "DatasetPartition",
     "DatasetPut",

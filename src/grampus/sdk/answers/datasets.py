@@ -57,12 +57,33 @@ class DatasetVersion(Struct, frozen=True, kw_only=True):
         return f"{self.name}@{self.version}"
 
 
+class DatasetGap(Struct, frozen=True, kw_only=True):
+    """Missing dates in a row. `command` is the backfill that loads them, or "" if there is none."""
+
+    first: str
+    last: str
+    command: str = ""
+
+
+class DatasetGaps(Struct, frozen=True, kw_only=True):
+    """The dates that a partitioned dataset is missing.
+
+    `missing`: how many there are of its `unit`, which is "hour", "day" or "month".
+    `newest`: up to ten gaps, the newest first.
+    """
+
+    unit: str
+    missing: int
+    newest: tuple[DatasetGap, ...] = ()
+
+
 class DatasetInfo(Struct, frozen=True, kw_only=True):
     """A dataset.
 
     `count`: how many versions are kept.
     `writer`: the task that is writing it now, or None.
     `versions`: the newest first, at most 500. Only `Datasets.show` fills them in.
+    `gaps`: its missing dates, or None.
     """
 
     name: str
@@ -70,6 +91,7 @@ class DatasetInfo(Struct, frozen=True, kw_only=True):
     count: int
     writer: DatasetTask | None = None
     versions: tuple[DatasetVersion, ...] = ()
+    gaps: DatasetGaps | None = None
 
 
 class DatasetFile(Struct, frozen=True, kw_only=True):

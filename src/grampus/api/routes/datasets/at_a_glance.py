@@ -43,7 +43,7 @@ async def get_strip(backend: TheBackend, rights: TheRights, name: Name) -> Parti
     from grampus.ledger.dataset_overview.strip import read_strip
 
     if (await find_version(backend, rights, name, "latest", "")).view.depth is None:
-        return PartitionStrip(sizes={}, outdated=[], loader=None)
+        return PartitionStrip(sizes={}, outdated=[], missing=[], loader=None)
     extend_allowance(_EXTRA_ALLOWANCE)
     strip = await backend.reads.query(read_strip, name, rights.visible)
     if (loader := strip.loader) is None:

@@ -32,6 +32,7 @@ from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.datasets.senders import TheSender, TheViewpoint
 from grampus.api.routes.runs.runs import RAW
+from grampus.api.schemas.dataset_overview import DatasetGaps
 from grampus.api.schemas.datasets import (
     AddDatasetVersionRequest,
     AddedDatasetVersion,
@@ -139,9 +140,23 @@ def _version(view: VersionView) -> DatasetVersionAnswer:
     )
 
 
-def _dataset(view: DatasetView) -> DatasetAnswer:
-    writer = view.writer and DatasetTask.of(view.writer)
-    return DatasetAnswer.of(view, latest=_version(view.latest), count=view.versions, writer=writer)
+def _dataset(view: DatasetView, gaps: dict[str, DatasetGaps]) -> DatasetAnswer:
+    return DatasetAnswer.of(
+        view,
+        latest=_version(view.latest),
+        count=view.versions,
+        writer=view.writer and DatasetTask.of(view.writer),
+        gaps=None if view.latest.trial else gaps.get(view.name),
+    )
+
+
+async def _read_gaps(backend: Backend, rights: Rights, name: str = "") -> dict[str, DatasetGaps]:
+    from grampus.ledger.dataset_overview.gaps import read_gaps
+
+    found = await backend.reads.query(read_gaps, rights.visible, name)
+    return {
+        table: DatasetGaps.model_validate(x, from_attributes=True) for table, x in found.items()
+    }
 
 
 def _no_dataset(name: str) -> NotFound:
@@ -198,7 +213,8 @@ async def propose_version(
 @may_be_heavy
 async def list_datasets(backend: TheBackend, rights: TheRights, run: TheViewpoint) -> DatasetList:
     found = await backend.reads.query(queries.list_datasets, rights.visible, run)
-    return DatasetList(items=[_dataset(view) for view in found])
+    gaps = await _read_gaps(backend, rights)
+    return DatasetList(items=[_dataset(view, gaps) for view in found])
 
 
 @router.get(
@@ -214,7 +230,8 @@ async def get_dataset(
     found = await backend.reads.query(queries.read_versions, name, rights.visible, run)
     if found is None:
         raise _no_dataset(name)
-    return DatasetDetails(**dict(_dataset(found[0])), versions=list(map(_version, found[1])))
+    dataset = _dataset(found[0], await _read_gaps(backend, rights, name))
+    return DatasetDetails(**dict(dataset), versions=list(map(_version, found[1])))
 
 
 @router.delete(

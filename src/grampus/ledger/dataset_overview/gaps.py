@@ -1,0 +1,127 @@
+"""Reads the dates that a table is missing, and the backfills that load them."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import msgspec
+
+from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.datasets.gaps import Loads, Timeline, find_absent, join_gaps, line_up
+from grampus.domain.datasets.partition_selection import ABSENT
+from grampus.domain.datasets.periods import Unit, number_of, read_period, text_of
+from grampus.domain.schedules.schedule import is_time_zone
+from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
+from grampus.ids import content_hash
+from grampus.ledger.dataset_overview.loader import find_loader
+from grampus.ledger.runs.partition_rows import has_partitions
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.apply import name_in_data
+from grampus.system.allowance import ITEM, extra_allowance, spend
+
+#: How many gaps of a table are listed, and how many timelines a process remembers.
+MAX_LISTED, _MAX_CACHED = 10, 2_000
+#: The cost of reading the date in a name, in microseconds.
+_NAME = 3
+#: With this, the server itself examines 10,000 partitions that it hasn't seen before.
+_ALLOWANCE = 65_000
+_TABLES = """
+SELECT d.name FROM dataset d CROSS JOIN partitioned_version p
+WHERE d.trial = '' AND p.name = d.name AND p.line = '' AND {}
+AND p.version = (SELECT max(version) FROM dataset_version WHERE name = d.name AND trial = '')
+"""
+_NAMES = f"""
+SELECT json_group_array(part) FILTER (WHERE content > {ABSENT}),
+    json_group_array(part) FILTER (WHERE content = {ABSENT})
+FROM dataset_partition WHERE name = ? AND line = '' AND part > '' AND last IS NULL
+"""
+_SUCCEEDED = """
+SELECT json_group_array(tick) FROM data WHERE name = ? AND tick >= ?
+"""
+#: By the hash of a table's names. Reading their dates is most of the work, and pages keep asking.
+_timelines: dict[str, Timeline | None] = {}
+
+
+class Gap(NamedTuple):
+    first: str
+    last: str
+    #: The command that loads it, or "" if the caller can see no schedule that does.
+    command: str
+
+
+class Gaps(NamedTuple):
+    unit: Unit
+    #: The numbers of the missing periods, in their order.
+    periods: list[int]
+    newest: list[Gap]
+
+    @property
+    def missing(self) -> int:
+        return len(self.periods)
+
+
+def read_gaps(queries: RunQueries, visible: Visible, name: str = "") -> dict[str, Gaps]:
+    """Returns the gaps of each visible table that has any, or only those of `name`."""
+    db, found = queries.database, dict[str, Gaps]()
+    with db.transaction(), extra_allowance(_ALLOWANCE):
+        if not has_partitions(db):
+            return found
+        for (table,) in db.query(_TABLES.format("d.name = ?" if name else "? = ''"), (name,)):
+            if visible.has(table) and (gaps := _find_gaps(queries, table, visible)):
+                found[table] = gaps
+    return found
+
+
+def _line_up(names: str) -> Timeline | None:
+    try:
+        return _timelines[key := content_hash(names.encode())]
+    except KeyError:
+        timeline = line_up(_decode(names))
+    if len(_timelines) >= _MAX_CACHED:
+        _timelines.clear()
+    _timelines[key] = timeline
+    return timeline
+
+
+def _decode(names: str) -> list[str]:
+    decoded = msgspec.json.decode(names, type=list[str])
+    spend(_NAME * len(decoded))
+    return decoded
+
+
+def _find_gaps(queries: RunQueries, table: str, visible: Visible) -> Gaps | None:
+    """A hidden schedule counts too, so everybody sees the same dates."""
+    db = queries.database
+    present, deleted = db.one(_NAMES, (table,))
+    if (timeline := _line_up(present)) is None:
+        return None
+    unit = timeline.unit
+    loads, schedule, last = None, "", timeline.newest
+    if (loader := find_loader(queries, table, ALL_NAMES)) and is_time_zone(loader.tz):
+        schedule = loader.schedule
+        workflow = newest_version(queries, workflow_of(schedule))
+        assert workflow is not None
+        rule = schedules_of(workflow)[schedule]
+        loads = Loads(unit, rule, loader.tz, loader.partition, loader.tick)
+        if loader.tick is not None and loader.last is not None:
+            last = loads.written_by(loader.last)
+
+    if not (missing := find_absent(timeline, last)):
+        return None
+    periods = filter(None, map(read_period, _decode(deleted)))
+    dropped = {number_of(unit, each.start) for each in periods}
+    missing = [each for each in missing if each not in dropped]
+    if loads and missing:
+        spend(2 * ITEM * len(missing))
+        ticks = db.value(_SUCCEEDED, (name_in_data(schedule), loads.begin(missing[0])))
+        succeeded = sorted(msgspec.json.decode(ticks, type=list[int]))
+        missing = [each for each in missing if not loads.is_settled(each, succeeded)]
+
+    newest = []
+    for gap in join_gaps(timeline, missing)[-MAX_LISTED:]:
+        command = ""
+        if loads and visible.has(workflow_of(schedule)) and (dates := loads.backfill_range(gap)):
+            command = f"grampus backfill start {schedule} --from {dates[0]} --to {dates[1]}"
+        newest.append(Gap(text_of(unit, gap[0]), text_of(unit, gap[-1]), command))
+    return Gaps(unit, missing, newest[::-1]) if missing else None
