@@ -75,7 +75,7 @@ def compare_sizes(what: str, *readers: Task) -> None:
 
 
 def with_many_readers() -> None:
-    site, dates = TimedSite(), range(1, 1_001)
+    site, dates = TimedSite(), range(2_001, 3_001)
     site.publish("load", writes("*"), data_rules=3)
     site.publish("report", reads(MONTH), reads(PATTERN, name="pattern"), data_rules=3)
     site.play("load", 1, days(MAX_PARTITIONS, "a"))
