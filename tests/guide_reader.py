@@ -22,6 +22,9 @@ class Reader:
         self.folder.mkdir()
         self._ports = {f":{8470 + step}": f":{port + step}" for step in (0, 2, 9)}
 
+    def use_format_3(self) -> None:
+        (self.folder / "grampus.yaml").write_text("project: manual\nformat: 3\nworkflows: [.]\n")
+
     def commands(self, page: str) -> Iterator[tuple[str, str]]:
         """Yields each command with the output on the page, after saving the files above it."""
         for block in re.finditer(r"^```\w*\n(.*?)^```", page, re.DOTALL | re.MULTILINE):

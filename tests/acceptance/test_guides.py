@@ -14,9 +14,9 @@ DOCS = Path(__file__).parents[2] / "docs"
 #: The pages of a chapter share a node and a folder, so each can build on those before it.
 CHAPTERS = [
     "serving/services serving/models serving/updates serving/serving serving/scoring",
-    "scheduling/schedules scheduling/backfill scheduling/events workflows/sensors data/datasets"
+    "scheduling/schedules scheduling/backfill scheduling/events workflows/sensors"
     " workflows/secrets running/alerts operations/users",
-    "data/partitions",
+    "data/partitions data/datasets",
     pytest.param("workflows/packages", marks=pytest.mark.peers),  # It needs a package index.
 ]
 #: These only read, and what they show may take a moment to come true.
@@ -35,6 +35,8 @@ def difference(reader: Reader, command: str, shown: str) -> str:
 @pytest.mark.parametrize("chapter", CHAPTERS, ids=lambda chapter: chapter.partition("/")[0])
 def test_the_commands_print_what_the_guides_show(chapter: str, tmp_path: Path) -> None:
     with reading(tmp_path) as reader:
+        if chapter.startswith("data/"):
+            reader.use_format_3()
         follow(reader, chapter)
 
 
