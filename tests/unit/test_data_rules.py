@@ -6,7 +6,7 @@ import pytest
 
 from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, OTHER_DATA
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import DatasetRead, Schedule, Shell, StartWorkflow, Task
+from grampus.domain.workflow import DatasetRead, Param, Schedule, Shell, StartWorkflow, Task
 from grampus.ledger.links.commands import AcceptDates
 from grampus.ledger.runs.commands import RetryRun, SubmitRun
 from tests.unit.datasets_site import Site, change, reader, writer
@@ -303,3 +303,56 @@ def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
     )
     assert site.warnings(run) == ([expected] if warns else [])
     assert site.warnings(site.play("load", date * 1_000 + 1, {"day=1": "again"})) == []
+
+
+# -- what the earlier rules say instead
+
+
+def earlier_site(task):
+    site = TableSite()
+    site.publish("load", writes("*"))
+    params = (Param("date", default="{{ tick.date }}"),)
+    site.publish("report", task, params=params, **AFTER)
+    for date in 1, 2:
+        site.play("load", date, {f"day={date}": "first"})
+    return site
+
+
+@pytest.mark.parametrize(
+    ("task", "late", "warns"),
+    [
+        (reads(TODAY), "late", True),
+        (reads(TODAY), "first~again", False),
+        (reads("day=1"), "late", False),
+        (reads(), "late", False),
+    ],
+)
+def test_a_reader_of_its_own_days_warns_about_an_older_state(task, late, warns):
+    site = earlier_site(task)
+    site.play("load", 3, {"day=1": late, "day=3": "first"})
+    rows, warning = site.seen(site.start("report", 1))
+    assert rows == {"day=1": "first"}
+    assert bool(warning) == warns
+    assert ("sales/day=1" in warning, "`format: 3`" in warning) == (warns, warns)
+
+
+@pytest.mark.parametrize(
+    ("task", "warns"),
+    [
+        (reads(), True),
+        (reads("day=*"), True),
+        (reads("day=*", dataset="sales@latest"), False),
+        (reads("day=1", "day=2"), False),
+    ],
+)
+def test_a_pattern_warns_if_a_reload_shows_it_later_days(task, warns):
+    site = earlier_site(task)
+    run = site.start("report", 1)
+    assert site.seen(run)[1] == ""
+    site.end(run)
+    site.play("load", 1, {"day=1": "reloaded"})
+    rows, warning = site.seen(site.start("report", 1))
+    assert rows == {"day=1": "reloaded", "day=2": "first"}
+    assert bool(warning) == warns
+    assert ("gets sales/day=2 from later" in warning, "`format: 3`" in warning) == (warns, warns)
+    assert site.seen(site.start("report", 2))[1] == ""

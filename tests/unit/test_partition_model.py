@@ -282,6 +282,10 @@ class History:
             if run.workflow == "each" or "no longer kept" in warning:
                 return
         assert self.given[key] == only(expected, selectors)
+        if "from later dates" in warning:
+            assert run.workflow == "month"
+            assert any(each.date > run.date for each in self.table.commits[: run.read.left])
+            return
         first = next((x.number for x in self.table.commits if x.run == run.id), run.read.left)
         since = [each for each in self.table.commits[first:] if each.run != run.id]
         if not any(only(dict.fromkeys(each.changes, "x"), selectors) for each in since):

@@ -10,14 +10,16 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.joining import describe_joining
-from grampus.domain.datasets.options import DatasetUse, uses_of
-from grampus.domain.datasets.partition_names import depth_of, is_pattern
+from grampus.domain.datasets.options import DatasetUse, in_full, uses_of
+from grampus.domain.datasets.own_partitions import passes
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
+from grampus.ledger.runs.dataset_flow.earlier_rules import names_many
+from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.viewpoints import describe_surprises
 from grampus.ledger.runs.dataset_formats import choose_format, needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
@@ -34,13 +36,15 @@ from grampus.ledger.runs.dataset_rows import (
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
     MANY_PARTITIONS,
+    has_partitions,
     read_depth,
     read_given_partitions,
     read_names_near,
     read_shape,
+    read_viewpoint,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work.dated_reads import refuse_whole_tables
+from grampus.ledger.runs.queries.work.dated_reads import read_dates, refuse_whole_tables
 from grampus.protocol import Assign
 from grampus.scheduler.workers.repeated_hours import describe_repeated_hours
 from grampus.storage.sqlite import Database
@@ -78,12 +82,12 @@ def may_get_many(queries: RunQueries, graph: Graph, run: str, index: int) -> boo
     db = queries.database
     for use in uses_of(graph.task(index)):
         key = _read_version(db, graph, run, index, use)
-        if key is not None and (shape := read_shape(db, key)):
+        if key is not None and read_shape(db, key):
             selectors = read_selectors(db, run, index, use.key)
-            if not 0 < len(selectors) <= MANY_PARTITIONS:
+            if len(selectors) > MANY_PARTITIONS or names_many(db, key, selectors):
                 return True
-            if any(is_pattern(each) or depth_of(each) < shape.depth for each in selectors):
-                return True
+            if read_viewpoint(db, run, reader_index(graph, index), use.dataset):
+                return True  # Its warnings may have to render templates.
     return False
 
 
@@ -187,9 +191,25 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
         return ()
     written, workflow = sorted(graph.task(index).writes), graph.workflow.name
     joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
-    surprises = describe_surprises(queries.database, graph, run, index)
+    surprises = _describe_surprises(queries, graph, run, index)
     reloads = describe_late_reloads(queries, graph, run, index)
     return (*joined, *surprises, *reloads, *describe_repeated_hours(queries, graph, run, index))
+
+
+def _describe_surprises(queries: RunQueries, graph: Graph, run: str, index: int) -> Iterator[str]:
+    """Only the rules from before `format: 3` have any."""
+    db, reads = queries.database, graph.task(index).reads
+    if graph.workflow.data_rules or not reads or not has_partitions(db):
+        return
+
+    def has_own_partitions(name: str) -> bool:
+        dates = read_dates(queries, graph, run, index)
+        return bool(dates) and passes(in_full(reads[name]), dates)
+
+    levels = read_levels(db, queries.graph, run, index)
+    for name in sorted(reads) if levels else ():
+        if warning := describe_surprises(db, levels, name, partial(has_own_partitions, name)):
+            yield warning
 
 
 def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int]) -> Assign:

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable
 
 from grampus.domain.datasets.partition_names import LOOSE
 from grampus.domain.datasets.partition_selection import (
     Awaited,
+    Histories,
+    Selected,
     Viewpoint,
     find_mixed,
     find_passed_over,
     select_states,
 )
-from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs
+from grampus.ledger.runs.dataset_flow.earlier_rules import (
+    LATER_DATES,
+    OLDER_STATE,
+    find_later,
+    find_older,
+    names_many,
+)
+from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, Level
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import read_given, read_selectors, reader_index
-from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.partition_rows import has_partitions, read_histories, read_viewpoint
+from grampus.ledger.runs.partition_rows import read_histories, read_viewpoint
 from grampus.ledger.runs.story import listed
 from grampus.storage.sqlite import Database
 
@@ -58,31 +66,51 @@ def find_viewpoint(db: Database, inputs: Inputs, name: str) -> Viewpoint | None:
     )
 
 
-def describe_surprises(db: Database, graph: Graph, run: str, index: int) -> Iterator[str]:
-    """Yields the warnings about the partitions that a starting attempt reads."""
+def describe_surprises(
+    db: Database, levels: list[Level], name: str, has_own_partitions: Callable[[], bool]
+) -> str:
+    """Returns the warning about the partitions that a starting attempt reads, or "". The last
+    argument says whether its read would pass the third rule of `format: 3`, which is slow."""
+    run, index, graph, _ = levels[0]
     reader = reader_index(graph, index)
-    for name in sorted(graph.task(index).reads) if has_partitions(db) else ():
-        view = read_viewpoint(db, run, reader, name)
-        if view is None or (key := read_given(db, run, reader, name)) is None:
-            continue
-        selectors = read_selectors(db, run, index, name)
+    key = read_given(db, run, reader, name)
+    if key is None or key.trial or name in graph.latest_of(index):
+        return ""
+    selectors = read_selectors(db, run, index, name)
+    if view := read_viewpoint(db, run, reader, name):
         histories = read_histories(db, key, selectors, view.floor)
         selected = select_states(view, histories, set(selectors))
-        if names := _listed(name, selected.expired):
-            yield f"what it should read of {names} is no longer kept, so it gets the latest version"
-        elif names := _listed(name, find_mixed(view, histories, selected)):
-            yield (
-                f"another date has written {names} since its own, and it gets that newer data. If"
-                " each run replaces the data, rerun its date's writer first. If runs only add to"
-                f" it, use {name}@latest in `reads`"
-            )
-        elif names := _listed(name, find_passed_over(view, histories, selected)):
-            yield (
-                f"it reads what its run has written, so it doesn't see the change to {names} since"
-                f" then. To read the newest version, use {name}@latest in `reads`"
-            )
+        if warning := _describe_selected(name, view, histories, selected):
+            return warning
+        if (names := _listed(name, find_older(view, histories, selected))) and has_own_partitions():
+            return OLDER_STATE.format(names=names)
+    if names_many(db, key, selectors):
+        inputs, later = Inputs(db, levels), set[str]()
+        for workflow, left in inputs.last_dates.get(name, {}).items():
+            if workflow != inputs.workflow:
+                later.update(find_later(db, name, selectors, workflow, as_awaited(db, left)))
+        if (names := _listed(name, later)) and not has_own_partitions():
+            return LATER_DATES.format(names=names, dataset=name)
+    return ""
 
 
-def _listed(dataset: str, partitions: list[str]) -> str:
+def _describe_selected(name: str, view: Viewpoint, histories: Histories, selected: Selected) -> str:
+    if names := _listed(name, selected.expired):
+        return f"what it should read of {names} is no longer kept, so it gets the latest version"
+    if names := _listed(name, find_mixed(view, histories, selected)):
+        return (
+            f"another date has written {names} since its own, and it gets that newer data. If"
+            " each run replaces the data, rerun its date's writer first. If runs only add to"
+            f" it, use {name}@latest in `reads`"
+        )
+    if names := _listed(name, find_passed_over(view, histories, selected)):
+        return (
+            f"it reads what its run has written, so it doesn't see the change to {names} since"
+            f" then. To read the newest version, use {name}@latest in `reads`"
+        )
+    return ""
+
+
+def _listed(dataset: str, partitions: Iterable[str]) -> str:
     names = [f"{dataset}/{each}" for each in sorted(partitions) if each != LOOSE]
     return listed(names) if names else ""
