@@ -37,7 +37,9 @@ def get(client, path, **query):
 
 def test_the_guide_repairs_a_running_balance(tmp_path):
     ground = Ground(tmp_path / "ground")
-    file = tmp_path / "balance.yaml"
+    file = tmp_path / "project" / "balance.yaml"
+    file.parent.mkdir()
+    (file.parent / "grampus.yaml").write_text("project: guide\nformat: 3\nworkflows: [.]\n")
     file.write_text(re.search(r"```yaml\n(# balance.yaml.*?)```", PAGE, re.DOTALL)[1])
 
     def run(command):

@@ -52,6 +52,8 @@ def test_the_workflows_load(page, name, block, tmp_path):
             folder.mkdir()
             (folder / "orders.sql").write_text("select 1\n")
         (tmp_path / "dbt_project.yml").write_text("name: shop\n")
+    if page != "data/dbt.md":
+        (tmp_path / "grampus.yaml").write_text("project: guide\nformat: 3\nworkflows: [.]\n")
     (tmp_path / name).write_text(block)
     loaded, *others = load(tmp_path / name)
     assert len(others) == block.count("\n---\n")
