@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.api.reruns.reloaded_windows import describe_reloads
+from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, OTHER_DATA
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import DatasetRead, Param, Schedule, Shell, StartWorkflow, Task
@@ -12,7 +14,7 @@ from grampus.ledger.runs.commands import RetryRun, SubmitRun
 from tests.unit.datasets_site import Site, change, reader, writer
 from tests.unit.table_site import ITEM, TODAY, YESTERDAY, TableSite, reads, writes
 from tests.unit.test_dataset_flow import play
-from tests.unit.test_dataset_reloads import by_hand, load_and_mail, mailed
+from tests.unit.test_dataset_reloads import DAY, by_hand, load_and_mail, mailed
 
 NEW = {"data_rules": 3}
 AFTER = {"schedule": Schedule(after=("load",))}
@@ -356,3 +358,21 @@ def test_a_pattern_warns_if_a_reload_shows_it_later_days(task, warns):
     assert bool(warning) == warns
     assert ("gets sales/day=2 from later" in warning, "`format: 3`" in warning) == (warns, warns)
     assert site.seen(site.start("report", 2))[1] == ""
+
+
+def test_the_plan_for_a_reload_by_hand_shows_both_windows():
+    site = load_and_mail(schedule=Schedule(cron="0 0 * * *"))
+    site.now = 2 * DAY + 60_001
+    play(site, "w", 2 * DAY, "bad")
+    mailed(site, 2 * DAY)
+    run, dates = by_hand(site, "good"), {("mail", 2 * DAY)}
+    assert describe_reloads(site.queries(), dates, ALL_NAMES) == [
+        f"Run {run} of w was started by hand, with the window 1970-01-03T00:00:00+00:00 to"
+        " 1970-01-03T00:01:00+00:00. It stands for the date with the window"
+        " 1970-01-02T00:00:00+00:00 to 1970-01-03T00:00:00+00:00. If it has loaded other rows,"
+        " first load that date again: grampus run start w --tick 1970-01-03T00:00:00+00:00"
+    ]
+    assert describe_reloads(site.queries(), {("mail", DAY)}, ALL_NAMES) == []
+    assert describe_reloads(site.queries(), dates, Visible(("mail",))) == []
+    play(site, "w", 2 * DAY, "with its tick")
+    assert describe_reloads(site.queries(), dates, ALL_NAMES) == []
