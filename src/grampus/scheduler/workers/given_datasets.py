@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.options import DatasetUse, in_full, uses_of
-from grampus.domain.datasets.own_partitions import passes
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
+from grampus.domain.flow.own_partitions import passes
 from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
