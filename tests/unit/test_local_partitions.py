@@ -208,3 +208,17 @@ def test_setting_files_aside_is_no_read_of_the_project(tmp_path):
     Path("grampus.yaml").write_text("project: p\nformat: 3\nworkflows: [.]")
     with in_project(tmp_path, tmp_path / "flow.py", ()):  # Its warning would be an error.
         add_days([3])
+
+
+@task
+def look_back():
+    return sorted(read("before")) if Path("before").is_dir() else None
+
+
+@pytest.mark.parametrize(("folder", "seen"), [("data", sorted(MINE)), ("new", [])])
+def test_latest_gets_all_that_the_writer_has_so_far(folder, seen):
+    @workflow(data_rules=3)
+    def flow():
+        look_back.options(reads={"sales@latest": "before"}, writes={"sales/y=3/d=1": folder})()
+
+    assert flow.local().outputs["look_back"] == seen

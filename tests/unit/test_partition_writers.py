@@ -216,6 +216,12 @@ def test_what_is_missing_is_shown_with_the_nearest_name(missing, nearest):
     )
 
 
+def test_the_nearest_name_of_a_pattern_is_found_in_a_long_table():
+    site = TableSite()
+    site.put_some({f"day={n}": "x" for n in range(100, 200)})
+    assert assigned_to(site, reads("day=170-*")).warnings[0].endswith("there is day=170")
+
+
 def test_allow_missing_is_quiet_if_anything_matches_or_nothing_could():
     site = TableSite()
     assert not assigned_to(site, reads("day=1")).warnings
@@ -234,6 +240,7 @@ def test_allow_missing_is_quiet_if_anything_matches_or_nothing_could():
         (["8"], "9", "9", False),
         (["2026-01-02"], "20260101", "2026-01-02", True),
         (["1/eu"], "0/us", "1/us", False),
+        (["1/eu"], "2/eu", "3/eu", True),
         (["eu/1", "us/2"], "us/0", "us/1", False),
         (["eu/1", "us/1"], "us/2", "us/3", True),
     ],

@@ -146,7 +146,7 @@ def older(case: str, day: date = DAY):
 def test_a_dynamic_workflow_refuses_it_or_warns(case):
     with pytest.raises(UsageError, match="pass that param"):
         newer.local(case=case)
-    with pytest.warns(UserWarning, match="keeps its braces"):
+    with pytest.warns(UserWarning, match="keeps its braces as an argument in a dynamic workflow"):
         assert TEXT in str(older.local(case=case).outputs)
 
 

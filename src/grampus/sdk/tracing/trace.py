@@ -459,9 +459,7 @@ class Trace:
         return None
 
     def as_list(self, items: object, field: str | None = None) -> object:
-        """Returns the value of `map`: a list, a reference (`lists.as_list`) or a template."""
-        if self.data_rules and is_marked(items):
-            return items
+        """Returns the value of `map`: a list or a reference (`lists.as_list`)."""
         try:
             return as_list(items)
         except ValueError as error:
