@@ -281,3 +281,23 @@ def test_an_alias_counts_only_if_an_author_of_the_follower_moved_it(tmp_path: Pa
         assert await served() == ["shared_m@1", "shared_m@2"]
 
     play(tmp_path, scenario)
+
+
+def test_a_refused_read_shows_nothing_of_a_hidden_writer(tmp_path: Path) -> None:
+    def using(name: str, **datasets: Any) -> dict[str, Any]:
+        return one_task(name, {"type": "shell", "command": "true"}, **datasets)
+
+    def reading(dataset: str) -> dict[str, Any]:
+        timed = {"schedule": {"cron": "0 7 * * *"}, "data_rules": 3}
+        return {"definition": using("etl_x", reads={dataset: "in"}) | timed}
+
+    async def scenario(node: Node) -> None:
+        admin = await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        writes = {"etl_pay/day={{ tick.date }}": "a", "hr_pay/day={{ tick.date }}": "b"}
+        await admin.apply(using("hr_main", writes=writes))
+        assert "own partitions" in (await admin.send("POST", "/workflows", reading("etl_pay"))).text
+        assert (await anna.send("POST", "/workflows", reading("etl_pay"))).is_success
+        assert (await anna.send("POST", "/workflows", reading("hr_pay"))).status_code == 403
+
+    play(tmp_path, scenario)
