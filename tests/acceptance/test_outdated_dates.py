@@ -59,6 +59,7 @@ def test_the_guide_repairs_a_running_balance(tmp_path):
             "balance": 1,
             "mail": 2,
         }
+        assert "still outdated" in run("grampus backfill show last --watch")
         assert "ACTIVE, 2 outdated" in run("grampus schedule list")
         assert get(client, "/overview")["outdated"] == {"balance": 1, "mail": 2}
         days = get(client, "/schedules/mail/calendar", year=2026)["days"][:4]

@@ -45,12 +45,18 @@ def test_a_put_outdates_the_dates_that_read_it_and_a_backfill_repairs_them(tmp_p
         backfill(2)
         (tmp_path / "fix" / "day=1").mkdir(parents=True)
         (tmp_path / "fix" / "day=1" / "rows").write_text("corrected")
-        client.datasets.put("sales/day=1", tmp_path / "fix")
+        said = ground.cli("dataset", "put", "sales/day=1", str(tmp_path / "fix")).stderr
         client.datasets.delete("sales/day=2")
-        backfill(3, only="outdated")
+        done = ground.cli(*said.splitlines()[-1].split()[1:])
+        assert "after 1 run, no date of report or its dependents is outdated" in done.stderr
         repair = next(iter(client.runs("report")))
         assert client.result(repair, "it") == {"rows": "corrected"}
         assert not warnings_of(client, repair)
+
+        client.wait(later := client.start("report", tick="2020-01-01"), timeout=120)
+        for options in (["--dry-run"], ["--latest", "--dry-run"], ["--wait"]):
+            said = ground.cli("run", "retry", repair.id, "--from", "it", *options).stderr
+            assert f"warning: the later run {later.id} has succeeded" in said
 
 
 @pytest.mark.raft

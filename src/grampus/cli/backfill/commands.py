@@ -359,9 +359,9 @@ def show(
     with connect() as client:
         view = client.backfills.show(id)
         if watch:
-            from grampus.cli.backfill.progress import follow_backfill
+            from grampus.cli.backfill.progress import follow_and_name_outdated
 
-            raise typer.Exit(follow_backfill(client, view.id, output, limit))
+            raise typer.Exit(follow_and_name_outdated(client, view.id, output, limit))
     if output is Format.json:
         print_json(view)
     else:
@@ -412,9 +412,9 @@ def retry(
             _print_state(view, output)
         name_newer_version(view, client.workflow(view.workflow).version)
         if wait:
-            from grampus.cli.backfill.progress import follow_backfill
+            from grampus.cli.backfill.progress import follow_and_name_outdated
 
-            raise typer.Exit(follow_backfill(client, view.id, output, limit))
+            raise typer.Exit(follow_and_name_outdated(client, view.id, output, limit))
 
 
 def _print_state(view: Backfill, output: Format) -> None:

@@ -8,7 +8,12 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from grampus.cli.backfill.summary import advise_fixed_code, print_backfill, progress_text
+from grampus.cli.backfill.summary import (
+    advise_fixed_code,
+    name_outdated,
+    print_backfill,
+    progress_text,
+)
 from grampus.cli.deadline import TimeoutReached, deadline
 from grampus.cli.options import INTERRUPTED, Format
 from grampus.cli.output import escape, has_colours, note, print_json
@@ -45,6 +50,13 @@ def follow_backfill(
     if view.state == "FAILED":
         advise_fixed_code(view)
     return EXIT.get(view.state, 1)
+
+
+def follow_and_name_outdated(client: Client, id: str, output: Format, timeout: int | None) -> int:
+    """Also says what is left to repair, such as the dates that a failure had held back."""
+    if (code := follow_backfill(client, id, output, timeout)) != INTERRUPTED:
+        name_outdated(client.backfills.show(id))
+    return code
 
 
 def watch_backfill(client: Client, id: str) -> Backfill:
