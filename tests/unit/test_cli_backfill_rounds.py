@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.cli.backfill.rounds import MAX_REPEATS, Repair
 from grampus.cli.deadline import TimeoutReached
@@ -48,7 +49,8 @@ class Backfills:
         return self.known[id]
 
     def show(self, id):
-        return self.known[id]
+        """A backfill's count of outdated dates changes with each later round."""
+        return replace(self.known[id], outdated=len(self.known))
 
 
 @pytest.fixture
@@ -60,7 +62,7 @@ def repair(capsys, monkeypatch):
         it = Repair(SimpleNamespace(backfills=cluster), "w", None, "2026-01-09", True, "stop", 1, 9)
         code = it.finish(it.preview(), Format.json, None)
         out, err = capsys.readouterr()
-        return code, json.loads(out), err, cluster
+        return code, out and json.loads(out), err, cluster
 
     return call
 
@@ -80,6 +82,7 @@ def test_it_repeats_in_the_same_scope_and_prints_one_document(repair):
 def test_it_stops_unless_a_round_succeeds(repair, state, expected):
     code, document, err, _ = repair(plan(1), plan(2), states=["SUCCEEDED", state])
     assert (code, document["backfills"][-1]["state"]) == (expected, state)
+    assert document["outdated"] == 2
     assert "backfill start w --only outdated --to 2026-01-09 --dependents --wait" in err
 
 
@@ -112,3 +115,7 @@ def test_the_timeout_covers_all_rounds(repair):
     code, document, err, _ = repair(plan(1), plan(2), TimeoutReached())
     assert (code, document["rounds"]) == (130, 2)
     assert "whatever is left" in err
+
+
+def test_it_prints_no_document_before_it_has_started(repair):
+    assert repair(plan(1), states=[KeyboardInterrupt()])[:2] == (130, "")

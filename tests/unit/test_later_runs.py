@@ -66,6 +66,15 @@ def test_a_run_is_the_newest_once_its_retry_has_succeeded():
     assert old in warn_of_later_run(site.queries(), new)[0]
 
 
+@pytest.mark.parametrize(("schedule", "count"), [("load/eu", 1), ("load/us", 0), ("", 1)])
+def test_each_named_schedule_has_its_own_dates(schedule, count):
+    site = with_load()
+    old, new = play(site, 1, FAILED), play(site, 1, SUCCEEDED)
+    for row in ("load/eu", old), (schedule, new):
+        site.ledger.database.execute("UPDATE run_tick SET schedule = ? WHERE run = ?", row)
+    assert len(warn_of_later_run(site.queries(), old)) == count
+
+
 def test_earlier_apply_versions_only_show_it():
     site = with_load(version=13)
     old, _ = play(site, 1, FAILED), play(site, 1, SUCCEEDED)
