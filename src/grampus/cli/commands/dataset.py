@@ -66,7 +66,7 @@ MAX_READERS = 2
 
 @app.command("list")
 def list_(connect: Connect, run: Trial = None, output: Output = Format.text) -> None:
-    """List datasets with their latest versions, and the dates that tables are missing."""
+    """List datasets with their latest versions and missing dates."""
     with connect() as client:
         found = client.datasets.list(run=run)
     if output is Format.json:
