@@ -304,6 +304,25 @@ def test_candidates_lead_in_turn_even_if_they_lose_their_place(client):
     assert not lost.is_set()
 
 
+@pytest.mark.parametrize("loss", ["its session", "an outage"])
+def test_a_waiter_for_a_lock_gets_in_line_again(client, wire, loss):
+    told = []
+    with ThreadPoolExecutor() as pool:
+        with client.kv.lock("l") as first:
+            second = pool.submit(wire.kv.lock, "l", ttl=TTL, in_line=lambda: told.append(1))
+            until(lambda: told)
+            lost = list(client.kv.range("/locks/l/"))[1]
+            if loss == "an outage":
+                wire.cut()
+            end(client, lost.session)
+            until(lambda: loss != "an outage" or wire.failures > 2)
+            wire.mend()
+            until(lambda: len(keys(client, "/locks/l/").keys() - {lost.key}) == 2)
+        with second.result(PATIENCE) as lock:
+            assert lock.token > first.token
+    assert told == [1]
+
+
 def test_no_loss_goes_unnoticed(client, caplog):
     kv, calls = client.kv, queue.Queue()
     told = [

@@ -131,6 +131,7 @@ class Keys(KeyStore):
                 copy_some(lock.token)
 
         `wait`: seconds after which Refused is raised if others hold the lock. Default: no limit.
+            The wait outlasts an outage, though you may lose your place in line.
         `ttl`: seconds after which others get the lock when this process has died or reaches no
             server.
         `in_line`: called once if the lock is not free immediately.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Callable
+from functools import cache
 from operator import attrgetter
 
 import msgspec
@@ -65,18 +66,23 @@ class Candidate:
         self._cancelled = threading.Event()
 
     def lock(self, wait: float | None, in_line: Callable[[], None] = lambda: None) -> Lock:
-        session, token = self._acquire(None, wait, in_line)
+        session, token = self._wait(None, wait, cache(in_line))  # Once, however often it queues.
         return Lock(session, self._name, token)
 
     def elect(self, value: str | None, wait: float | None) -> Leadership:
+        session, token = self._wait(process_name() if value is None else value, wait, lambda: None)
+        return Leadership(session, self._name, token)
+
+    def _wait(
+        self, value: str | None, wait: float | None, in_line: Callable[[], None]
+    ) -> tuple[Session, int]:
         """A candidate that loses its session in an outage gets in line again."""
         clock, failures = SystemClock(), 0
         end = math.inf if wait is None else clock.ticks() / 1000 + wait
         left = wait
         while True:
             try:
-                session, token = self._acquire(process_name() if value is None else value, left)
-                return Leadership(session, self._name, token)
+                return self._acquire(value, left, in_line)
             except GrampusError as error:
                 may_pass = is_outage(error) or isinstance(error, SessionUnknown | LockLost)
                 # If no server has ever answered, the address is probably wrong.
@@ -94,7 +100,7 @@ class Candidate:
             self._session.close()
 
     def _acquire(
-        self, value: str | None, wait: float | None, in_line: Callable[[], None] = lambda: None
+        self, value: str | None, wait: float | None, in_line: Callable[[], None]
     ) -> tuple[Session, int]:
         session = self._session = self._keys.session(process_name(), self._ttl)
         try:
