@@ -172,9 +172,11 @@ def test_the_user_page_is_true(node: Node, tmp_path: Path) -> None:
     env = {
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
         "GRAMPUS_STATE": os.environ["GRAMPUS_STATE"], "HOME": str(tmp_path),
-        "URL": f"{node.url}/api/v1/kv", "TOKEN": TOKEN,
+        "URL": f"{node.url}/api/v1/kv", "API": f"{node.url}/api/v1", "TOKEN": TOKEN,
         "PYTHONPATH": ":".join(sys.path),
     }  # fmt: skip
+    for script, name in re.findall(r"```sh\n(# (\S+\.sh)\n.*?)```", PAGE.read_text(), re.S):
+        (tmp_path / name).write_text(script)
     commands = commands_of(PAGE.read_text())
     assert len(commands) > 8
     for command, wanted in commands:
@@ -184,3 +186,5 @@ def test_the_user_page_is_true(node: Node, tmp_path: Path) -> None:
         )  # fmt: skip
         out = done.stdout + done.stderr
         assert comes_out(wanted, out), (command, out, wanted)
+    with Client() as client:
+        assert list(client.kv.range("/locks/")) == list(client.kv.range("/members/")) == []
