@@ -157,7 +157,8 @@ class Site(World):
     def backfill(self, workflow, dates):
         """Starts consecutive dates all at once, and returns their runs."""
         id, count = f"{BACKFILL_PREFIX}{len(self.log)}", len(dates)
-        what = workflow, workflow, 1, b"{}", "all", dates[0], dates[-1], count, count, count + 99
+        schedule, workflow = workflow, workflow.partition("/")[0]
+        what = schedule, workflow, 1, b"{}", "all", dates[0], dates[-1], count, count, count + 99
         assert self.do(StartBackfill(self.now, id, *what, "ann")) == (id, True)
         runs = [f"{workflow}-{date}-{len(self.log)}" for date in dates]
         for date, following, run in zip(dates, [*dates[1:], None], runs, strict=True):

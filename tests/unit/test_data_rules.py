@@ -178,6 +178,19 @@ def test_the_writes_of_a_date_only_outdate_other_dates():
     assert site.outdated() == [("w", 2)]
 
 
+def test_another_schedule_of_the_same_tick_is_another_date():
+    site = TableSite()
+    daily = Schedule(cron="0 0 * * *")
+    tasks = reads(TODAY), writes(TODAY, after=("report",))
+    site.publish("w", *tasks, schedules={"eu": daily, "us": daily}, **NEW)
+    for name in "eu", "us":
+        (run,) = site.backfill(f"w/{name}", [1])
+        for texts in None, {"day=1": name}:
+            site.lead()
+            site.succeed(site.attempt_of(run), texts)
+    assert site.outdated() == [("w/eu", 1)]
+
+
 def test_a_map_that_reads_what_its_elements_write_is_repaired_as_a_whole():
     site = TableSite()
     read = DatasetRead("in", partitions=("day={{ item - 1 }}",), allow_missing=True)
