@@ -320,6 +320,13 @@ def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
     assert site.warnings(site.play("load", date * 1_000 + 1, {"day=1": "again"})) == []
 
 
+def test_that_warning_names_the_latest_date_that_has_written_there():
+    site = TableSite()
+    site.publish("load", writes("*"), **NEW)
+    *_, run = (site.play("load", date, {"month=1": str(date)}) for date in (9_000, 8_000, 7_000))
+    assert site.warnings(run)[0].endswith("--tick 1970-01-01T00:00:09Z")
+
+
 # -- what the earlier rules say instead
 
 

@@ -65,7 +65,9 @@ def warn_of_later_dates(tx: RunTransaction, run: str, index: int, commit: Commit
     dates = read_dates(db, workflow, commit.name, commit.changes, is_present=True)
     later = [part for part, date in dates.items() if date > top.tick]
     if parts := find_overwritten(db, commit, later):
-        tick = db.value(_AS_ISO, (max(dates[part] for part in parts),))
+        # In a backfill from the newest date on, the last writer isn't the latest date.
+        latest = max(read_dates(db, workflow, commit.name, parts).values())
+        tick = db.value(_AS_ISO, (latest,))
         text = (
             f"it has overwritten what a later date wrote to"
             f" {listed([f'{commit.name}/{part}' for part in parts])}. If that had newer rows,"
