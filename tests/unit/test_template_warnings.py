@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from datetime import date
+from pathlib import Path
 
 import pytest
 
@@ -83,6 +84,7 @@ CALLS = {
     "in a map": (lambda: show.map([DAY]), [repr(TICK)]),
 }
 ONLY_IN_FORMAT_3 = {
+    "path": (lambda: show(Path(template(f"in/{TEXT}"))), repr(Path(f"in/{TICK}"))),
     "as a map": (lambda: show.map(template("{{ [tick.day] }}")), ["5"]),
     "workflow": (lambda: called(DAY), repr(TICK)),
     "map of a workflow": (lambda: called.map([DAY]), [repr(TICK)]),

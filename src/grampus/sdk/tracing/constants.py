@@ -20,7 +20,7 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape
 from grampus.domain.templates.value_text import without_numpy
 from grampus.sdk.tracing.arrays import can_be_rebuilt, is_array, items_of
-from grampus.sdk.tracing.marked_templates import is_filled_in
+from grampus.sdk.tracing.marked_templates import is_filled_in, keep_mark
 from grampus.sdk.tracing.refs import Reference, tree_of
 from grampus.tasks.annotations import UNIONS, parts
 from grampus.tasks.arguments import converter
@@ -57,7 +57,7 @@ def to_tree(value: Any) -> Tree:
     if kind is pathlib.WindowsPath:
         return operation("Path", value.as_posix())
     if kind in _FROM_TEXT:
-        return operation(_FROM_TEXT[kind], str(value))
+        return operation(_FROM_TEXT[kind], keep_mark(str(value)))
     if kind is list:
         return operation("[]", *value)
     if kind is dict:

@@ -21,6 +21,11 @@ def mark(text: str) -> str:
     return _marked.setdefault(text, "".join(list(text)))
 
 
+def keep_mark(text: str) -> str:
+    """For the text of a value that may have been made from a marked one, such as a path."""
+    return _marked.get(text, text)
+
+
 def is_marked(value: object) -> bool:
     return type(value) is str and _marked.get(value) is value
 
