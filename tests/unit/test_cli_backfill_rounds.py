@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from grampus.cli.backfill.rounds import MAX_REPEATS, Repair
 from grampus.cli.deadline import TimeoutReached
 from grampus.cli.options import Format
+from grampus.cli.run.rerun_plan import find_dependents
 from grampus.errors import Forbidden, OutcomeUnknown, VersionMismatch
 from grampus.sdk.answers import Backfill, BackfillPreview, PlannedDate
 
@@ -119,3 +120,11 @@ def test_the_timeout_covers_all_rounds(repair):
 
 def test_it_prints_no_document_before_it_has_started(repair):
     assert repair(plan(1), states=[KeyboardInterrupt()])[:2] == (130, "")
+
+
+@pytest.mark.parametrize(("cause", "expected"), [("bf-first", ["b", "c"]), ("arun", ["c"])])
+def test_it_finds_all_backfills_of_a_repair_whatever_their_times(cause, expected):
+    newest_first = [("c", cause, 2), ("other", "", 2), ("b", cause, 1)]
+    views = [SimpleNamespace(id=id, cause=by, created=at) for id, by, at in newest_first]
+    client = SimpleNamespace(backfills=SimpleNamespace(list=lambda limit: views))
+    assert [each.id for each in find_dependents(client, cause)] == expected

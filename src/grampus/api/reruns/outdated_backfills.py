@@ -98,10 +98,11 @@ def make_repair(
     names = sorted(groups, key=lambda name: not wanted.covers((name, wanted.first)))
     ids = {name: BACKFILL_PREFIX + run_id(backend.entropy(8)) for name in names} | {names[0]: id}
     starts, ticks = [], []
+    now = backend.clock.now()  # Clients find the backfills of one repair by their time.
     for name in names:
         dates = groups[name]
         start = StartRepair(
-            at=backend.clock.now(),
+            at=now,
             backfill=ids[name],
             schedule=name,
             workflow=workflow_of(name),
@@ -120,7 +121,7 @@ def make_repair(
         )
         starts.append(start)
         ticks.append([_listed(each, ids) for each in dates])
-    command = RepairOutdated(backend.clock.now(), tuple(starts), pack_ticks(ticks))
+    command = RepairOutdated(now, tuple(starts), pack_ticks(ticks))
     if len(msgspec.msgpack.encode(command)) > COMMAND_LIMIT - 4_096:
         raise Refused(_TOO_MANY)
     return command

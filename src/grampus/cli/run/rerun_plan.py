@@ -11,6 +11,7 @@ from grampus.cli.hints import repair_command
 from grampus.cli.options import Format
 from grampus.cli.output import escape, note, print_json, print_table
 from grampus.errors import Refused, UsageError
+from grampus.ids import BACKFILL_PREFIX
 
 if TYPE_CHECKING:
     from grampus import Client
@@ -107,7 +108,9 @@ def _some_of(names: Sequence[str]) -> str:
 def find_dependents(client: Client, cause: str) -> list[Backfill]:
     """Returns the backfills that have just started along with a run or backfill."""
     found = [each for each in client.backfills.list(limit=200) if each.cause == cause]
-    return [each for each in reversed(found) if each.created == found[0].created]
+    if not cause.startswith(BACKFILL_PREFIX):  # Earlier retries of a run have the same cause.
+        found = [each for each in found if each.created == found[0].created]
+    return found[::-1]
 
 
 def name_dependents(client: Client, cause: str) -> list[Backfill]:
