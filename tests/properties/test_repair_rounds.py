@@ -189,3 +189,15 @@ def test_a_plan_points_out_readers_of_the_latest(site, rules):
     (text,) = describe_latest_readers(site.queries(), ["load"], ALL_NAMES)
     assert text.startswith("train reads sales@latest in fit, so ")
     assert ("never outdates" in text) == (rules == 3)
+
+
+def test_earlier_dependents_count_if_they_read_the_range(monkeypatch):
+    site = RepairSite(monkeypatch, 3, lambda workflow, day, values: sum(values))
+    site.add("load", ("source", 0))
+    site.add("report", ("load", -1), ("load", 0), ("load", 1))
+    site.correct("source", dict.fromkeys(range(1, 9), 1))
+    for name in "load", "report":
+        site.fill(name, range(1, 9))
+    site.correct("source", {5: 7})
+    site.repair("load", 5, 5)
+    assert site.outdated() == []

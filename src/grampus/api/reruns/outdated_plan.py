@@ -248,14 +248,15 @@ def _choose(
     beyond = cache(partial(_follow_range, queries.database, wanted))
     for link in outdated.stale:
         first, last = (link.tick, link.tick) if link.first == ANY_DATE else (link.first, link.last)
-        if workflow_of(link.used) not in downstream or last < wanted.first:
+        if workflow_of(link.used) not in downstream:
             continue
         if not link.used.startswith(PARTITIONS):
-            is_chosen = first <= wanted.last
+            is_chosen = first <= wanted.last and last >= wanted.first
         elif wanted.names(link.schedule):
             is_chosen = False  # Its own dates end at `last`, although each may read the one before.
         else:
-            is_chosen = link.tick <= wanted.last or date_of(link) in beyond()
+            is_in_range = link.tick <= wanted.last and last >= wanted.first
+            is_chosen = is_in_range or date_of(link) in beyond()
         if is_chosen:
             chosen.add((link.schedule, link.tick))
     users = defaultdict[Date, list[Date]](list)
