@@ -40,6 +40,7 @@ TICKS = 40
 #: They follow 2027-01-01. All are in UTC, so that a clock change repeats no name.
 _BEGINNING, _ZONE = 1_798_761_600_000, "UTC"
 _DAILY = beginnings_of("day", _ZONE)
+_QUICK_NAMES = 20
 #: Stands for each value that only a run knows.
 _UNKNOWN = "x"
 INSERTION = re.compile(r"(\{\{.*?\}\})", re.DOTALL)
@@ -88,9 +89,10 @@ def passes(read: DatasetRead, dates: Sequence[Dates]) -> bool:
 
 
 def is_quick(read: DatasetRead, dates: Sequence[Dates]) -> bool:
-    """Returns True if checking a read needs no Jinja, and so can't take long."""
+    """Returns True if checking a read needs no Jinja and few renderings, and so can't take long."""
     used = [_template_of(x, each) for each in dates for x in _params_in(read.partitions, each)]
-    return all(map(is_simple, texts_in([read.partitions, used])))
+    is_short = len(read.partitions) * len(dates) <= _QUICK_NAMES
+    return is_short and all(map(is_simple, texts_in([read.partitions, used])))
 
 
 def find_repeating(read: DatasetRead, dates: Sequence[Dates]) -> list[str]:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
@@ -13,7 +14,8 @@ from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.options import DatasetUse, in_full, uses_of
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
-from grampus.domain.flow.own_partitions import passes
+from grampus.domain.flow.own_partitions import Dates, passes
+from grampus.domain.workflow import DatasetRead
 from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
@@ -204,12 +206,18 @@ def _describe_surprises(queries: RunQueries, graph: Graph, run: str, index: int)
 
     def has_own_partitions(name: str) -> bool:
         dates = read_dates(queries, graph, run, index)
-        return bool(dates) and passes(in_full(reads[name]), dates)
+        return bool(dates) and _passes(msgspec.json.encode((in_full(reads[name]), dates)))
 
     levels = read_levels(db, queries.graph, run, index)
     for name in sorted(reads) if levels else ():
         if warning := describe_surprises(db, levels, name, partial(has_own_partitions, name)):
             yield warning
+
+
+@lru_cache(maxsize=256)
+def _passes(read_and_dates: bytes) -> bool:
+    """All elements and dates of a task get the same answer."""
+    return passes(*msgspec.json.decode(read_and_dates, type=tuple[DatasetRead, list[Dates]]))
 
 
 def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int]) -> Assign:
