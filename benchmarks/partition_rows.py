@@ -14,7 +14,7 @@ from grampus.ledger.datasets.commands import DeleteDataset
 from grampus.ledger.runs.commands import CancelRun
 from tests.unit.table_site import ITEM, TODAY, TableSite, reads, writes
 
-MONTH, PATTERN = "day={{ params.month }}", "day={{ params.date }}*"
+MONTH, PATTERN = "day={{ params.month }}", "day=*{{ params.date }}"
 
 
 class TimedSite(TableSite):

@@ -75,9 +75,10 @@ def copy(partition="day={{ tick.date }}", command="true", **options):
 
 @pytest.mark.parametrize("name", ["day={{ tick.date }}", "day={{ params.day }}"])
 def test_it_is_refused_at_its_start_and_the_advice_works(loaded, client, name):
-    loaded("2027-01-04", copy(name), params=(DAY, Param("region", default="eu")), data_rules=3)
+    params = DAY, Param("region", default="eu"), Param("since", default="{{ tick.yesterday }}")
+    loaded("2027-01-04", copy(name), params=params, data_rules=3)
     with pytest.raises(Refused, match="can't change sales/day=2027-01-04") as refusal:
-        client.submit("sales", {"region": "us"})
+        client.submit("sales", {"region": "us", "since": "2020-01-01"})
     (tick,) = re.findall(r"grampus run start sales --tick (\S+)\.", str(refusal.value))
     run = client.run(client.submit("sales", tick=tick).id)
     assert run.tick == datetime(2027, 1, 4, 2, tzinfo=UTC)

@@ -148,8 +148,11 @@ def test_what_outdates_a_date(what, when):
 @pytest.mark.parametrize(
     ("selector", "outdates"),
     [
-        *((x, True) for x in ("a=1", "a=1/b=*", "a=*/b=x", "a=1*", "a=1/b=x*", "*")),
-        *((x, False) for x in ("a=3", "a=3/b=*", "a=*/b=z", "a=11*", "a=1/b=xx*")),
+        *((x, True) for x in ("a=1", "a=1/b=*", "a=*/b=x", "a=1*", "a=1/b=x*", "*", "*=*1")),
+        *(
+            (x, False)
+            for x in ("a=3", "a=3/b=*", "a=*/b=z", "a=11*", "a=1/b=xx*", "a=1*1", "*/*/c*")
+        ),
     ],
 )
 def test_folders_and_patterns_are_outdated_by_what_they_match(selector, outdates, changed):
@@ -158,6 +161,39 @@ def test_folders_and_patterns_are_outdated_by_what_they_match(selector, outdates
     site.play("report", 1, None)
     site.put_some(dict.fromkeys(changed, "new"), depth=2)
     assert bool(site.outdated()) == outdates
+
+
+@pytest.mark.parametrize("name", ["day={day}/store={store}", "store={store}/day={day}"])
+def test_many_patterns_and_partitions_outdate_only_what_matches(name):
+    site = TableSite()
+    for date in range(1, 4):
+        days = range(100 * date, 100 * date + 60)
+        site.publish(f"r{date}", reads(*(name.format(day=x, store="*") for x in days)), **NEW)
+        site.play(f"r{date}", date, None)
+    for day, outdated in (199, []), (259, [("r2", 2)]):
+        site.put_some({name.format(day=day, store=x): "new" for x in range(300)}, depth=2)
+        assert site.outdated() == outdated
+
+
+@pytest.mark.parametrize("limit", ["MAX_LINKS", "MAX_SHAPES"])
+def test_beyond_a_limit_a_reader_misses_no_change(monkeypatch, limit):
+    monkeypatch.setattr(f"grampus.ledger.runs.apply.datasets.named_partitions.{limit}", 1)
+    site = load_and_report("day=1*", "day=22*")
+    site.play("report", 1, None)
+    assert site.db.value("SELECT count(*) FROM tick_link WHERE used GLOB '#*'") == 1
+    site.put_some({"day=223": "new"})
+    assert site.outdated() == [("report", 1)]
+
+
+def test_a_second_rerun_of_a_writer_does_not_outdate_its_date():
+    site = TableSite()
+    site.publish("w", reads(TODAY), writes(TODAY, after=("report",)), **NEW)
+    first = site.play("w", 1, None, {"day=1": "one"})
+    for text in "two", "three":
+        run = site.rerun(first, "load")
+        site.lead()
+        site.succeed(site.attempt_of(run), {"day=1": text})
+    assert site.outdated() == []
 
 
 def test_nothing_outdates_a_reader_of_latest():
@@ -191,7 +227,8 @@ def test_another_schedule_of_the_same_tick_is_another_date():
     assert site.outdated() == [("w/eu", 1)]
 
 
-def test_a_map_that_reads_what_its_elements_write_is_repaired_as_a_whole():
+@pytest.mark.parametrize("is_new_run", [True, False])
+def test_a_map_that_reads_what_its_elements_write_is_repaired_as_a_whole(is_new_run):
     site = TableSite()
     read = DatasetRead("in", partitions=("day={{ item - 1 }}",), allow_missing=True)
     site.publish("w", writes(ITEM, map=[1, 2], max_parallel=1, reads={"sales": read}), **NEW)
@@ -200,7 +237,10 @@ def test_a_map_that_reads_what_its_elements_write_is_repaired_as_a_whole():
     for day in (1, 2):
         site.succeed(site.attempt_of(run), {f"day={day}": "sum"})
     assert site.repair_tasks("w") == {1: "load"}
-    run = site.rerun(run, "load")
+    if is_new_run:
+        run = site.rerun(run, "load")
+    else:
+        site.do(RetryRun(site.now, run, "load", "ann"))
     site.lead()
     for day in (1, 2):
         site.succeed(site.attempt_of(run), {f"day={day}": "new sum"})
@@ -270,6 +310,15 @@ def test_other_runs_by_hand_may_write(workflow, mark, texts):
         texts = {"day=2": "again"}
 
 
+def test_a_given_day_does_not_excuse_a_name_from_the_tick():
+    site = TableSite()
+    site.publish("load", writes("year={{ tick.year }}"), **NEW)
+    site.play("load", 1, {"year=1970": "one"})
+    run = start_by_hand(site, mark=GIVEN_DAY)
+    site.succeed(site.attempt_of(run), {"year=1970": "other"})
+    assert site.state(run) == "FAILED"
+
+
 def test_a_run_by_hand_may_write_a_day_that_was_dropped():
     site = load_and_report(TODAY)
     site.drop("day=1")
@@ -317,7 +366,9 @@ def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
         " again: grampus run start load --tick 1970-01-01T00:00:02Z"
     )
     assert site.warnings(run) == ([expected] if warns else [])
-    assert site.warnings(site.play("load", date * 1_000 + 1, {"day=1": "again"})) == []
+    site.put_some({"day=1": "fixed by hand"})
+    again = site.play("load", date * 1_000 + 1, {"day=1": "again"})
+    assert site.warnings(again) == ([expected] if rules and date == 1 else [])
 
 
 def test_that_warning_names_the_latest_date_that_has_written_there():

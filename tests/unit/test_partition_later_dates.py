@@ -56,8 +56,7 @@ def test_a_reload_outdates_the_earlier_date_that_has_read_it(site, reader, is_ru
 
 
 def test_very_many_names_never_link_a_pattern_to_a_later_date(site, monkeypatch):
-    for module in "link_names", "partition_reads":
-        monkeypatch.setattr(f"grampus.ledger.runs.apply.datasets.{module}.MAX_NAMES", 1)
+    monkeypatch.setattr("grampus.ledger.runs.apply.datasets.partition_reads.MAX_NAMES", 1)
     load(site, 3)
     site.publish("report", reads("day=1", "day=2"))
     site.play("report", 1, None)

@@ -322,7 +322,7 @@ REMOVALS = {
     "commits stay whole": (1, f"{SELECTION}._add_foundations", None),
     "readers get what they name": (0, "ledger.runs.partition_rows.read_selectors", ()),
     "late writes outdate": (0, f"{APPLY}.partition_commits.outdate_readers", None),
-    "also for patterns": (1, f"{APPLY}.partition_links.matching_patterns", []),
+    "also for patterns": (1, f"{APPLY}.partition_links._matching", []),
     "also during the run": (0, f"{APPLY}.partition_links._changed_meanwhile", set()),
     "so do later dates": (2, f"{APPLY}.partition_reads.find_later_dates", []),
     "drops and new times don't": (0, f"{APPLY}.partition_commits._outdates", True),

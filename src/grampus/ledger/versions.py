@@ -245,7 +245,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.run_warnings", "schema_13.sql"),
         ("grampus.ledger.datasets", "schema_13_claims.sql"),
     ),
-    14: (),
+    14: (("grampus.ledger.datasets", "schema_14.sql"),),
 }
 
 

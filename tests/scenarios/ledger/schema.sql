@@ -785,6 +785,10 @@ CREATE TABLE partitioned_version (
 
 CREATE TABLE passing (run TEXT PRIMARY KEY, reached INTEGER NOT NULL) WITHOUT ROWID;
 
+CREATE TABLE pattern_shape (
+    name TEXT NOT NULL, shape TEXT NOT NULL, PRIMARY KEY (name, shape)
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE period_name (
     workflow TEXT NOT NULL, task TEXT NOT NULL, PRIMARY KEY (workflow, task)
 ) STRICT, WITHOUT ROWID;

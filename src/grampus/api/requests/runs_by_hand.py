@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -12,12 +12,17 @@ from msgspec.structs import replace
 
 from grampus.api.responses import local_text
 from grampus.domain.datasets.options import uses_of
-from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, OTHER_DATA, describe_missing_tick
+from grampus.domain.datasets.runs_by_hand import (
+    GIVEN_DAY,
+    OTHER_DATA,
+    describe_missing_tick,
+    uses_tick,
+)
 from grampus.domain.datasets.selectors import SelectorError, render_uses
 from grampus.domain.graph import templated_fields
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.schedules.window import Window, window_at
-from grampus.domain.templates.template import is_template, texts_in, tick_scope
+from grampus.domain.templates.template import is_template, references_in, texts_in, tick_scope
 from grampus.domain.workflow import StartWorkflow, Workflow
 from grampus.errors import Refused
 from grampus.ledger.apply_versions import DATA_RULES_VERSION
@@ -30,7 +35,6 @@ from grampus.ledger.runs.queries.windows import newest_version, read_tick_source
 from grampus.ledger.succeeded_ticks.reloads import find_newest_date
 from grampus.storage.sqlite import Database
 
-_TICK = re.compile(r"\btick\b")
 #: The fields that name a day, or where a window begins. A timestamp may be just a label.
 _FIELD = re.compile(
     r"\btick\.(?:end\.)?(start|covered|date|yesterday|tomorrow|year|month|day|weekday)\b"
@@ -48,14 +52,13 @@ def check_run_by_hand(
     """Returns the command with its mark, if it needs one. `given` names the params that aren't
     defaults. Raises Refused if the run is known to write a partition that needs a tick."""
     window = window_at(read_tick_sources(queries, workflow), submit.tick)
-    if not workflow.data_rules:
-        mark = OTHER_DATA if _loads_other_data(queries, workflow, window) else ""
-    elif _day_params(workflow).isdisjoint(given):
-        mark = ""
+    if workflow.data_rules:
+        days = _day_params(workflow).intersection(given)
         scope = {"params": msgspec.json.decode(submit.params), "tick": window.scope()}
-        _refuse_dated(queries.database, workflow, window.tz, _render_writes(workflow, scope))
+        _refuse_dated(queries.database, workflow, window.tz, _render_writes(workflow, scope, days))
+        mark = GIVEN_DAY if days else ""
     else:
-        mark = GIVEN_DAY
+        mark = OTHER_DATA if _loads_other_data(queries, workflow, window) else ""
     return replace(submit, request=submit.request + mark)
 
 
@@ -64,21 +67,20 @@ def _day_params(workflow: Workflow) -> set[str]:
     values = [(param.name, param.default) for param in workflow.params]
     for schedule in schedules_of(workflow).values():
         values += (schedule.params or {}).items()
-    return {name for name, value in values if any(map(_TICK.search, _templates_in(value)))}
+    return {name for name, value in values if any(map(uses_tick, texts_in(value)))}
 
 
-def _templates_in(value: object) -> Iterator[str]:
-    return filter(is_template, texts_in(value))
-
-
-def _render_writes(workflow: Workflow, scope: Mapping[str, Any]) -> dict[str, set[str]]:
-    """Returns the partitions that the run will write, as far as its params and tick show."""
+def _render_writes(
+    workflow: Workflow, scope: Mapping[str, Any], days: set[str]
+) -> dict[str, set[str]]:
+    """Returns the partitions that the run will write, as far as its params and tick show. It leaves
+    out those that are named by one of the params `days`."""
     written: dict[str, set[str]] = {}
     for task in workflow.tasks:
         if task.when is not None or task.dynamic:
             continue  # It may not run.
         for use in uses_of(task):
-            if use.writes_partitions:
+            if use.writes_partitions and days.isdisjoint(references_in(use.partitions).params):
                 with suppress(SelectorError):  # It needs an output, or the task will report it.
                     names = render_uses([use], scope)[use.dataset]
                     written.setdefault(use.dataset, set()).update(names)
@@ -114,7 +116,7 @@ def _read_tick_fields(queries: RunQueries, workflow: Workflow) -> set[str]:
     fields, reached, names = set[str](), [workflow], {workflow.name}
     for each in reached:
         for task in each.tasks:
-            for text in _templates_in([part.value for part in templated_fields(task)]):
+            for text in filter(is_template, texts_in([x.value for x in templated_fields(task)])):
                 fields.update(_FIELD.findall(text))
             if isinstance(task.action, StartWorkflow) and task.action.name not in names:
                 names.add(task.action.name)

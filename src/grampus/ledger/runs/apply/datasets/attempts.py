@@ -23,7 +23,10 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.datasets.dated_partitions import warn_of_later_dates
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
-from grampus.ledger.runs.apply.datasets.named_partitions import has_links, link_named_partitions
+from grampus.ledger.runs.apply.datasets.named_partitions import (
+    has_other_element_read,
+    link_named_partitions,
+)
 from grampus.ledger.runs.apply.datasets.partition_commits import add_partitions
 from grampus.ledger.runs.apply.datasets.partition_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.partition_stages import take_offer, why_bad_offer
@@ -106,7 +109,7 @@ def give_versions(
     reader = reader_index(graph, index)
     for name in sorted(task.reads.keys() & task.writes.keys()):
         # It reads the version that this attempt builds on. A map is still repaired as a whole.
-        if reader == index or not has_links(tx, run, reader, name):
+        if reader == index or not has_other_element_read(db, run, reader, index):
             link_named_partitions(tx, run, reader, latest_key(db, name, line))
     for name in sorted(task.reads.keys() - task.writes.keys()):
         if _keeps_version(tx, run, graph, reader, name, round):

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, describe_missing_tick
+from grampus.domain.datasets.options import write_in_full
+from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, describe_missing_tick, uses_tick
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, find_overwritten
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -25,28 +26,26 @@ _DATES = """
 SELECT p.part, max(p.date)
 FROM json_each(?2) j CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1
 ON p.name = ?1 AND p.line = '' AND p.part = j.value
-WHERE p.part != '' AND p.is_dated AND p.workflow IN (SELECT value FROM json_each(?3)) {0}
+WHERE p.part != '' AND p.is_dated AND p.workflow IN (SELECT value FROM json_each(?3))
 GROUP BY p.part ORDER BY p.part
 """
 _AS_ISO = "SELECT strftime('%Y-%m-%dT%H:%M:%SZ', ? / 1000, 'unixepoch')"
 
 
-def read_dates(
-    db: Database, workflow: str, name: str, parts: Collection[str], *, is_present: bool = False
-) -> dict[str, int]:
-    """Returns the latest date for which a workflow has written each of these partitions. With
-    `is_present`, a date only counts while the partition has what that date wrote."""
+def read_dates(db: Database, workflow: str, name: str, parts: Collection[str]) -> dict[str, int]:
+    """Returns the latest date for which a workflow has written each of these partitions."""
     names = [life.name for life in lives_of(db, workflow)]
-    sql = _DATES.format("AND p.last IS NULL" if is_present else "")
-    return dict(db.query(sql, (name, as_json(list(parts)), as_json(names))))
+    return dict(db.query(_DATES, (name, as_json(list(parts)), as_json(names))))
 
 
-def why_needs_tick(tx: RunTransaction, run: str, commit: Commit) -> str:
+def why_needs_tick(tx: RunTransaction, run: str, index: int, commit: Commit) -> str:
     """Returns why a run by hand may not make these changes, or ""."""
     db, top = tx.db, _find_top(tx, run, commit)
     if top is None or has_date(db, top.run) or how_started(db, top.run) != "by hand":
         return ""
-    if has_mark(db, top.run, GIVEN_DAY):
+    task = read_levels(db, tx.find_graph, run, index)[0].graph.task(index)
+    names = write_in_full(task.writes[commit.name]).partitions
+    if has_mark(db, top.run, GIVEN_DAY) and not any(map(uses_tick, names)):
         return ""
     workflow = workflow_of_run(db, top.run)
     dates = read_dates(db, workflow, commit.name, commit.changes)
@@ -62,12 +61,10 @@ def warn_of_later_dates(tx: RunTransaction, run: str, index: int, commit: Commit
     if top is None or not has_date(db, top.run):
         return
     workflow = workflow_of_run(db, top.run)
-    dates = read_dates(db, workflow, commit.name, commit.changes, is_present=True)
+    dates = read_dates(db, workflow, commit.name, commit.changes)
     later = [part for part, date in dates.items() if date > top.tick]
     if parts := find_overwritten(db, commit, later):
-        # In a backfill from the newest date on, the last writer isn't the latest date.
-        latest = max(read_dates(db, workflow, commit.name, parts).values())
-        tick = db.value(_AS_ISO, (latest,))
+        tick = db.value(_AS_ISO, (max(dates[part] for part in parts),))
         text = (
             f"it has overwritten what a later date wrote to"
             f" {listed([f'{commit.name}/{part}' for part in parts])}. If that had newer rows,"

@@ -9,22 +9,24 @@ can have a second link, with the date from `later_dates.py`.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from grampus.domain.datasets.partition_names import is_pattern
+from grampus.domain.datasets.partition_names import is_pattern, matches
 from grampus.domain.schedules.outdated import ANY_DATE, PARTITIONS, UNDONE
 from grampus.ledger.runs.apply.datasets.link_names import (
     MISSED,
     OF_DATASET,
     exact_links,
-    matching_patterns,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import PUT_THROUGH_API, VersionKey, latest_key
 from grampus.ledger.runs.partition_rows import as_json, query_states
 from grampus.storage.sqlite import Database
 
+#: After so many comparisons, the remaining patterns count as matching if their beginnings do.
+_MAX_COMPARISONS = 30_000
 _PATTERNS = f"""
 SELECT DISTINCT used FROM {{0}} INDEXED BY {{0}}_of_pattern
 WHERE used GLOB '#*[*]*' AND first >= ?2 AND {OF_DATASET} ORDER BY used
@@ -99,6 +101,22 @@ def link_later_dates(
     db.execute(sql, (run, via, f"{PARTITIONS}{seen.name}/", seen.version, as_json(dates)))
 
 
+def _matching(links: Iterable[str], parts: Collection[str]) -> list[str]:
+    """Returns those links to patterns that match any of the partitions."""
+    names, room, found = sorted(parts), _MAX_COMPARISONS, []
+    for link in links:
+        pattern = link.partition("/")[2]
+        prefix = pattern.partition("*")[0]
+        for at in range(bisect_left(names, prefix), len(names)):
+            if not names[at].startswith(prefix):
+                break
+            room -= 1
+            if room < 0 or matches(pattern, names[at]):
+                found.append(link)
+                break
+    return found
+
+
 def _is_narrow(link: str) -> bool:
     """False for `*` and `day=*`. Their readers expect runs without a date to extend the table."""
     return any(level.split("=", 1)[-1] != "*" for level in link.split("/")[1:])
@@ -110,7 +128,7 @@ def find_links(
     """Returns what a link of this date or a later one has in `used` if it names any of `parts`."""
     rows = db.query(_PATTERNS.format(table), (PARTITIONS + name, date or 0))
     patterns = [used for (used,) in rows if date is not None or _is_narrow(used)]
-    return exact_links(name, parts) + matching_patterns(patterns, parts)
+    return exact_links(name, parts) + _matching(patterns, parts)
 
 
 def outdate_readers(
@@ -164,7 +182,7 @@ def _changed_meanwhile(
         return set(links)
     if date == ANY_DATE or latest_key(db, seen.name, "") == seen:  # See `named_partitions.py`.
         return set()
-    # `matching_patterns` compares the rest of each pattern, within its limit.
+    # `_matching` compares the rest of each pattern, within its limit.
     selectors = ["".join(each.partition("/")[2].partition("*")[:2]) for each in links]
     follows = _HAS_RUN.format(workflow="p.workflow", date=date)
     since = f"iif(p.date IS NOT p.concerns AND {follows}, p.date, p.concerns)"
@@ -176,10 +194,8 @@ def _changed_meanwhile(
     patterns = list(filter(is_pattern, links))
     return {
         *exact_links(seen.name, (part for part, _ in dates)),
-        *matching_patterns(patterns, {part for part, date in dates if date is not None}),
-        *matching_patterns(
-            filter(_is_narrow, patterns), {part for part, date in dates if date is None}
-        ),
+        *_matching(patterns, {part for part, date in dates if date is not None}),
+        *_matching(filter(_is_narrow, patterns), {part for part, date in dates if date is None}),
     }
 
 

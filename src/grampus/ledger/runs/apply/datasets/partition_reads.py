@@ -6,16 +6,16 @@ That happens once for a whole `map`. The leader then works out each attempt's pa
 from __future__ import annotations
 
 from collections.abc import Sequence
+from posixpath import commonprefix
 
 from msgspec.structs import replace
 
+from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.partition_selection import Viewpoint, select_states
 from grampus.ledger.runs.apply.datasets.later_dates import find_later_dates
 from grampus.ledger.runs.apply.datasets.link_names import (
-    MAX_NAMES,
     link_reader,
     read_named,
-    within_limits,
 )
 from grampus.ledger.runs.apply.datasets.partition_links import link_later_dates
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -33,6 +33,9 @@ from grampus.ledger.runs.partition_rows import (
 )
 from grampus.storage.sqlite import Database
 
+#: A task that names more partitions or patterns counts as naming one pattern that covers them.
+MAX_NAMES, MAX_PATTERNS = 1_000, 50
+
 
 def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: VersionKey) -> None:
     db, name = tx.db, key.name
@@ -44,7 +47,7 @@ def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: Ve
     inputs = Inputs(db, read_levels(db, tx.find_graph, run, reader))
     named = read_named(db, inputs.levels[0], name)
     is_per_element = bool(named) and not read_selectors(db, run, reader, name)
-    selectors = within_limits(named)
+    selectors = _within_limits(named)
     view, lowest = find_viewpoint(db, inputs, name), read_layers(db, key)[0]
     seen = 0 if lowest.trial else lowest.version
     date = max([inputs.top.tick, *(each.date for each in (view.awaited.values() if view else ()))])
@@ -61,6 +64,12 @@ def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: Ve
     if named and not key.trial:
         later = find_later_dates(db, key, named, inputs.workflow, date, view if is_tied else None)
         link_later_dates(db, *link, dict(later[:MAX_NAMES]))
+
+
+def _within_limits(selectors: Sequence[str]) -> Sequence[str]:
+    if len(selectors) <= MAX_NAMES and sum(map(is_pattern, selectors)) <= MAX_PATTERNS:
+        return selectors
+    return [commonprefix(selectors).partition("*")[0] + "*"]
 
 
 def _settle(

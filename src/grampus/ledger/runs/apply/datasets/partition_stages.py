@@ -56,7 +56,7 @@ def why_bad_offer(
     if not takes_all(selectors) and (others := stage.changes.keys() - set(selectors)):
         return f"it has written {name}/{min(others)}, which isn't in its `writes`"
     commit = Commit(name, line, stage.depth, stage.changes)
-    return why_unfit(db, commit) or why_needs_tick(tx, run, commit)
+    return why_unfit(db, commit) or why_needs_tick(tx, run, index, commit)
 
 
 def take_offer(db: Database, report: ReportAttempt, name: str, line: str) -> Commit | None:
