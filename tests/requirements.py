@@ -230,6 +230,11 @@ REQUIREMENTS = {
         "the test behind a reverse proxy",
         "On Debian and Ubuntu: apt-get install nginx-light openssl",
     ),
+    "ssh": Requirement(
+        partial(_missing_programs, "ssh", "scp", "/usr/sbin/sshd", "rsync"),
+        "tests of SSH into a job",
+        "On Debian and Ubuntu: apt-get install openssh-client openssh-server rsync",
+    ),
     "prometheus": Requirement(
         lambda: _missing_programs(*map(find_prometheus, ("prometheus", "promtool"))),
         "tests of the alerting rules and the dashboard",

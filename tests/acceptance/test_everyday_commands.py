@@ -138,6 +138,8 @@ def test_a_running_task_can_be_entered_and_opened(grampus, ground, client, apply
     until(lambda: "Serving HTTP" in grampus(f"run logs {run} a"))
     assert str(port) in grampus(f"run rendered-inputs {run} a")
     assert ground.cli("run", "exec", run, "--", "touch", "visited").returncode == 0
+    grampus(f"run ssh-setup --file {ground.folder}/ssh_config")
+    assert (ground.folder / "ssh_config").read_text().startswith("Include ")
     assert grampus(f"run open {run} {port} --no-browser").startswith("http://")
     assert "visited" in httpx.get(f"http://127.0.0.1:{port}", timeout=PATIENCE).text
     client.cancel(run)

@@ -8,10 +8,11 @@ import pytest
 
 from grampus.api import attempt_credentials, opened_ports
 from grampus.api.metrics.gpu_metrics import render_gpus
+from grampus.api.notes.owners import Owner
 from grampus.api.rights.rights import Rights
 from grampus.api.routes.airflow import attempts, variables
 from grampus.api.routes.runs import calls, visits
-from grampus.domain.access.caller import Caller, CallerKind, node_caller
+from grampus.domain.access.caller import NODE_USER, Caller, CallerKind, node_caller
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.airflow.requests import Item, ReadXComs, SetVariable
 from grampus.domain.flow.calls import WAIT_S, Changes
@@ -74,6 +75,29 @@ async def test_the_author_enters_with_the_rights_that_the_runs_version_needs(mon
 async def test_who_may_not_enter(visitor, run, text):
     with pytest.raises(Refused, match=text):
         await visits._admit(run_of_ada(**run), visitor, "r")
+
+
+def enter_kernel(caller, person="ada", is_narrowed=False):
+    backend = backend_with(read_interpreter=SimpleNamespace(setup=SimpleNamespace(person=person)))
+    return visits._admit_command(Owner(backend, caller, True, is_narrowed), Mock(), "r")
+
+
+@looped
+async def test_only_its_owner_enters_a_kernel_with_the_rights_to_start_it():
+    ada, admin = rights().caller, ADMIN.caller
+    await enter_kernel(ada)
+    await enter_kernel(admin, NODE_USER)
+    for caller, person in (
+        (rights("bob").caller, "ada"),
+        (admin, "ada"),
+        (rights("").caller, NODE_USER),
+    ):
+        with pytest.raises(Forbidden, match=f"only its owner, {person},"):
+            await enter_kernel(caller, person)
+    with pytest.raises(Forbidden, match="limited by --role"):
+        await enter_kernel(ada, is_narrowed=True)
+    with pytest.raises(Forbidden, match="outside the reserved group"):
+        await enter_kernel(Mock(user="ada", patterns=ada.patterns, is_barred="ml_*".__eq__))
 
 
 def test_the_id_of_a_command_is_useless_to_other_users_and_runs():

@@ -5,7 +5,23 @@ Any server sends them to the leader, which passes them to the worker. Each one c
 
 from __future__ import annotations
 
-from msgspec import Struct
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+#: For this command, the worker starts OpenSSH's `sshd -i`. Its input begins with an SshLogin.
+SSH_COMMAND = "grampus-sshd"
+
+
+class SshLogin(Struct, frozen=True):
+    """A line of JSON. Arguments would end up in the audit log."""
+
+    user: Annotated[str, Meta(pattern=r"^\w[\w.-]*\Z")]
+    #: The name that the user gave to `ssh`, for messages.
+    host: str
+    #: The private key of `sshd`, and the public key that it lets in.
+    host_key: str
+    user_key: str
 
 
 class StartCommand(Struct, frozen=True, array_like=True, tag="start-command"):

@@ -50,7 +50,7 @@ from grampus.cli.run.summary import (
     warn_of_future,
 )
 from grampus.cli.run.tracking import files, metrics
-from grampus.cli.run.visits.commands import exec_, open_
+from grampus.cli.run.visits.commands import exec_, open_, ssh_setup
 from grampus.cli.task_names import workflow_name
 from grampus.errors import NotFound, UsageError
 
@@ -466,3 +466,4 @@ app.command("models")(run_models)
 app.command("debug")(debug)
 app.command("exec")(exec_)
 app.command("open")(open_)
+app.command("ssh-setup")(ssh_setup)

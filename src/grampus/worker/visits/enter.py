@@ -27,6 +27,7 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from grampus.protocol.visits import SSH_COMMAND
 from grampus.system.core_dumps import forbid_for_good
 from grampus.system.landlock import abi_version
 from grampus.system.syscalls import forbid_new_privileges, pidfd_open
@@ -193,7 +194,11 @@ def _execute(entry: Entry) -> int:
     env = dict(os.fsdecode(each).split("=", 1) for each in entry.env)
     # Start-up files could put another Python first on PATH.
     bash = shutil.which("bash", path=env.get("PATH"))
-    argv = entry.argv or ([bash, "--norc"] if bash else ["/bin/sh"])
+    shell = [bash, "--norc"] if bash else ["/bin/sh"]
+    argv = entry.argv or shell
+    if argv == [SSH_COMMAND]:
+        # Only sessions get the variables: the task's libraries could break `sshd`.
+        argv, env = prepare_sshd(env, shell), {}
     try:
         os.execvpe(argv[0], argv, env)
     except OSError as error:
@@ -223,4 +228,7 @@ def _exit_code(status: int) -> int:
 
 
 if __name__ == "__main__":
+    # The worker imports this module for `Entry`, and doesn't need this one.
+    from grampus.worker.visits.sshd import prepare_sshd
+
     _exit_after(lambda: main(int(sys.argv[1])))

@@ -1,7 +1,8 @@
 """Routes into a running task: commands, and ports through the gateway.
 
 Rule: a visitor gets the task's secrets and credential. So apart from admins, only the person who
-applied its version gets in, and only with the rights that they needed for that.
+applied its version gets in, and only with the rights that they needed for that. A command
+in a kernel runs code as its owner, so only the owner can start one.
 """
 
 from __future__ import annotations
@@ -17,11 +18,12 @@ from grampus.api.backend import Backend
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.gateway_url import is_starting
+from grampus.api.notes.owners import Owner, TheOwner
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
 from grampus.api.rights.rights import Rights, TheRights
-from grampus.api.routes.runs.runs import RunId, TaskName, TheRun, find_run
+from grampus.api.routes.runs.runs import RunId, TaskName, find_run
 from grampus.api.schemas.runs.visits import (
     CommandAnswer,
     CommandInputRequest,
@@ -32,6 +34,7 @@ from grampus.api.schemas.runs.visits import (
     TerminalSize,
 )
 from grampus.domain.access.caller import NODE_USER
+from grampus.domain.access.roles import Role
 from grampus.domain.run import FINAL_TASK, AttemptState
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import is_interpreter
@@ -72,6 +75,19 @@ async def _admit(backend: Backend, rights: Rights, run: str) -> str:
     return scope.pattern
 
 
+async def _admit_command(owner: Owner, rights: Rights, run: str) -> None:
+    """Like `_admit`, but a kernel takes the rights that its owner needed to start it."""
+    kernel, caller = await owner.backend.reads.query(read_interpreter, run), owner.caller
+    if kernel is None:
+        await _admit(owner.backend, rights, run)
+    elif not (owner.owns(kernel.setup.person) and (caller.user or caller.is_admin)):
+        raise Forbidden(f"only its owner, {kernel.setup.person}, can enter this kernel")
+    elif owner.is_narrowed:
+        raise Forbidden("a token that is limited by --role, --for or --only cannot enter a kernel")
+    elif any(map(caller.is_barred, caller.patterns(Role.AUTHOR))):
+        raise Forbidden(f"code outside the reserved group of {owner.name} can't enter their kernel")
+
+
 async def _find_run_or_kernel(backend: TheBackend, rights: TheRights, id: RunId) -> str:
     """Only admins have a role on the workflows of kernels. An author also finds their own."""
     kernel = await backend.reads.query(read_interpreter, id)
@@ -79,6 +95,9 @@ async def _find_run_or_kernel(backend: TheBackend, rights: TheRights, id: RunId)
         return await find_run(backend, rights, id)
     rights.require(None)
     return id
+
+
+_RunOrKernel = Annotated[str, Depends(_find_run_or_kernel)]
 
 
 async def _find_task(backend: Backend, run: str, name: str) -> TaskView:
@@ -127,18 +146,19 @@ def _name_at_worker(rights: Rights, run: str, id: str) -> str:
     "/runs/{id}/tasks/{task}/commands",
     operation_id="startCommand",
     summary="Start a command in a running task",
-    description="For the author of the run's version, and for admins. The command ends with the"
-    " attempt, or a minute after the last `useCommand`.",
+    description="For the author of the run's version, and for admins. The run of a kernel is only"
+    " for its owner. The command ends with the attempt, or a minute after the last `useCommand`.",
     responses=_PROBLEMS,
 )
 async def start_command(
     backend: TheBackend,
     rights: TheRights,
-    run: TheRun,
+    owner: TheOwner,
+    run: _RunOrKernel,
     task: TaskName,
     body: Annotated[CommandRequest, json_body()],
 ) -> CommandAnswer:
-    await _admit(backend, rights, run)
+    await _admit_command(owner, rights, run)
     attempt = await _find_attempt(backend, run, task)
     await record(backend, f"{run}/{task}: {shlex.join(body.command) or 'shell'}"[:200])
     id = f"{attempt.session}-{backend.entropy(16).hex()}"
@@ -160,13 +180,14 @@ async def start_command(
 async def use_command(
     backend: TheBackend,
     rights: TheRights,
-    run: TheRun,
+    owner: TheOwner,
+    run: _RunOrKernel,
     command: Annotated[
         str, Path(pattern="^[0-9]{1,18}-[0-9a-f]{32}$", description="ID of the command.")
     ],
     body: Annotated[CommandInputRequest, json_body()],
 ) -> CommandOutputAnswer:
-    await _admit(backend, rights, run)
+    await _admit_command(owner, rights, run)
     try:
         stdin = b64decode(body.stdin, validate=True)
     except ValueError:
@@ -193,7 +214,7 @@ async def use_command(
 async def open_port(
     backend: TheBackend,
     rights: TheRights,
-    run: Annotated[str, Depends(_find_run_or_kernel)],
+    run: _RunOrKernel,
     task: TaskName,
     body: Annotated[PortRequest, json_body()],
 ) -> PortAnswer:

@@ -1,15 +1,17 @@
-"""The arguments of `grampus run exec` and `grampus run open`."""
+"""The arguments of `grampus run exec`, `open` and `ssh-setup`."""
 
 from __future__ import annotations
 
 import os
 from contextlib import closing, suppress
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from grampus.cli.console.service_links import PrintOnly, open_by_server
 from grampus.cli.options import Connect, RunArgument, find_run
+from grampus.cli.output import note
 from grampus.cli.task_names import task_name
 from grampus.errors import Forbidden, NotFound, Refused, UsageError
 
@@ -40,20 +42,56 @@ def exec_(
             show_default=False,
         ),
     ] = None,
+    # For the ProxyCommand of `ssh-setup`: the folder with the keys. ID is then USER@HOST.
+    ssh: Annotated[Path | None, typer.Option(hidden=True)] = None,
 ) -> None:
-    """Run a shell or a command in a running task.
+    """Run a shell or a command in a running task or kernel.
 
     It gets the task's folder, variables, Python, GPUs and image, and ends with the task. Only the
-    task's author and admins can do this. The exit code is the command's."""
+    task's author and admins can do this, and in a kernel only its owner. The exit code is the
+    command's."""
     from grampus.cli.run.visits.remote_command import RemoteCommand
     from grampus.system.portable import IS_WINDOWS
 
+    login = b""
+    if ssh is not None:
+        from grampus.cli.run.visits.ssh import read_login, split_host
+        from grampus.protocol.visits import SSH_COMMAND
+
+        login, command, tty = read_login(ssh, run), [SSH_COMMAND], False
+        run, task = split_host(run)
     if tty is None:
         tty = not IS_WINDOWS and all(map(os.isatty, (0, 1, 2)))
     elif tty and (IS_WINDOWS or not os.isatty(0)):
         raise UsageError("--tty needs a terminal as input, on Linux or macOS")
-    id, task = _choose(connect, run, task)
-    raise typer.Exit(RemoteCommand(connect.addresses(), id, tty).run(task, command or []))
+    choice = "as in TASK.ID.grampus" if ssh else "with --task"
+    id, task = _choose_task_or_kernel(connect, run, task, choice)
+    raise typer.Exit(RemoteCommand(connect.addresses(), id, tty).run(task, command or [], login))
+
+
+def ssh_setup(
+    connect: Connect,
+    file: Annotated[
+        Path | None,
+        typer.Option(
+            "--file", metavar="FILE", help="Your SSH configuration (default: ~/.ssh/config)."
+        ),
+    ] = None,
+) -> None:
+    """Let ssh, scp, rsync and editors connect to your running tasks and kernels.
+
+    Run this once. It adds an Include line to your SSH configuration. Then `ssh ID.grampus` enters
+    a run or kernel, and `ssh TASK.ID.grampus` one of several tasks, with the rights of `grampus run
+    exec`. The worker needs the package openssh-server."""
+    from grampus.cli.run.visits.ssh import set_up
+
+    config, file = connect.config(), file or Path.home() / ".ssh" / "config"
+    # An editor doesn't have the variables of this shell.
+    given = {"server": ",".join(config.server), "token-file": config.token_file, "ca": config.ca}
+    options = [f"--{name}={value}" for name, value in given.items() if value]
+    is_changed = set_up(config.state / "ssh", file, options)
+    note(f"added an Include line to {file}" if is_changed else f"{file} is already set up")
+    note("to enter your newest run: ssh last.grampus")
 
 
 def open_(
@@ -85,20 +123,23 @@ def open_(
         open_by_server(transport, name, "", print_only, again)
 
 
-def _choose_task_or_kernel(connect: Connect, text: str, task: str | None) -> tuple[str, str]:
+def _choose_task_or_kernel(
+    connect: Connect, text: str, task: str | None, choice: str = "with --task"
+) -> tuple[str, str]:
     from grampus.cli.kernel_choice import find_kernel
     from grampus.domain.service import ENDPOINT_TASK
 
     try:
-        return _choose(connect, text, task)
+        return _choose(connect, text, task, choice)
     except NotFound as no_run:
         with connect() as client, suppress(NotFound, Forbidden):
             return find_kernel(client, text).run, task or ENDPOINT_TASK
         raise NotFound(f"{no_run}. For a kernel, see `grampus kernel list`") from None
 
 
-def _choose(connect: Connect, run: str, task: str | None) -> tuple[str, str]:
-    """Returns the run's ID, and the given task or the only one that makes sense."""
+def _choose(connect: Connect, run: str, task: str | None, choice: str) -> tuple[str, str]:
+    """Returns the run's ID, and the given task or the only one that makes sense. `choice` says how
+    to give a task."""
     with connect() as client:
         found = find_run(client, run)
         if task is not None:
@@ -106,7 +147,7 @@ def _choose(connect: Connect, run: str, task: str | None) -> tuple[str, str]:
         tasks = client.tasks(found.id)
     names = [each.name for each in tasks if each.state == "RUNNING" or len(tasks) == 1]
     if len(names) > 1:
-        raise UsageError(f"choose one of the running tasks with --task: {', '.join(names[:20])}")
+        raise UsageError(f"choose one of the running tasks {choice}: {', '.join(names[:20])}")
     if not names:
         raise Refused(f"run {found.id} is {found.state}, and none of its tasks is running")
     return found.id, names[0]

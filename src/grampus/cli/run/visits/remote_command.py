@@ -40,13 +40,13 @@ def post_patiently(transport: Transport, path: str, body: dict[str, Any]) -> dic
 class RemoteCommand:
     def __init__(self, addresses: Sequence[Address], run: str, has_terminal: bool) -> None:
         self._addresses, self._run, self._has_terminal = addresses, run, has_terminal
-        self._path = ""
+        self._path, self._first_input = "", b""
         #: What has ended one of the threads.
         self._error: Exception | None = None
 
-    def run(self, task: str, command: list[str]) -> int:
+    def run(self, task: str, command: list[str], first_input: bytes = b"") -> int:
         """Returns the exit code. The command is killed if this ends in any other way."""
-        self._sent_size = self._size()
+        self._sent_size, self._first_input = self._size(), first_input
         body: dict[str, Any] = {"command": command, "terminal": self._sent_size}
         if self._has_terminal:
             body["term"] = os.environ.get("TERM") or "xterm"
@@ -86,8 +86,8 @@ class RemoteCommand:
             self._error = error
 
     def _send_input(self, transport: Transport) -> None:
-        offset = 0
-        while data := _read_input():
+        offset, data = 0, self._first_input
+        while data := data or _read_input():
             while data:
                 body = {"offset": offset, "stdin": b64encode(data).decode()}
                 taken = post_patiently(transport, self._path, body)["taken"]
