@@ -2,6 +2,7 @@
 
 import glob
 import os
+import re
 import subprocess
 import sys
 
@@ -74,6 +75,56 @@ def test_what_executors_write_commits_with_the_task_or_fails_with_the_remedy(tmp
         parts = {each.name: each.read_text() for each in (tmp_path / "copies").glob("day=1/*")}
         assert parts == {"part-0": "tea", "part-1": "tea"}
         assert "report-1" in ground.cli("run", "files", run.id).stdout
+
+
+SWEEP = """
+import os
+from grampus import context, task, workflow
+
+
+def trial(parent):
+    import mlflow
+
+    rank = context().rank
+    mlflow.set_experiment("sweep")
+    with mlflow.start_run(run_name=f"x{rank}", parent_run_id=parent):
+        mlflow.log_metric("loss", rank + 0.5)
+        mlflow.log_text("tea" * 500_000, "notes.txt")
+
+
+@task(
+    engine="dask", nodes=2, resources={"cpu": 0.5, "memory": "1G", "enforce": False}, mlflow=True,
+    env={"PYTHONPATH": "%s", "ENGINE_DASHBOARD": "off"},
+)
+def sweep():
+    import mlflow
+    from distributed import Client
+
+    client = Client()
+    mlflow.set_experiment("sweep")
+    with mlflow.start_run(run_name="all") as parent:
+        id = parent.info.run_id
+        client.gather([client.submit(trial, id, workers=x, pure=False) for x in client.nthreads()])
+
+
+@workflow
+def sweeping():
+    sweep()
+"""
+
+
+@pytest.mark.serving
+def test_executors_of_all_members_log_to_the_tasks_mlflow(tmp_path):
+    with two_workers(tmp_path) as ground, ground.client(60) as client:
+        ground.wait_for_version()
+        run = client.wait(client.start(ground.write("sweeping.py", SWEEP % DASK)), timeout=240)
+        log = "".join(piece.text for piece in client.logs(run))
+        assert (run.state, list(run.warnings)) == ("SUCCEEDED", []), log
+        rows = ground.cli("experiment", "runs", "sweep").stdout
+        assert re.search(r"x0 .* 0\.5", rows), rows
+        assert re.search(r"x1 .* 1\.5", rows), rows
+        assert "x1/loss" in ground.cli("run", "metrics", run.id).stdout
+        assert "artifacts/x1/notes.txt" in ground.cli("run", "files", run.id).stdout
 
 
 CLIENTS = """

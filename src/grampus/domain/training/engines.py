@@ -29,5 +29,18 @@ NOT_STARTED_EXIT, DROPPED_OUT_EXIT = 1, 69
 
 
 def for_helper(task: Task) -> Task:
-    """Returns the task as its helpers have it. They keep nothing, and end with member 0."""
-    return replace(task, writes={}, files=(), mlflow=False, stall=None, timeout=None, endpoint=None)
+    """Returns the task as its helpers have it. They inherit every option that isn't named here."""
+    return replace(
+        task,
+        # Executors write to member 0's folder, and only member 0 commits and keeps what is there.
+        writes={},
+        files=(),
+        # Member 0 gives executors its MLflow settings, so a helper needs no server of its own.
+        mlflow=False,
+        # A helper is silent whenever the task's code has no work for it.
+        stall=None,
+        # Member 0's limit ends its helpers too. Their own could end them while it still saves.
+        timeout=None,
+        # Only member 0 runs the program that listens, so a helper would never become ready.
+        endpoint=None,
+    )

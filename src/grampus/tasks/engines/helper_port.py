@@ -1,4 +1,4 @@
-"""Member 0's port, at which helpers report their status and get the task's folder."""
+"""Member 0's port, at which helpers report their status, and reach its folder and its MLflow."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import threading
 from contextlib import suppress
 
 from grampus.domain.training.gangs import split_address
-from grampus.tasks.engines import link
+from grampus.tasks.engines import helper_mlflow, link
 from grampus.tasks.engines.folder import NO_SFTP_SERVER, find_sftp_server
 from grampus.tasks.engines.keys import tls_context
 from grampus.tasks.engines.link import Hello, Order, Status, Welcome
@@ -64,8 +64,12 @@ class HelperPort:
                 self._handshakes.release()
             with peer:
                 hello = link.receive(peer, Hello)
-                serve = self._serve_status if hello.purpose == "status" else self._serve_folder
-                serve(peer, hello.rank)
+                if hello.purpose == "status":
+                    self._serve_status(peer, hello.rank)
+                elif hello.purpose == "folder":
+                    self._serve_folder(peer, hello.rank)
+                elif hello.rank not in self.lost:
+                    helper_mlflow.serve_helper(peer)
 
     def _serve_status(self, peer: ssl.SSLSocket, rank: int) -> None:
         if rank in self.statuses or self._is_stopping.is_set():
@@ -80,6 +84,7 @@ class HelperPort:
             describe_disks(),
             self._member.kernel,
             find_time_zone(),
+            helper_mlflow.own_settings(),
         )
         self.statuses[rank] = Status()
         try:

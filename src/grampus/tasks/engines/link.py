@@ -1,4 +1,4 @@
-"""The TLS connections from a helper to member 0: one for its status, and one for each folder."""
+"""The TLS connections from a helper to member 0: for its status, its folders and MLflow."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _BUFFER_BYTES, _RECORD_BYTES = 1 << 19, 1 << 14
 _MAX_UNANSWERED = 64
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 T = TypeVar("T")
-Purpose = Literal["status", "folder"]
+Purpose = Literal["status", "folder", "mlflow"]
 
 
 class Hello(Struct, frozen=True):
@@ -43,6 +43,8 @@ class Welcome(Struct, frozen=True):
     disks: tuple[str, ...]
     kernel: KernelFolders | None
     time_zone: TimeZone
+    #: See `helper_mlflow.own_settings`.
+    mlflow: dict[str, str] = {}
 
 
 class Status(Struct, frozen=True):

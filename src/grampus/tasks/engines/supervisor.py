@@ -27,7 +27,7 @@ from grampus.domain.training.engines import DROPPED_OUT_EXIT, LOCAL_PATHS_VARIAB
 from grampus.domain.training.gangs import split_address
 from grampus.system import syscalls
 from grampus.system.portable import IS_LINUX
-from grampus.tasks.engines import link
+from grampus.tasks.engines import helper_mlflow, link
 from grampus.tasks.engines.daemons import START_TIMEOUT_S, Daemons, kill_descendants
 from grampus.tasks.engines.folder import HelperFolder
 from grampus.tasks.engines.helper_port import HelperPort
@@ -215,6 +215,9 @@ class Supervisor:
             os.environ["PYTHONPATH"] = os.pathsep.join(sys.path)
             os.environ["PYTHONDONTWRITEBYTECODE"] = "1"  # That would cost more than it saves.
         use_time_zone(welcome.time_zone, member.place.scratch)
+        if welcome.mlflow:
+            connect = partial(self._connect, "mlflow")
+            helper_mlflow.forward(welcome.mlflow, connect, member.place.scratch)
         variables = self._engine.configure(member)
         programs = self._engine.programs(member)
         daemons = Daemons(programs, variables, member.cwd)
