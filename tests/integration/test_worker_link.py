@@ -562,7 +562,7 @@ def test_in_a_large_cluster_a_batch_confirms_only_keep_alives_that_came_before_i
         await until(lambda: len(leader.keep_alives._waiting) == 6)
         assert not leader._control[SESSION]._queue._running
         barriers[0].set_result(True)
-        assert await first == Pong(1_000, ANY)
+        assert await first == Pong(1_000, ANY, ANY)
         await until(lambda: len(barriers) == 2)
         if ending == "cancelled":
             batches.cancel()

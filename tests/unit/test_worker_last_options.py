@@ -13,6 +13,7 @@ from grampus.worker.last_options import (
     LastOptions,
     LastOptionsFile,
     read_last_options,
+    servers_to_try,
     with_last_options,
 )
 
@@ -52,6 +53,17 @@ def test_a_folder_without_remembered_options_knows_its_name(tmp_path: Path) -> N
     (tmp_path / "joined").write_text("w1\n")
     (tmp_path / "joined").chmod(0o600)
     assert with_last_options(config(tmp_path), read_last_options(tmp_path)).name == "w1"
+
+
+def test_remembered_servers_follow_the_given_ones_once_the_folder_has_joined(
+    tmp_path: Path,
+) -> None:
+    first, second, given = (("10.0.0.1", 8471), ("10.0.0.2", 8471), ("10.0.0.3", 8471))
+    LastOptionsFile(config(tmp_path, name="w1"), [first]).save(["10.0.0.2:8471", "10.0.0.3:8471"])
+    assert servers_to_try(tmp_path, [given]) == [given]
+    (tmp_path / "joined").write_text("w1\n")
+    (tmp_path / "joined").chmod(0o600)
+    assert servers_to_try(tmp_path, [given]) == [given, second, first]
 
 
 def test_the_error_names_a_damaged_file(tmp_path: Path) -> None:

@@ -221,6 +221,10 @@ class ClusterClient:
         """Names the leader, if the caller knows it before this client does."""
         self._transport.route.set_leader(leader)
 
+    def set_servers(self, servers: Sequence[Address]) -> None:
+        """Tells the client which servers the cluster has now. It keeps the given ones too."""
+        self._transport.route.set_servers(servers)
+
     async def keep_alive(self, session: int, within: float) -> None:
         """Sends a keep-alive for a session. See `ServerTransport.keep_alive`."""
         await self._transport.keep_alive(session, within)

@@ -192,20 +192,29 @@ async def keep_registered(
     workers: Callable[[], int] = int,
     shared: Callable[[], Peer | None] = lambda: None,
     dialer: Dialer = DIRECT,
+    named_servers: Callable[[], Sequence[Address]] = tuple,
 ) -> None:
     """Lists this process under `key` whenever a server can be reached, and keeps `more_keys` with
-    it. Runs until it is cancelled. `shared` is that of `ClusterClient`.
+    it. Runs until it is cancelled. `shared` is that of `ClusterClient`. `named_servers` returns the
+    servers that the process has heard of in another way, in case all of the client's are gone.
     """
     async with asyncio.TaskGroup() as tasks:
         client = ClusterClient(
             servers, hello, clock, entropy, tasks, tls, histories, shared, dialer
         )
+
+        def at_each_check() -> dict[str, Any]:
+            if named := named_servers():
+                client.set_servers(named)
+            return also()
+
         try:
             name = key.decode().strip("/").replace("/", ".")
             registrations = Registrations(client, name, SESSION_TTL_MS)
             for other, value in (more_keys or {}).items():
                 registrations.set(other, value)
-            await ClusterMonitor(registrations, key, about, clock, load, also, workers).run()
+            monitor = ClusterMonitor(registrations, key, about, clock, load, at_each_check, workers)
+            await monitor.run()
         finally:
             client.close()
 

@@ -46,7 +46,7 @@ from grampus.worker.driver import Worker
 from grampus.worker.endpoints.relay import Relay
 from grampus.worker.installed_kernels import account_id, installed_kernels
 from grampus.worker.joining import ClusterAccess, ensure_joined, make_rejoin
-from grampus.worker.last_options import LastOptionsFile
+from grampus.worker.last_options import LastOptionsFile, servers_to_try
 from grampus.worker.link.api_port import ApiPort
 from grampus.worker.link.routes import Routes
 from grampus.worker.offer import Offer
@@ -64,7 +64,7 @@ FIRST_REGISTRATION_S = 5.0
 
 async def run_worker(
     config: Config,
-    servers: Sequence[Address],
+    given: Sequence[Address],
     credential: str | SharedSecret,
     ready: Callable[[], None],
     *,
@@ -86,6 +86,7 @@ async def run_worker(
             config.data, machine=machine_id(), entropy=os.urandom(ENTROPY), parts=WORKER_PARTS
         )
         stack.callback(folder.close)
+        servers = servers_to_try(folder.path, given)
         access = await ensure_joined(
             folder, config.name, servers, credential, os.urandom(32), departure.ephemeral
         )
@@ -95,6 +96,7 @@ async def run_worker(
             await rejoin_if_invalid(access.tls.folder, rejoin, now)
             access.tls.reload()
         config = _with_group(config, access.group)
+        last = LastOptionsFile(config, given)
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)
         blobs.is_cache = True
         release = keep_release(folder.worker, stack)
@@ -108,7 +110,7 @@ async def run_worker(
             blobs=blobs, credential=access.credential, cluster=access.cluster,
             group=config.group, warm=config.warm, containment=config.containment,
             folder_id=folder.identity.node, tls=access.tls, leased=True, histories=histories,
-            on_servers=LastOptionsFile(config, servers).save, state=config.state,
+            on_servers=last.save, state=config.state,
             make_relay=lambda host: make_relay(config.data, host, access, config.relay),
             pass_env=config.pass_env, offer=Offer.of(config, secrets),
             ephemeral=departure.ephemeral, routes=routes, api_port=api_port,
@@ -122,7 +124,9 @@ async def run_worker(
                     for part in (routes, api_port)
                     if part is not None
                 ]
-                presence = group.create_task(_present(config, servers, access, histories, worker))
+                presence = group.create_task(
+                    _present(config, servers, access, histories, worker, lambda: last.named)
+                )
                 background = [
                     presence,
                     group.create_task(keep_running("deleting old blobs", cleanup.run)),
@@ -227,6 +231,7 @@ async def _present(
     access: ClusterAccess,
     histories: Histories,
     worker: Worker,
+    named_servers: Callable[[], Sequence[Address]],
 ) -> None:
     """Publishes the worker and its Jupyter kernels as ephemeral keys, from which clients list
     workers and kernels."""
@@ -259,4 +264,5 @@ async def _present(
         worker_key(config.group, config.name), about, servers, lambda: hello, SystemClock(),
         os.urandom, access.tls, histories=histories, more_keys=more, workers=worker.cluster_size,
         shared=worker.shared_connection, also=newest_address, dialer=worker.dialer,
+        named_servers=named_servers,
     )  # fmt: skip

@@ -158,6 +158,9 @@ class Pong(Struct, frozen=True, array_like=True, tag="pong"):
     workers: Count = 0
     #: The leader's wall time in ms; 0 from earlier releases.
     now: int = 0
+    #: As in `Registered`, because servers are replaced while a registration lasts. Empty from
+    #: earlier releases.
+    servers: tuple[str, ...] = ()
 
 
 class OpenBulk(Struct, frozen=True, array_like=True, tag="open-bulk"):

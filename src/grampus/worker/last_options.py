@@ -94,6 +94,13 @@ def with_last_options(config: Config, last: LastOptions) -> Config:
     return replace(config, **unset, sources=sources)
 
 
+def servers_to_try(folder: Path, given: Sequence[Address]) -> list[Address]:
+    """Returns the given servers, and then the remembered ones. A folder that has joined belongs to
+    its cluster for good. One that hasn't may be about to join another, so it only uses `given`."""
+    remembered = read_last_options(folder).addresses if joined_name(folder) else []
+    return list(dict.fromkeys([*given, *remembered]))
+
+
 class LastOptionsFile:
     """Writes the options of the present start to the data folder."""
 
@@ -107,10 +114,15 @@ class LastOptionsFile:
         self._given = [address(*each) for each in given]
         self._options = LastOptions(config.name, **options)
         self._saved: LastOptions | None = None
+        #: What could not be written. Each keep-alive tries again, but only the first one warns.
+        self._unsaved: LastOptions | None = None
+        #: The servers that the cluster has named last in this start.
+        self.named: list[Address] = []
 
     def save(self, servers: Sequence[str]) -> None:
         """Writes the options if they have changed. `servers` are all servers of the cluster, as
         HOST:PORT."""
+        self.named = [host_and_port(text) for text in servers]
         known = tuple(dict.fromkeys([*servers, *self._given]))[:MAX_SERVERS]
         options = replace(self._options, servers=known)
         if options == self._saved:
@@ -119,6 +131,8 @@ class LastOptionsFile:
             secret_file.write(self._path, msgspec.json.encode(options) + b"\n")
             self._saved = options
         except FolderError as error:
-            log.warning(
-                "the servers cannot be remembered, so the next start needs --join: %s", error
-            )
+            if options != self._unsaved:
+                log.warning(
+                    "the servers cannot be remembered, so the next start needs --join: %s", error
+                )
+            self._unsaved = options

@@ -135,9 +135,9 @@ class ServerLink:
         """`register` returns the message for the next registration. `tasks` owns the tasks of the
         connections. `ticks` returns the time since boot in ms. If `leased` is set, servers are
         always pinged, and `listener.on_confirmed` gets the time of each ping that was answered.
-        `histories` determines which servers are accepted. `on_servers` is called at each
-        registration with the addresses of all servers. `shortest_lease` returns that of the live
-        attempts in ms, or None. Without `routes`, all connections are direct."""
+        `histories` determines which servers are accepted. `on_servers` is called with the
+        addresses of all servers whenever the leader names them. `shortest_lease` returns that of
+        the live attempts in ms, or None. Without `routes`, all connections are direct."""
         self._routes, self._api_port = routes, api_port
         if routes is not None:
             routes.draw_delay = lambda: self._draw_delay() + (ELECTION_S if self._is_large else 0)
@@ -347,6 +347,14 @@ class ServerLink:
                 self._skew = worker_skew(pong.now, self._now(), self._ticks() - sent)
             self._set_workers(pong.workers if isinstance(pong, Pong) else 0)
             self._on_confirmed(sent)
+            if isinstance(pong, Pong) and pong.servers:
+                self._learn_servers(pong.servers)
+
+    def _learn_servers(self, named: Sequence[str]) -> list[Address]:
+        servers = [host_and_port(text) for text in named]
+        self._servers.add(servers)
+        self._on_servers(named)
+        return servers
 
     def _on_confirmed(self, sent: int) -> None:
         self._confirmed_at = sent
@@ -470,9 +478,7 @@ class ServerLink:
                 raise NotLeader(f"{who} does not lead{known}")
             if not isinstance(answer, Registered):
                 raise ProtocolError(f"Register got the unexpected response {type(answer).__name__}")
-            servers = [host_and_port(text) for text in answer.servers]
-            self._servers.add(servers)
-            self._on_servers(answer.servers)
+            servers = self._learn_servers(answer.servers)
         except BaseException as error:
             if isinstance(error, NotLeader) and self._pace.is_large:
                 self._standby.keep(address, connection)

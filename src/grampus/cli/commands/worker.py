@@ -65,7 +65,7 @@ def start(
         typer.Option(
             metavar="HOST:PORT[,…]",
             help="Addresses of one or more servers, as in their --listen (default: the setting"
-            " cluster.servers, else as at the last start).",
+            " cluster.servers). After them, it tries the servers that it remembers.",
         ),
     ] = None,
     group: Annotated[

@@ -525,7 +525,7 @@ class WorkerConnections:
         self._check_session(connection, message.session)
         self.heartbeats.on_confirmed(connection)
         self._skews[message.session] = message.skew
-        return Pong(self._cluster_size(), self._clock.now())
+        return Pong(self._cluster_size(), self._clock.now(), self._directory.servers())
 
     def clock_conditions(self) -> list[Condition]:
         """Returns a condition for each connected worker whose clock disagrees with the leader's."""
