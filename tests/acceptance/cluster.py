@@ -46,7 +46,10 @@ class Site(Ground):
         flags = {"server": urls, "token_file": str(token)}
         if self.tls:
             flags |= {"server": urls.replace("http:", "https:"), "ca": f"{token.parent}/tls/ca.pem"}
-        return Client(config=load_config(flags, environ=self.env), timeout=timeout, stale=stale)
+        client = Client(config=load_config(flags, environ=self.env), timeout=timeout, stale=stale)
+        if servers:
+            client._transport.known = None  # It learns of no other server.
+        return client
 
     # -- processes
 

@@ -228,7 +228,10 @@ class Machines(Site):
             "token_file": str(folder / "token"),
             "ca": str(folder / "tls" / "ca.pem"),
         }
-        return Client(config=load_config(flags, environ=self.env), timeout=timeout, stale=stale)
+        client = Client(config=load_config(flags, environ=self.env), timeout=timeout, stale=stale)
+        if servers:
+            client._transport.known = None  # It learns of no other server.
+        return client
 
     def launch(self, name: str, *options: str, folder: Path | None = None, log: str = "") -> Node:
         command = [

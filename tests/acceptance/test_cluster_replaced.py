@@ -14,7 +14,7 @@ from grampus.consensus.members import REMOVED, REPLACED
 from grampus.errors import GrampusError, NotFound
 from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site, site
-from tests.acceptance.node import Node, until
+from tests.acceptance.node import COMMAND, Node, until
 from tests.ports import free_ports
 
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(180)]
@@ -154,3 +154,56 @@ def test_nobody_counts_its_vote_although_no_successor_is_there(ground: Site) -> 
         # What was asked of the one that was left may have happened since.
         client.kv.put("/k", b"new")
         nothing_came_of_it(client)
+
+
+@pytest.mark.rotates("tls")
+@pytest.mark.parametrize("tls", [True, False])
+def test_workers_and_clients_outlast_all_servers_that_they_knew(tmp_path: Path, tls: bool) -> None:
+    """The leader goes last, so nobody has a reason to connect again before it is the only one."""
+    with site(tmp_path, tls=tls) as ground, ExitStack() as stack:
+        ground.grow()
+        leader = ground.leader()
+        data, first = str(ground.folder_of("w")), ground.address(leader)
+        command = [*COMMAND, "worker", "start", "--data", data, "--name", "w", "--join", first]
+
+        def start_worker(*options: str) -> None:
+            ground.workers["w"] = Node(ground, [*command, *options], log="w.log")
+            ground.workers["w"].ready(pattern="ready w\n")
+
+        start_worker("--token-file", ground.token("worker"))
+        holder, watcher = (stack.enter_context(ground.client()) for _ in range(2))
+        lock = stack.enter_context(holder.kv.lock("backup", ttl=20))
+        entry = stack.enter_context(holder.kv.register("search", "10.0.0.7:80", ttl=20))
+        members = stack.enter_context(watcher.kv.members("search"))
+        session = entry._session
+
+        def replace(name: str) -> None:
+            ground.kill(name)
+            rest = ground.others(name)
+            by = ground.leader(among=rest)
+            with ground.client(servers=rest) as admin:
+                until(lambda: {m.name: m.state for m in admin.cluster().members}[name] == "silent")
+                admin.change_member(name, "replace")
+            (ground.ports[name],) = free_ports(1)
+            options = ("--join", ground.address(by), "--token-file", ground.token())
+            ground.launch(name, *options, folder=tmp_path / f"new-{name}").ready()
+            ground.settled(3)
+
+        for name in ground.others(leader):
+            replace(name)
+        new = ground.address(name)
+        for client in (holder, watcher):
+            until(lambda: new in str(client._transport.known.addresses))  # noqa: B023
+        replace(leader)
+
+        # Only keep-alives at the new servers can prolong it.
+        left = lock.session.left
+        until(lambda: lock.session.left > left)
+        assert lock.held
+        assert (entry.registered, entry._session) == (True, session)
+        with holder.copy() as copy, copy.kv.register("search", "10.0.0.8:80"):
+            until(lambda: members.addresses == ["10.0.0.7:80", "10.0.0.8:80"])
+        until(lambda: [each.connected for each in holder.workers()] == [True])
+        until(lambda: list(holder.kv.range("/workers/")))
+        ground.kill("w")
+        start_worker()

@@ -47,8 +47,12 @@ def session_at(monkeypatch):
         clock = Mock(now=0, ticks=lambda: clock.now)
         monkeypatch.setattr(sessions, "SystemClock", lambda: clock)
         monkeypatch.setattr(sessions, "open_session", lambda *_: 1)
-        each = [Mock(request=lambda *_, answer=answer, **__: answer()) for answer in answers]
-        return Session(Mock(for_each_address=lambda timeout: each), "s", ttl)
+        each = [
+            Mock(url=str(number), request=lambda *_, answer=answer, **__: answer())
+            for number, answer in enumerate(answers)
+        ]
+        transport = Mock(all_addresses=lambda: each, for_address=lambda address, timeout: address)
+        return Session(transport, "s", ttl)
 
     return open_
 

@@ -288,6 +288,7 @@ def create_app(
         refusals=app.state.shared.refusals,
         watches=lambda: len(app.state.shared.watches),
         refuse_wrong_base=partial(refuse_wrong_base, backend, app.routes),
+        list_servers=backend.list_servers if isinstance(backend, Backend) else tuple,
     )
     if prefix := removable_prefix(url, (getattr(route, "path", "") for route in app.routes)):
         app.add_middleware(PublicPath, prefix=prefix)

@@ -538,6 +538,8 @@ class Backend:
     collect_diagnostics: CollectDiagnostics = _no_diagnostics
     #: The setting `notes_limit`, in bytes.
     notes_limit: int = DEFAULT_NOTES_LIMIT
+    #: Returns HOST:PORT of the API of each member of the cluster; none on a single node.
+    list_servers: Callable[[], Sequence[str]] = tuple
     #: The setting `url`.
     url: str | None = None
     #: Returns the address of a client, from that of the connection and the headers of its request.

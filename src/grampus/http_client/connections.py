@@ -22,6 +22,7 @@ from socket import SHUT_RDWR, socket
 from threading import Lock
 from typing import Any, cast
 from urllib.parse import urlsplit
+from weakref import WeakSet
 
 from msgspec import Struct
 
@@ -40,6 +41,8 @@ BLOCK_BYTES = 1 << 16
 FIRST_QUESTION_S, MAX_QUESTION_INTERVAL_S = 1.0, 8.0
 #: Path of a health check, and its timeout in seconds. Any answer shows that the server is alive.
 HEALTH, HEALTH_TIMEOUT_S = "/healthz", 2.0
+#: Header with both ends of a connection, from which a server tells whether it is a direct one.
+CONNECTION_HEADER = "Grampus-Connection"
 
 
 class ExchangeFailed(Exception):
@@ -82,6 +85,7 @@ class ConnectionPool:
         self._idle: dict[Address, list[tuple[HTTPConnection, int]]] | None = {}
         #: TLS contexts by the file with the certificate authority that they trust.
         self._tls_contexts: dict[Path | None, ssl.SSLContext] = {}
+        self._proxied: WeakSet[HTTPConnection] = WeakSet()
 
     def send(
         self,
@@ -94,12 +98,14 @@ class ConnectionPool:
         connect_timeout: float,
         read_timeout: float,
         is_alive: Callable[[], bool] | None = None,
+        names_ends: bool = False,
     ) -> StreamedResponse:
         """Sends a request, and returns the response when its headers have arrived. Close it.
 
         `connect_timeout`: seconds to establish a connection. `read_timeout`: seconds without any
         progress after that. `is_alive` is called while the server does not answer; when it returns
-        False, the request has timed out. Raises ExchangeFailed.
+        False, the request has timed out. `names_ends`: send CONNECTION_HEADER, except through a
+        proxy. Raises ExchangeFailed.
         """
         connection = self._pop_idle(address) or self._connect(address, connect_timeout)
         all_headers = dict(headers)
@@ -111,6 +117,9 @@ class ConnectionPool:
                 sock = connection.sock
                 if sock is not None:
                     sock.settimeout(read_timeout)
+                    if names_ends and connection not in self._proxied:
+                        host, port = sock.getpeername()[:2]
+                        all_headers[CONNECTION_HEADER] = f"{sock.getsockname()[1]} {host} {port}"
                 try:
                     # A file object is sent in blocks, each of which has the whole timeout.
                     body = io.BytesIO(content) if isinstance(content, bytes) else content
@@ -187,6 +196,7 @@ class ConnectionPool:
                 from grampus.http_client import proxied
 
                 connection.sock = proxied.connect((host, connection.port), proxy, trust, timeout)
+                self._proxied.add(connection)
             else:
                 connection.connect()
         except TimeoutError as error:

@@ -5,6 +5,8 @@ idempotent is repeated: at the next address when one does not answer, and after 
 a server is overloaded. Both have limits. The address that answered is tried first from then on.
 While there are further addresses, a server that hangs or cannot be reached delays a request by a
 few seconds, and not by the whole deadline.
+Servers that a client has learned of (`known_servers`) are spares: the deadline is shared among as
+many addresses as were given, and the others only get the time that these leave.
 The proxies of the environment are not used, because a token must not pass through them.
 """
 
@@ -14,7 +16,7 @@ import math
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn
@@ -47,6 +49,7 @@ from grampus.http_client.connections import (
     TimedOut,
 )
 from grampus.http_client.file_body import FileBody
+from grampus.http_client.known_servers import SERVERS_HEADER, KnownServers
 from grampus.http_client.problems import (
     describe_failure,
     outcome_unknown_error,
@@ -74,6 +77,8 @@ CHECKED_BYTES_PER_S = 5_000
 DOWNLOAD_TIMEOUT_S = 60.0
 #: Timeout in seconds for a connection to one address while there are further ones.
 CONNECT_TIMEOUT_S = 3.0
+#: Path and timeout in seconds of a request whose only purpose is to hear of new servers.
+REFRESH_PATH, REFRESH_TIMEOUT_S = "/api/v1/me", 1.0
 #: The only path of the cluster API whose answer may be stale.
 SNAPSHOT = "/api/v1/cluster/snapshot"
 BACKUP_KEY = "/api/v1/cluster/backup-key"
@@ -99,12 +104,20 @@ class Transport:
         find: Callable[[Sequence[str]], Sequence[Address]] = lambda urls: (),
         max_overload_wait_ms: int = MAX_OVERLOAD_WAIT_MS,
         address_timeout: float = math.inf,
+        known: KnownServers | None = None,
     ) -> None:
         """`timeout`: seconds for a request, over all addresses. `stale`: reads may return the state
         of a single server, which may be behind; they succeed without a majority too. `find` returns
         the addresses of these URLs with their present tokens: a node that has just started was not
         known when `addresses` were found. `max_overload_wait_ms`: how long a request waits in all
-        for servers that are overloaded. `address_timeout`: seconds that one address has at most."""
+        for servers that are overloaded. `address_timeout`: seconds that one address has at most.
+        `known` collects the servers that the cluster names. Without it, none are learned."""
+        self.known = known
+        self._given_urls = [each.url for each in addresses]
+        #: The URLs in `known` when the addresses were last compared with it.
+        self._learned: set[str] = set()
+        #: False in a transport for a single server, which only reports what it hears.
+        self._uses_spares = True
         #: Replaced and never changed in place, so that threads can share this transport.
         self._addresses = list(addresses)
         self._find = find
@@ -135,21 +148,66 @@ class Transport:
     def with_timeout(self, timeout: float) -> Transport:
         """Returns another transport to the same addresses, with `timeout` seconds for each of them.
         Close it separately."""
-        copy = self._copy(self._addresses, timeout * len(self._addresses))
+        copy = self._copy(self._addresses, timeout * len(self._given_urls))
         copy._address_timeout = timeout
+        copy._given_urls, copy._learned = self._given_urls, self._learned
         return copy
 
     def for_each_address(self, timeout: float) -> list[Transport]:
         """Returns one transport for each address, with `timeout` seconds for a request. Close them
         separately."""
-        return [self._copy([address], timeout) for address in self._addresses]
+        return [each for _, each in self.each_address(timeout)]
 
     def each_address(self, timeout: float) -> list[tuple[Address, Transport]]:
         """Returns the addresses, each with its transport of `for_each_address`."""
-        return list(zip(self._addresses, self.for_each_address(timeout), strict=True))
+        in_use = self._addresses[: len(self._given_urls)]
+        return [(address, self.for_address(address, timeout)) for address in in_use]
+
+    def for_address(self, address: Address, timeout: float) -> Transport:
+        """Returns a transport that only sends to this address. Close it separately."""
+        copy = self._copy([address], timeout)
+        copy._uses_spares = False
+        return copy
+
+    def all_addresses(self) -> list[Address]:
+        """Returns the given addresses and the present spares, in the order of the next request."""
+        if self.known is None or not self._uses_spares:
+            return self._addresses
+        learned = {each.url: each for each in self.known.addresses}
+        by_url = {each.url: each for each in self._addresses}
+        new = [each for url, each in learned.items() if url not in by_url]
+        gone = self._learned - learned.keys()
+        if new or gone:
+            kept = [each for url, each in by_url.items() if url not in gone]
+            # A given address stays, in case it returns, but must not use up the others' time.
+            last = [each for url, each in by_url.items() if url in gone and url in self._given_urls]
+            self._addresses = [*kept, *new, *last]
+        self._learned = set(learned)
+        return self._addresses
+
+    def refresh_servers(self) -> None:
+        """Asks for the cluster's servers if none has named them lately. Call it regularly while
+        reading a stream, which may outlast all the servers that were known when it began."""
+        if self.known is not None and self.known.take_turn_to_ask():
+            one = self.for_address(self.address, REFRESH_TIMEOUT_S)
+            with closing(one), suppress(GrampusError):
+                one.request("GET", REFRESH_PATH, retry_overloaded=False)
+
+    def _in_turn(self, has_time: Callable[[], bool]) -> Iterator[tuple[Address, int]]:
+        """Yields the addresses for one request, each with the number of those that share the
+        remaining time. If none is left for the spares, the next request begins with them."""
+        addresses, in_use = self.all_addresses(), len(self._given_urls)
+        for number, address in enumerate(addresses):
+            if number < in_use:
+                yield address, in_use - number
+            elif has_time():
+                yield address, len(addresses) - number
+            else:
+                self._addresses = [*addresses[number:], *addresses[:number]]
+                return
 
     def _copy(self, addresses: Sequence[Address], timeout: float) -> Transport:
-        copy = Transport(addresses, timeout, find=self._find)
+        copy = Transport(addresses, timeout, find=self._find, known=self.known)
         copy._cluster = self._cluster
         return copy
 
@@ -211,7 +269,7 @@ class Transport:
         if path.startswith("/api/v1/") and len(content or b"") <= LARGE_UPLOAD_BYTES:
             sent[LARGE_HEADER] = "refuse"
         deadline = self._clock.ticks() + self._max_overload_wait_ms
-        other_addresses = len(self._addresses) - 1
+        other_addresses = len(self._given_urls) - 1
         while True:
             parameters = self._parameters(method, path, query)
             response = self._send(
@@ -262,8 +320,7 @@ class Transport:
         deadline = self._clock.ticks() + round(self._timeout * 1000)
         tried: list[str] = []
         refusal: GrampusError | None = None
-        for number, address in enumerate(list(self._addresses)):
-            left = len(self._addresses) - number
+        for address, left in self._in_turn(lambda: self._clock.ticks() < deadline):
             timeout = self._share_of(deadline, left)
             try:
                 response = self._connections.send(
@@ -275,13 +332,14 @@ class Transport:
                     connect_timeout=timeout,
                     read_timeout=read_timeout,
                     is_alive=partial(self._connections.is_alive, address) if left > 1 else None,
+                    names_ends=self.known is not None,
                 )
             except ExchangeFailed as error:
                 tried.append(describe_failure(address, error))
                 continue
             try:
                 self.prefer(address)
-                self._read_headers(response)
+                self._read_headers(response, address)
                 if response.status_code == 401 and self._refresh_token():
                     response.close()
                     with self.stream(
@@ -344,8 +402,11 @@ class Transport:
         deadline = self._clock.ticks() + round(self._timeout * 1000)
         target = _target(path, query)
         tried: list[str] = []
-        for number, address in enumerate(list(self._addresses)):
-            left = len(self._addresses) - number
+
+        def has_time() -> bool:
+            return self._clock.ticks() < deadline
+
+        for address, left in self._in_turn(has_time):
             timeout = self._share_of(deadline, left)
             connect_timeout = min(timeout, CONNECT_TIMEOUT_S) if left > 1 else timeout
             if not idempotent:
@@ -367,7 +428,7 @@ class Transport:
                     body = self._connections.send(
                         address, method, target, content, all_headers,
                         connect_timeout=connect_timeout, read_timeout=read_timeout,
-                        is_alive=is_alive,
+                        is_alive=is_alive, names_ends=self.known is not None,
                     )  # fmt: skip
                     with closing(body):
                         response = body.read()
@@ -383,7 +444,7 @@ class Transport:
                         raise outcome_unknown_error(tried) from error
                     break
                 self.prefer(address)
-                self._read_headers(response)
+                self._read_headers(response, address)
                 return response
             # The time for which this server was allowed to delay its answer does not reduce the
             # time of the others.
@@ -418,10 +479,12 @@ class Transport:
         headers |= {"User-Agent": USER_AGENT, **run_header(), **author_header()}
         return {**headers, CLUSTER_HEADER: self._cluster} if self._cluster else headers
 
-    def _read_headers(self, response: Response | StreamedResponse) -> None:
-        """Remembers the cluster that answers, and whether the answer may be behind."""
+    def _read_headers(self, response: Response | StreamedResponse, address: Address) -> None:
+        """Remembers the cluster that answers, its servers, and whether the answer may be behind."""
         if not self._cluster:
             self._cluster = response.headers.get(CLUSTER_HEADER, "")
+        if self.known is not None:
+            self.known.on_named(response.headers.get(SERVERS_HEADER, ""), address)
         unheard = response.headers.get(STALE_HEADER, "")
         self.unheard = int(unheard) if unheard.isascii() and unheard.isdigit() else None
         if self.unheard is not None:

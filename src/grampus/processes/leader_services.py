@@ -49,6 +49,7 @@ from grampus.processes.ledger_connections import LedgerConnections
 from grampus.processes.self_description import describe_node
 from grampus.processes.supervised_tasks import in_background
 from grampus.protocol import Hello
+from grampus.rpc.address import host_and_port
 from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.deadline_driver import DeadlineDriver
 from grampus.scheduler.driver import SchedulerDriver
@@ -165,6 +166,7 @@ class LeaderServices:
         #: URL of the API that tasks get until the API is open. An owner whose scheduler runs before
         #: that has to set it.
         self.api_url = ""
+        self._directory = directory
         self._gateway = ServerGateway(
             config, cluster, token, self._list_endpoints, self._list_wanted, SystemClock()
         )
@@ -270,6 +272,11 @@ class LeaderServices:
         )
         replica.subscribe(_contained("notifying clients", self.run_notifier.on_commit))
         replica.subscribe(_contained("counting runs", self._run_counts.on_commit))
+
+    def _list_servers(self) -> list[str]:
+        """Returns HOST:PORT of the API of each member."""
+        nodes = () if self._directory is None else self._directory.servers()
+        return [str(Listen.of_nodes(*host_and_port(each))) for each in nodes]
 
     def _server_names(self) -> list[str]:
         if self._peers is None:
@@ -455,6 +462,7 @@ class LeaderServices:
             log_bytes=lambda: folder_bytes(self._log_folder),
             collect_diagnostics=self.diagnostics.collect,
             notes_limit=self._config.notes_limit,
+            list_servers=self._list_servers,
             url=self._config.url,
             find_client=lambda peer, told: proxies.find_sender(Sender(peer, "", ""), told).address,
         )

@@ -10,7 +10,10 @@ from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from grampus.config import Config, load_config, with_server
+from grampus.http_client.known_servers import KnownServers
 from grampus.http_client.transport import Transport
 from grampus.sdk.access.answers import Me
 from grampus.sdk.access.audit import Audit
@@ -114,9 +117,11 @@ class Client(
         own = task_addresses(config, token)
         addresses = () if own else find(config.server, cluster=config.cluster_servers)
         if own := own or cell_addresses(addresses, is_chosen=bool(config.server)):
-            super().__init__(Transport(own, timeout, stale))
+            # Its credential goes wherever its worker says, so no node has to publish it.
+            known = KnownServers(lambda urls: [replace(own[0], url=url) for url in urls])
+            super().__init__(Transport(own, timeout, stale, known=known))
         else:
-            super().__init__(Transport(addresses, timeout, stale, find))
+            super().__init__(Transport(addresses, timeout, stale, find, known=KnownServers(find)))
         self._arguments = (None, token, timeout, config, stale)
         self._started = StartedRuns(config.state)
         #: The metadata center: keys, watches, sessions and locks. See `Keys`.
@@ -176,6 +181,7 @@ class Client(
         per thread, and close each separately. Copies share the `on_stale` and `on_silence`
         callbacks."""
         copy = Client(*self._arguments)
+        copy._transport.known = self._transport.known
         copy.on_stale(self._transport.on_stale)
         copy.on_silence(self._transport.on_silence)
         return copy

@@ -25,6 +25,11 @@ class Servers:
         self._last_confirmed = sent
         self._preferred: int | None = 0
 
+    def add(self) -> int:
+        """Adds a server, and returns its number."""
+        self._last_sent.append(self._last_confirmed)
+        return len(self._last_sent) - 1
+
     def due_at(self, server: int) -> int:
         regular = self._last_confirmed + self.interval
         if self._preferred not in (server, None):

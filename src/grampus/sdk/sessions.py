@@ -30,6 +30,7 @@ from grampus.errors import (
     Refused,
     SessionUnknown,
 )
+from grampus.http_client.address import Address
 from grampus.http_client.transport import Transport
 from grampus.sdk.callbacks import call_back, check_callback, log
 from grampus.sdk.http.subscriptions import is_outage
@@ -105,16 +106,38 @@ class Session(Closable):
         #: Don't use it in `with`: that runs Python code, where Ctrl-C can leave `_guard` locked.
         self._changed = threading.Condition(self._guard)
         self._closing = threading.Event()
-        each = transport.for_each_address(min(KEEP_ALIVE_TIMEOUT_S, ttl / TTL_DIVISOR))
-        self._servers = Servers(len(each), self._ttl, sent)
-        self._threads = [
-            threading.Thread(
-                target=self._keep_alive, args=server, name=f"grampus-session-{self.id}", daemon=True
-            )
-            for server in enumerate(each)
-        ]
-        for thread in self._threads:
-            thread.start()
+        self._timeout = min(KEEP_ALIVE_TIMEOUT_S, ttl / TTL_DIVISOR)
+        addresses = list({each.url: each for each in transport.all_addresses()}.values())
+        self._servers = Servers(len(addresses), self._ttl, sent)
+        #: The number of each server that gets keep-alives, by its URL.
+        self._numbers = {address.url: number for number, address in enumerate(addresses)}
+        self._threads: list[threading.Thread] = []
+        with self._guard:
+            for number, address in enumerate(addresses):
+                self._start_thread(number, address)
+
+    def _start_thread(self, server: int, address: Address) -> None:
+        thread = threading.Thread(
+            target=self._keep_alive,
+            args=(server, self._transport.for_address(address, self._timeout)),
+            name=f"grampus-session-{self.id}",
+            daemon=True,
+        )
+        thread.start()
+        self._threads = [*(each for each in self._threads if each.is_alive()), thread]
+
+    def _follow_servers(self) -> None:
+        """Sends keep-alives to new servers too, and no more to those that the client has forgotten.
+        The caller holds the guard."""
+        addresses = {each.url: each for each in self._transport.all_addresses()}
+        if addresses.keys() == self._numbers.keys() or self._closing.is_set():
+            return
+        for url in self._numbers.keys() - addresses.keys():
+            self._servers.on_failed(self._numbers.pop(url))
+        for url in addresses.keys() - self._numbers.keys():
+            self._numbers[url] = self._servers.add()
+            self._start_thread(self._numbers[url], addresses[url])
+        self._changed.notify_all()
 
     def __exit__(self, *_: object) -> None:
         if self._notice_loss():
@@ -275,6 +298,8 @@ class Session(Closable):
                     now, due = self._clock.ticks(), self._servers.due_at(server)
                     if self._closing.is_set() or not self._deadline.is_alive(now):
                         return
+                    if server not in self._numbers.values():
+                        return
                     if now < due:
                         self._changed.wait((due - now) / 1000)
                         continue
@@ -291,6 +316,7 @@ class Session(Closable):
             self.refusal = ""
             self._servers.on_confirmed(server)
             self._deadline.on_confirmed(sent, self._clock.ticks())
+            self._follow_servers()
 
     def _on_keep_alive_failed(self, server: int, error: GrampusError) -> None:
         with self._guard:

@@ -9,7 +9,7 @@ such a page from reaching a loopback server through its own host name.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from urllib.parse import urlsplit
 
 from starlette.datastructures import Headers
@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from grampus.api.headers import header_of
 from grampus.api.http.pacing import Pacing
+from grampus.api.http.server_list import server_list_header
 from grampus.api.identity.authentication import LOGIN_HEADER
 from grampus.api.identity.basic_tokens import USE_A_TOKEN, password_in, with_bearer
 from grampus.api.problems import address, kind_of, problem
@@ -101,10 +102,13 @@ class RequestGuard:
         refusals: RefusedDeliveries | None = None,
         watches: Callable[[], int] = int,
         refuse_wrong_base: Callable[[Scope], ASGIApp | None] = lambda scope: None,
+        list_servers: Callable[[], Sequence[str]] = tuple,
     ) -> None:
         """`authenticate` returns the sender of a request, or raises GrampusError. `now` returns the
         wall time in ms. `cluster` is the ID of the cluster of this server. `refusals` counts the
-        rejected requests to hooks. `watches` returns the number of open watches."""
+        rejected requests to hooks. `watches` returns the number of open watches, and
+        `list_servers` the addresses of the cluster's servers."""
+        self._list_servers = list_servers
         self._watches = watches
         self._refuse_wrong_base = refuse_wrong_base
         self._refusals = refusals
@@ -162,7 +166,7 @@ class RequestGuard:
                 self._active_hooks -= 1
             return
         if self._cluster:
-            more = self._answer_headers
+            more = [*self._answer_headers, *server_list_header(scope, self._list_servers)]
         self._active += 1
         try:
             await self._pacing.wait_for_turn(scope["caller"].user)

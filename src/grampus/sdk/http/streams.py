@@ -135,6 +135,7 @@ def follow_events(
                         if run_event.revision > after:
                             after, last = run_event.revision, run_event.type
                             yield run_event
+                    transport.refresh_servers()
             # A server that shuts down closes its streams too. So the end of a stream is the end of
             # the events only if the run was final before the stream was opened, and it had no
             # further event.
@@ -177,6 +178,7 @@ def follow_logs(
                 reconnects.on_open()
                 for line in _lines(response):
                     reconnects.on_data()
+                    transport.refresh_servers()
                     if line.strip():
                         found: LogPiece = decode_data(_LOG_PIECE, line)
                         key = found.task, found.attempt, found.stream

@@ -189,6 +189,7 @@ class _Reader(Generic[T]):
             for piece in response.iter_bytes():
                 self._reconnects.on_data()
                 yield from self._parse(parser, piece)
+                self._transport.refresh_servers()
 
     def _parse(self, parser: EventParser, piece: bytes) -> Iterator[T | None]:
         events = parser.feed(piece)
