@@ -86,6 +86,9 @@ def test_a_node_that_others_can_reach_speaks_https_only(
             with_ca = away | ({} if more else {"GRAMPUS_CA": str(folder.ca)})
             done = grampus(with_ca, *more, "worker", "list", "--server", address)
             assert done.returncode == 0, done.stderr
+        other_name = f"https://0x7f.1:{port}"  # Loopback too, but not in the certificate.
+        unnamed = grampus(away, "--ca", str(folder.ca), "worker", "list", "--server", other_name)
+        assert "--tls-name 0x7f.1" in unnamed.stderr
         plain = grampus(away, "worker", "list", "--server", address.replace("https", "http"))
         assert plain.returncode == 3
         assert "https://" in plain.stderr

@@ -256,6 +256,10 @@ def test_a_notebook_server_may_use_interpreters_while_it_runs_and_nothing_else(t
         await staff(node)
         refused = await node.client.post("/api/v1/workbench")
         assert "pip install" in problem_of(refused, 409, "conflict")["detail"]
+        await write_kernels(node, "gpu/w2")
+        refused = await node.client.post("/api/v1/workbench")
+        advice = "only in: gpu. Start another worker with `--group default`"
+        assert advice in problem_of(refused, 409, "conflict")["detail"]
         await write_kernels(node, "default/w1")
         started = await node.client.post("/api/v1/workbench")
         assert started.status_code == 200, started.text

@@ -9,6 +9,7 @@ import os
 import re
 from collections.abc import Sequence
 from typing import NoReturn
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -222,6 +223,12 @@ def _describe_direct_failure(address: Address, error: ExchangeFailed) -> str:
                 return (
                     f"{address.url}: its certificate is not trusted ({why}): check the clocks of"
                     " both machines. If you use a copy of a server's tls/ca.pem, copy it again"
+                )
+            if "mismatch" in why:
+                return (
+                    f"{address.url}: its certificate is not trusted ({why.rstrip('.')}): use the"
+                    " server's own address, or restart it with --tls-name"
+                    f" {urlsplit(address.url).hostname} (the setting tls_names)"
                 )
             return (
                 f"{address.url}: its certificate is not trusted ({why}): give the file tls/ca.pem"

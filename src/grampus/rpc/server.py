@@ -280,6 +280,6 @@ def _explain(error: OSError) -> str:
         case errno.EACCES | errno.EPERM:
             return "ports below 1024 are reserved for root; use a higher port"
         case errno.EADDRNOTAVAIL:
-            return "this machine does not have that address; use 127.0.0.1"
+            return "this machine does not have that address"
         case _:
             return str(error)

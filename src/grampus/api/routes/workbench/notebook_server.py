@@ -33,6 +33,11 @@ NO_JUPYTER = (
     " and restart that worker. To get the command, run `grampus doctor` there; in the sources of"
     " Grampus it is: pip install '.[workbench]'"
 )
+WRONG_GROUP = (
+    "the notebook server runs in the group {group}, but JupyterLab is only in: {others}. Start"
+    " another worker with `--group {group}` and the workbench extra, for example on the same"
+    " machine. Kernels can still run in any group"
+)
 #: How long a worker counts as new; how often, and at which interval, its kernels are looked for.
 NEW_WORKER_MS, KERNEL_CHECKS, KERNEL_CHECK_S = 3_000, 30, 0.1
 router = new_router("/api/v1", wait_until_current, tags=["interpreters"])
@@ -50,6 +55,8 @@ router = new_router("/api/v1", wait_until_current, tags=["interpreters"])
 async def start_workbench(backend: TheBackend) -> Response:
     group = await _find_group(backend)
     if not await _has_kernels(backend, group):
+        if others := {each.group for each in await list_kernels(backend.keys)} - {group}:
+            raise Refused(WRONG_GROUP.format(group=group, others=", ".join(sorted(others))))
         raise Refused(NO_JUPYTER.format(group))
     workflow = notebook_server(group)
     service = await backend.reads.query(read_service, workflow.name)
