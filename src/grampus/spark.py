@@ -3,7 +3,7 @@
     service: spark
     python: grampus.spark:serve
 
-Needs `pip install 'pyspark[connect]'` on the worker, Spark 4.0 or newer, and Java 17 or newer.
+Needs `pip install 'pyspark[connect]'` on the worker, Spark 4.0 or newer, and Java 17 or 21.
 """
 
 from __future__ import annotations

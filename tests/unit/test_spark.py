@@ -34,7 +34,7 @@ def java(folder: Path, version: str) -> Path:
 
 @pytest.mark.parametrize("version", ["1.8.0_402", "11.0.2"])
 def test_an_old_java_is_named(tmp_path: Path, version: str) -> None:
-    with pytest.raises(TaskFailure, match=r"is too old .*install Java 17 or newer"):
+    with pytest.raises(TaskFailure, match=r"is too old .*install Java 17 or 21"):
         launch.find_java({"JAVA_HOME": str(java(tmp_path, version))})
 
 

@@ -22,7 +22,7 @@ def check_engines(config: Config) -> Finding:
     try:
         find_java(os.environ)
     except TaskFailure:
-        notes.append(f"Spark needs Java {MIN_JAVA} or newer")
+        notes.append(f"Spark needs Java {MIN_JAVA} or 21")
     if obstacles := list(
         filter(None, (why_no_sshfs(), "" if find_sftp_server() else NO_SFTP_SERVER))
     ):

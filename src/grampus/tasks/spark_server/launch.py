@@ -136,7 +136,7 @@ def find_spark() -> Path:
 def find_java(environ: Mapping[str, str]) -> Path:
     """Returns the path of `java`. Raises TaskFailure if there is none that can be used."""
     install = (
-        f"install Java {MIN_JAVA} or newer on this worker (Debian: apt install"
+        f"install Java {MIN_JAVA} or 21 on this worker (Debian: apt install"
         " default-jre-headless), or name its folder with `env: {JAVA_HOME: /path}`"
     )
     home = environ.get("JAVA_HOME")
