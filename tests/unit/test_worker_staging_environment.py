@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
+from grampus.domain.secrets.secret import proxy_passwords
 from grampus.protocol import ApiAccess, EndpointContext
+from grampus.system.http_proxy import loopback_exception
+from grampus.tasks.masking.masks import Masks
+from grampus.tasks.secret_values import SecretValues
 from grampus.worker.staging.environment import (
     api_environment,
     endpoint_environment,
@@ -62,3 +68,43 @@ def test_an_attempt_learns_where_the_api_is(tmp_path: Path) -> None:
         "GRAMPUS_API_CREDENTIAL": "attempt.r.1.x",
         "GRAMPUS_CA": str(tmp_path / "ca.pem"),
     }
+
+
+@pytest.mark.parametrize(
+    ("env", "changed"),
+    [
+        ({"https_proxy": "p"}, {"no_proxy": "127.0.0.1"}),
+        ({"HTTPS_PROXY": "p"}, {"NO_PROXY": "127.0.0.1"}),
+        ({"https_proxy": "p", "NO_PROXY": ".in"}, {"NO_PROXY": ".in,127.0.0.1"}),
+        ({"no_proxy": "a", "NO_PROXY": "*"}, {"no_proxy": "a,127.0.0.1", "NO_PROXY": "*"}),
+        ({"no_proxy": "", "NO_PROXY": "a"}, {"no_proxy": "a,127.0.0.1", "NO_PROXY": "a,127.0.0.1"}),
+        ({"no_proxy": "a, 127.0.0.1"}, {"no_proxy": "a, 127.0.0.1"}),
+    ],
+)
+def test_loopback_is_added_to_the_exceptions_of_a_proxy(env, changed) -> None:
+    assert loopback_exception(env) == changed
+
+
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        ("http://ann:open-sesame@p:1", "http://ann:***********@p:1"),
+        ("ann:o#p/e?n@1://@p:1", "ann:************@p:1"),
+        ("http://ann:short@p:1", "http://**********p:1"),
+        ("http://a:b@p:1", "**************"),
+        ("http://ann@proxy.example:3128", "http://ann@proxy.example:3128"),
+        ("http://proxy.example:3128", "http://proxy.example:3128"),
+    ],
+)
+def test_the_password_of_a_proxy_is_masked_but_fails_no_result(url: str, shown: str) -> None:
+    values = proxy_passwords([url])
+    assert bool(values) == (shown != url)
+    assert Masks(values).mask_text(url) == shown
+    assert Masks(values).find_secret([url.encode()]) is None
+    assert not Masks(values).has_secrets
+    assert SecretValues(values).scope() == SecretValues().scope()
+
+
+def test_the_password_of_a_proxy_is_masked_when_decoded_too() -> None:
+    masks = Masks(proxy_passwords(["http://ann:open%20sesame@p:1"]))
+    assert masks.mask_text("open sesame, open%20sesame") == "***********, *************"

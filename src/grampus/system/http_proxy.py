@@ -11,6 +11,11 @@ from ipaddress import ip_address, ip_network
 from urllib.parse import unquote, urlsplit
 
 MAX_ANSWER_BYTES = 16 * 1024
+_LOOPBACK = "127.0.0.1"
+_PROXY_VARIABLES = (
+    *("http_proxy", "https_proxy", "ftp_proxy", "all_proxy"),
+    *("HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY"),
+)
 _CHECK_LOGIN = "; check the login in HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT"
 _ADVICE = {
     403: "; ask its administrator to allow CONNECT to this port",
@@ -74,6 +79,28 @@ def proxy_url(scheme: str, host: str, port: int | None, environ: Mapping[str, st
     if _is_excluded(host.lower(), port, _variable(environ, "no_proxy")):
         return ""
     return _variable(environ, f"{scheme}_proxy") or _variable(environ, "all_proxy")
+
+
+def proxy_variables(environ: Mapping[str, str]) -> dict[str, str]:
+    """Returns the variables that name a proxy."""
+    return {name: environ[name] for name in _PROXY_VARIABLES if environ.get(name)}
+
+
+def loopback_exception(environ: Mapping[str, str]) -> dict[str, str]:
+    """Returns the variables that keep requests to 127.0.0.1 away from a proxy. Most programs make
+    no such exception by themselves."""
+    names = [name for name in ("no_proxy", "NO_PROXY") if name in environ]
+    if not names:
+        # Some programs read only lower case, but that would hide a NO_PROXY that a script sets.
+        names = ["no_proxy" if any(map(str.islower, proxy_variables(environ))) else "NO_PROXY"]
+    changed = {}
+    for name in names:
+        hosts = environ.get(name) or environ.get(name.swapcase(), "")
+        # `*` means all hosts only if it stands alone.
+        if hosts.strip() != "*" and _LOOPBACK not in hosts.replace(",", " ").split():
+            hosts = f"{hosts},{_LOOPBACK}" if hosts else _LOOPBACK
+        changed[name] = hosts
+    return changed
 
 
 def _variable(environ: Mapping[str, str], name: str) -> str:

@@ -14,6 +14,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from grampus.domain.tracking.mlflow_address import TASK_USER
+from grampus.system.http_proxy import loopback_exception
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
@@ -40,10 +41,6 @@ class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
 
     def variables(self) -> dict[str, str]:
         """Returns the variables that lead MLflow's client here."""
-        # The lower-case name takes precedence.
-        unproxied = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
-        if unproxied != "*":  # It means all hosts only if it stands alone.
-            unproxied = f"{unproxied},127.0.0.1" if unproxied else "127.0.0.1"
         return {
             "MLFLOW_TRACKING_URI": f"http://127.0.0.1:{self.server_address[1]}",
             "MLFLOW_TRACKING_TOKEN": self.token,
@@ -53,7 +50,8 @@ class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
             # The client would print links to pages that this server doesn't have.
             "MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT": "true",
             "MLFLOW_DISABLE_TELEMETRY": "true",
-            "no_proxy": unproxied,
+            # A local run has no worker that sets this, and a command may choose a proxy later.
+            **loopback_exception(os.environ),
         }
 
     def handle_error(self, request: Any, client_address: Any) -> None:
