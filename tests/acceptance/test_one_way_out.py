@@ -12,8 +12,8 @@ from tests.connect_proxy import connect_proxy
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 
 WORKFLOW = """
-import os, pathlib, time
-from grampus import task, workflow
+import os, pathlib, subprocess, time
+from grampus import Client, task, workflow
 
 @task
 def make(folder: str) -> bytes:
@@ -24,6 +24,13 @@ def make(folder: str) -> bytes:
     while not pathlib.Path(folder, "go").exists():
         time.sleep(0.05)
     print("the API answers", AttemptClient().request("GET", "/api/v1/models").status_code)
+    with Client() as client, client.kv.lock("far"):
+        client.kv.put("color", "red")
+    subprocess.run(
+        'curl -fsS --cacert $GRAMPUS_CA -H "Authorization: Bearer $GRAMPUS_API_CREDENTIAL"'
+        ' ${GRAMPUS_API%%,*}/api/v1/kv/color; echo " past $https_proxy"',
+        shell=True,
+    )
     return os.urandom(9_000_000)
 
 @workflow
@@ -42,7 +49,7 @@ def test_a_task_survives_the_leader_and_the_worker_returns_to_the_direct_way(tmp
             lan.cut("w", server)
         public = lan.hosts[entry]
         proxy.targets[f"{public}:443"] = public, PORT + 1
-        proxied = ["env", f"https_proxy={proxy.at}", "no_proxy="]
+        proxied = ["env", f"https_proxy=ann:open-sesame@{proxy.at}", "no_proxy="]
         ground.worker("w", "--join", f"{public}:442", prefix=proxied)
         ground.env["GRAMPUS_SERVER"] = f"https://{ground.address(entry)}"
         ground.env["GRAMPUS_TOKEN_FILE"] = str(ground.folder_of(entry) / "token")
@@ -69,7 +76,10 @@ def test_a_task_survives_the_leader_and_the_worker_returns_to_the_direct_way(tmp
         (tmp_path / "go").touch()
         done = ground.cli("run", "wait", "last", timeout=2 * PATIENCE)
         assert done.returncode == 0, done.stdout + done.stderr
-        assert "the API answers 200" in ground.cli("run", "logs", "last", "make").stdout
+        log = ground.cli("run", "logs", "last", "make").stdout
+        assert "the API answers 200" in log
+        assert '"key":"color"' in log
+        assert f"past ann:***********@{proxy.at}" in log
         assert (tmp_path / "starts").read_text() == "x"
         assert "moves in pieces" not in (tmp_path / "w.log").read_text()
         lan.mend()

@@ -291,6 +291,7 @@ def test_a_notebook_server_may_use_interpreters_while_it_runs_and_nothing_else(t
         secret = attempt_secret(endpoint_key(TOKEN), interpreter, token)
         assert view.attempts
         assert await status(INTERPRETERS, attempt_credential(interpreter, token, secret)) == 401
+        assert await status("/api/v1/kv", attempt_credential(interpreter, token, secret)) == 200
         await node.finish(n, AttemptState.FAILED)
         assert await status(INTERPRETERS, valid) == 401
 

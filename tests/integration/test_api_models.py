@@ -10,6 +10,7 @@ import httpx
 import msgspec
 import pytest
 
+from grampus.api.attempt_credentials import KEY_PATHS
 from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_key
 from grampus.domain.model import Manifest, ModelFile, ModelFormat, Signature, Tensor
 from grampus.ids import content_hash
@@ -171,7 +172,7 @@ def test_names_that_are_refused(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_a_task_adds_versions_while_it_runs_and_can_do_nothing_else(tmp_path: Path) -> None:
+def test_a_task_adds_versions_while_it_runs_and_cannot_delete_them(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         api = node.client
         await node.staff()
@@ -184,8 +185,9 @@ def test_a_task_adds_versions_while_it_runs_and_can_do_nothing_else(tmp_path: Pa
         found = (await api.get(f"{MODELS}/delay/versions/1")).json()
         assert found["origin"] == {"run": run, "workflow": "train", "task": "fit", "attempt": 1}
         assert found["author"] == f"run {run}"
-        for path in ("runs", "notes", "interpreters", "kv", "modelsx"):
-            problem_of(await api.get(f"/api/v1/{path}"), 401, "unauthorized")
+        for path in ("runs", "notes", "interpreters", "kvx", "modelsx"):
+            refused = problem_of(await api.get(f"/api/v1/{path}"), 401, "unauthorized")
+            assert "grampus user add" in refused["detail"]
         assert (await add(api, b"two")).json()["version"] == 2
         moved = await api.put(f"{MODELS}/delay/aliases/prod", json={"version": 2, "if_version": 1})
         assert moved.json()["before"] == 1
@@ -235,6 +237,29 @@ def test_a_task_that_scores_tables_only_reads_models(tmp_path: Path) -> None:
         answer = await api.put(f"{MODELS}/delay/aliases/prod", json={"version": 1})
         assert "only computes" in problem_of(answer, 401, "unauthorized")["detail"]
         problem_of(await add_again(api), 401, "unauthorized")
+        for path in KEY_PATHS:
+            problem_of(await api.get(path), 401, "unauthorized")
+
+    play(tmp_path, scenario)
+
+
+def test_without_users_a_task_uses_keys_and_locks_but_is_no_admin(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        api = node.client
+        await node.staff()
+        await node.apply(shell("train", "fit"))
+        run = await node.start("train")
+        n = await node.begin(run)
+        await act_as(node, run)
+        assert (await api.put("/api/v1/kv/color", content=b"red")).is_success
+        assert (await api.get("/api/v1/kv/color")).json()["version"] == 1
+        for path in ("kv", "locks", "sessions", "registrations"):
+            assert (await api.get(f"/api/v1/{path}")).status_code == 200
+        for key in ("%2Fgrampus%2Fx", "%2Fservers%2Fx", "%2Fworkers%2Fx"):
+            problem_of(await api.put(f"/api/v1/kv/{key}", content=b"x"), 403, "forbidden")
+        problem_of(await api.get("/api/v1/kv/%2Fgrampus%2Fx"), 403, "forbidden")
+        await node.finish(n)
+        problem_of(await api.get("/api/v1/kv/color"), 401, "unauthorized")
 
     play(tmp_path, scenario)
 

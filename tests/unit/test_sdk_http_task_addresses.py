@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from grampus.config import load_config
+from grampus.config import DEFAULT_SERVER, load_config
 from grampus.errors import ServerUnreachable
 from grampus.http_client.connections import ConnectionPool, NotConnected
 from grampus.sdk.client import Client
 from grampus.sdk.http.discovery import publish, withdraw
 
-OWN = "http://127.0.0.1:9"
+OWN, FAR, OTHER = "http://127.0.0.1:9", "http://far.example:1", "https://other.example:1"
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_a_task_acts_as_itself_once_there_are_users(
     publish(tmp_path, OWN, "of the node", os.getpid())
     tokens = []
     monkeypatch.setattr(
-        "grampus.sdk.client.Transport", lambda found, *more: tokens.append(found[0].token)
+        "grampus.sdk.client.Transport", lambda found, *more, **named: tokens.append(found[0].token)
     )
     try:
         Client(config=load_config({}), **arguments)
@@ -49,9 +49,33 @@ def test_a_task_acts_as_itself_once_there_are_users(
     assert tokens == [used]
 
 
-@pytest.mark.parametrize(("token", "used"), [(None, "task.r.2.s"), ("given", "given")])
+@pytest.mark.parametrize(
+    ("variables", "used"),
+    [
+        ({}, [(OWN, "attempt.r.1.s"), (FAR, "attempt.r.1.s")]),
+        ({"GRAMPUS_TOKEN": "given"}, [(DEFAULT_SERVER, "given"), (OWN, "given")]),
+        ({"GRAMPUS_TOKEN": "given", "GRAMPUS_SERVER": OTHER}, [(OTHER, "given")]),
+        ({"GRAMPUS_SERVER": OTHER}, [(OTHER, None)]),
+    ],
+)
+def test_a_task_finds_its_servers_on_a_machine_without_one(variables, used, tmp_path, monkeypatch):
+    task = {"GRAMPUS_API": f"{OWN},{FAR}", "GRAMPUS_API_CREDENTIAL": "attempt.r.1.s"}
+    for name, value in {**task, "GRAMPUS_STATE": str(tmp_path), **variables}.items():
+        monkeypatch.setenv(name, value)
+    found = []
+    monkeypatch.setattr(
+        "grampus.sdk.client.Transport", lambda addresses, *more, **named: found.extend(addresses)
+    )
+    Client()
+    assert [(each.url, each.token) for each in found] == used
+
+
+@pytest.mark.parametrize(
+    ("kind", "token", "used"),
+    [("task", None, "task.r.2.s"), ("attempt", None, "attempt.r.2.s"), ("task", "given", "given")],
+)
 def test_a_client_that_outlives_its_attempt_acts_as_the_running_one(
-    token: str | None, used: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    kind: str, token: str | None, used: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sent = set()
 
@@ -62,9 +86,9 @@ def test_a_client_that_outlives_its_attempt_acts_as_the_running_one(
     monkeypatch.setattr(ConnectionPool, "send", send)
     monkeypatch.setenv("GRAMPUS_STATE", str(tmp_path))
     monkeypatch.setenv("GRAMPUS_API", OWN)
-    monkeypatch.setenv("GRAMPUS_API_CREDENTIAL", "task.r.1.s")
+    monkeypatch.setenv("GRAMPUS_API_CREDENTIAL", f"{kind}.r.1.s")
     with Client(OWN, token, timeout=0.1) as client:
-        monkeypatch.setenv("GRAMPUS_API_CREDENTIAL", "task.r.2.s")
+        monkeypatch.setenv("GRAMPUS_API_CREDENTIAL", f"{kind}.r.2.s")
         with pytest.raises(ServerUnreachable):
             client.workers()
     assert sent == {f"Bearer {used}"}

@@ -7,7 +7,8 @@ decides. Until then, a credential opens only a few paths:
 Every attempt that runs code of users can use experiments, add and read models and datasets, move
 aliases, and call services. None can delete a model, and an attempt that answers requests or
 computes scores with a model can only read. Interpreters and tasks that run a note can also use
-notes, and notebook servers notes and interpreters.
+notes, and notebook servers notes and interpreters. All but replicas and scoring tasks can use keys,
+locks and sessions, with the role that they would have among users, so not the keys of Grampus.
 
 Other processes of the same system user may read the environment of an attempt. So its credential
 gives access to nothing else, and ends with the attempt.
@@ -29,7 +30,7 @@ from grampus.auth.endpoints import read_attempt_credential
 from grampus.auth.node_token import NodeToken
 from grampus.auth.tickets import TICKET_HEADER
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
-from grampus.domain.access.roles import ADMIN, Grant, Role
+from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, Role
 from grampus.domain.service import WORKBENCH
 from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 from grampus.domain.workbench import is_interpreter
@@ -44,11 +45,20 @@ from grampus.ledger.runs.views import LiveAttemptView
 MODEL_PATHS = ("/api/v1/models", "/api/v1/model-files")
 NOTE_PATHS = ("/api/v1/notes", "/api/v1/note-sync")
 WORKBENCH_PATHS = (*NOTE_PATHS, "/api/v1/interpreters")
+#: Paths of keys, locks and sessions, with all paths below them.
+KEY_PATHS = (
+    *("/api/v1/kv", "/api/v1/kv:txn", "/api/v1/locks", "/api/v1/locks:break"),
+    *("/api/v1/sessions", "/api/v1/registrations"),
+)
 #: The route that says where a service is. Gateways accept the credentials that may use it.
 ADDRESS_PATH = "/api/v1/services/{name}/address"
 _ADDRESS = re.compile(ADDRESS_PATH.format(name="[^/]+"))
 #: It is checked like a read, or a task would lose its locks during a long `apply`.
 _KEEP_ALIVE = re.compile(r"/api/v1/sessions/\d+/keep-alive")
+_NEEDS_USERS = (
+    "until the cluster has users, a task's own credential doesn't open this: add a user with"
+    " `grampus user add NAME`, or put a token from a secret into the task's GRAMPUS_TOKEN"
+)
 
 
 class AttemptCredentials:
@@ -60,7 +70,7 @@ class AttemptCredentials:
 
     async def find_caller(self, scope: Scope) -> Caller | None:
         """Returns the caller if a live attempt sends this request, and may use its path. Raises
-        NoQuorum, and Unauthorized if it may use the path only with other methods."""
+        NoQuorum, and Unauthorized if it may not use the path."""
         headers, key = Headers(scope=scope), self._token.endpoint_key
         writes = scope["method"] not in ("GET", "HEAD") and not _KEEP_ALIVE.fullmatch(scope["path"])
         authorization, is_call = headers.get("authorization", ""), scope["path"] == "/api/v1/calls"
@@ -75,9 +85,15 @@ class AttemptCredentials:
         has_users = await self._directory.has_users()
         barred = await self._backend.reads.query(read_barred, attempt.group) if has_users else ()
         if not has_users:
-            if not _may_use(attempt, scope["method"], scope["path"]):
+            name = read_author(headers.get(AUTHOR_HEADER)) or NODE_USER
+            if _is_below(scope["path"], KEY_PATHS):
+                grants = (_grant_for_keys(attempt),)
+            elif _may_use(attempt, scope["method"], scope["path"]):
+                grants = (ADMIN,)
+            elif kind is CallerKind.TASK:
+                raise Unauthorized(_NEEDS_USERS)
+            else:
                 return None
-            name, grants = read_author(headers.get(AUTHOR_HEADER)) or NODE_USER, (ADMIN,)
         elif kind is CallerKind.TASK:
             pattern, _ = await self._backend.reads.query(read_scope, attempt.run)
             grants = (Grant(Role.VIEWER if attempt.only_reads_models else Role.OPERATOR, pattern),)
@@ -93,6 +109,17 @@ class AttemptCredentials:
             kind=kind, name=name, grants=grants, run=attempt.run, workflow=attempt.workflow,
             note=attempt.note, barred=barred,
         )  # fmt: skip
+
+
+def _grant_for_keys(attempt: LiveAttemptView) -> Grant:
+    """Raises Unauthorized."""
+    if is_interpreter(attempt.workflow):
+        return Grant(Role.AUTHOR, EVERYTHING)
+    if attempt.only_reads_models:
+        raise Unauthorized(f"{attempt.workflow} only computes with a model, so it cannot use keys")
+    if attempt.is_endpoint:
+        raise Unauthorized(_NEEDS_USERS)
+    return Grant(Role.OPERATOR, EVERYTHING)
 
 
 def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
@@ -116,7 +143,8 @@ def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
         if _is_below(path, NOTE_PATHS):
             return True
         raise Unauthorized(
-            "without a token, cells can only use notes and models: pass Client(token=...)"
+            "without a token, cells can only use notes and models, and keys and locks: pass"
+            " Client(token=...), or add a user with `grampus user add NAME`"
         )
     if method == "DELETE":
         raise Unauthorized("tasks cannot delete models: use `grampus model delete`")

@@ -120,7 +120,7 @@ def raise_problem(response: Response) -> NoReturn:
         history, _, revision = response.headers.get("Grampus-Seen", "").rpartition(":")
         raise WrongHistory(text, history, int(revision) if revision.isdecimal() else 0)
     if status == 401:
-        if "grampus token create" in text or "grampus login" in text:
+        if re.search("grampus (token create|login|user add)", text):
             raise Unauthorized(text)
         raise Unauthorized(
             f"{text}\nthe token is read from --token-file, GRAMPUS_TOKEN, or the file that a node "
@@ -189,12 +189,7 @@ def unreachable_error(tried: Sequence[str]) -> ServerUnreachable:
     refused_here = re.compile(r"https?://(127\.|localhost|\[::1\]).*: connection refused")
     is_here = any(map(refused_here.match, tried))
     hint = "check that a server runs there, and that --server is right"
-    if is_here and "GRAMPUS_RUN" in os.environ:
-        hint = (
-            "no server runs on the machine of this task: in its `env`, set GRAMPUS_SERVER to a"
-            " server's address and GRAMPUS_TOKEN_FILE to a token file on the worker"
-        )
-    elif is_here:
+    if is_here and "GRAMPUS_RUN" not in os.environ:
         hint = "start one: grampus up, or grampus server start"
     return ServerUnreachable("\n  ".join(["no server responds", *tried]) + f"\n{hint}")
 

@@ -550,7 +550,7 @@ def _to_json(value: object) -> object:
 def _current_token(address: Address) -> str | None:
     """Returns the token for an address. In place of the credential of a task it is that of the
     running attempt, because with `reuse` a client can outlive the attempt that has made it."""
-    is_of_task = (address.token or "").startswith("task.")
+    is_of_task = (address.token or "").startswith(("task.", "attempt."))
     if is_of_task and address.url in os.environ.get("GRAMPUS_API", "").split(","):
         return os.environ.get("GRAMPUS_API_CREDENTIAL", address.token)
     return address.token

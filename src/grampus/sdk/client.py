@@ -24,7 +24,7 @@ from grampus.sdk.backfills import Backfills
 from grampus.sdk.deploying.operations import DeploymentOperations
 from grampus.sdk.holders import Holders
 from grampus.sdk.http.discovery import find_servers
-from grampus.sdk.http.task_addresses import cell_addresses, task_addresses
+from grampus.sdk.http.task_addresses import add_task_servers, is_scoped, task_addresses
 from grampus.sdk.kv import Keys
 from grampus.sdk.operations.alerts import Alerts
 from grampus.sdk.operations.approvals import ApprovalOperations
@@ -115,13 +115,16 @@ class Client(
             find_servers, config.state, token=token, token_file=config.token_file, ca=config.ca
         )
         own = task_addresses(config, token)
-        addresses = () if own else find(config.server, cluster=config.cluster_servers)
-        if own := own or cell_addresses(addresses, is_chosen=bool(config.server)):
+        addresses = () if is_scoped(own) else find(config.server, cluster=config.cluster_servers)
+        if own and not any(each.token for each in addresses):
             # Its credential goes wherever its worker says, so no node has to publish it.
             known = KnownServers(lambda urls: [replace(own[0], url=url) for url in urls])
-            super().__init__(Transport(own, timeout, stale, known=known))
+            # A node of this machine may only be restarting. Its token is then found at a refusal.
+            find_token = (lambda urls: ()) if is_scoped(own) else find
+            super().__init__(Transport(own, timeout, stale, find_token, known=known))
         else:
-            super().__init__(Transport(addresses, timeout, stale, find, known=KnownServers(find)))
+            servers = add_task_servers(addresses, config)
+            super().__init__(Transport(servers, timeout, stale, find, known=KnownServers(find)))
         self._arguments = (None, token, timeout, config, stale)
         self._started = StartedRuns(config.state)
         #: The metadata center: keys, watches, sessions and locks. See `Keys`.
@@ -200,7 +203,7 @@ class Client(
         from grampus.sdk.datasets.registry import Datasets
 
         _, token, _, config, _ = self._arguments
-        is_task = task_addresses(config, token, prefix="")
+        is_task = task_addresses(config, token)
         return Datasets(AttemptClient() if is_task else self._transport)
 
     @cached_property

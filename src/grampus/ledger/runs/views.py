@@ -237,6 +237,8 @@ class LiveAttemptView(Struct, frozen=True):
     note: str = ""
     #: The group of its worker. Only `find_live_attempt` sets it.
     group: str = ""
+    #: True if it is a replica of a service, or an interpreter.
+    is_endpoint: bool = False
 
 
 class WorkerAttemptsView(Struct, frozen=True):

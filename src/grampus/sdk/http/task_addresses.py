@@ -1,32 +1,32 @@
-"""Makes a client in a task or a notebook cell use the credential of its attempt."""
+"""Leads a client in a task or a notebook cell to the servers of its attempt.
+
+Rule: a token that was given always counts. Otherwise the client uses the attempt's credential. Only
+while the cluster has no users does it prefer the token of a node on this machine, which opens more.
+"""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from urllib.parse import urlsplit
+
+from msgspec.structs import replace
 
 from grampus.config import Config
+from grampus.domain.scalars.loopback import is_local_host
 from grampus.http_client.address import Address
 from grampus.http_client.attempt_client import attempt_addresses
-from grampus.sdk.http.discovery import canonical
-from grampus.tasks.cell_secrets import is_in_cell
+from grampus.sdk.http.discovery import canonical, running_nodes
 
 #: The beginning of a credential that opens the whole API, within the scope of its task.
 SCOPED = "task."
 
 
 def task_addresses(
-    config: Config,
-    token: str | None,
-    environ: Mapping[str, str] = os.environ,
-    *,
-    prefix: str = SCOPED,
+    config: Config, token: str | None, environ: Mapping[str, str] = os.environ
 ) -> list[Address]:
-    """Returns the servers with the task's credential. There are none outside of a task, without
-    users, and if a token or the servers of another cluster were chosen. With an empty `prefix`, the
-    limited credential of a cluster without users counts too."""
-    if not environ.get("GRAMPUS_API_CREDENTIAL", "").startswith(prefix):
-        return []
+    """Returns the servers with the task's credential. There are none outside of a task, and if a
+    token or the servers of another cluster were chosen."""
     if token or config.token_file or environ.get("GRAMPUS_TOKEN"):
         return []
     own = attempt_addresses(environ)
@@ -34,12 +34,20 @@ def task_addresses(
     return [] if chosen and chosen.isdisjoint(canonical(each.url) for each in own) else own
 
 
-def cell_addresses(found: Sequence[Address], *, is_chosen: bool) -> list[Address]:
-    """Returns the addresses that a client in a cell uses in place of those that it has `found`.
-    There are none if it has a token, or if other servers were chosen."""
-    if not is_in_cell() or any(each.token for each in found):
-        return []
+def is_scoped(own: Sequence[Address]) -> bool:
+    """Returns True if these are the `task_addresses` of a cluster with users."""
+    return any((each.token or "").startswith(SCOPED) for each in own)
+
+
+def add_task_servers(found: Sequence[Address], config: Config) -> Sequence[Address]:
+    """Adds the servers of the attempt for a client that has a token, but only the default address
+    to go by. Leaves out those to which the token would be sent in the clear."""
     own = attempt_addresses()
-    if is_chosen and {each.url for each in found}.isdisjoint(each.url for each in own):
-        return []
-    return own
+    if not own or config.server or config.cluster_servers or running_nodes(config.state):
+        return found
+    added = (
+        replace(each, token=found[0].token)
+        for each in own
+        if each.url.startswith("https:") or is_local_host(urlsplit(each.url).hostname or "")
+    )
+    return list(dict.fromkeys([*found, *added]))

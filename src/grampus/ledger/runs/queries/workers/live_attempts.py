@@ -53,7 +53,7 @@ def find_live_attempt(
     note = found.action.path if isinstance(found.action, Notebook) else None
     return LiveAttemptView(
         run, workflow, graph.label(task), attempt, AttemptState(state), started, only_reads,
-        note is not None, note or "", found.group,
+        note is not None, note or "", found.group, found.endpoint is not None,
     )  # fmt: skip
 
 
