@@ -11,6 +11,7 @@ from worker_ground import RUN, play
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Python, Shell
 from grampus.protocol import ReadLog
+from tests.unit.test_worker_output_failure_reason import torchrun_footer
 
 SOURCE = r"""
 import logging, os, subprocess, sys
@@ -81,6 +82,10 @@ def test_a_failure_says_why(tmp_path):
         frames = "seq -f '\tat a.B.run(B.java:%g)' 900"
         server.assign(20, Shell(f"exec >&2; echo java.io.IOException: full; {frames}; exit 1"))
         assert (await server.final(20)).error == "exit code 1: java.io.IOException: full"
+        ranks = "seq -f '[rank1]:   File a.py, line %g' 900"
+        script = f"echo '[rank0]: KeyError: 7'; {ranks}; cat <<'END'\n{torchrun_footer(0)}END"
+        server.assign(21, Shell(f"exec >&2; {script}\nexit 1"))
+        assert (await server.final(21)).error == "exit code 1: [rank0]: KeyError: 7"
         # Colours within a secret keep it from being masked in the log, but not in the reason.
         command = Shell(r"printf 'bad %.4s\033[1m%s\n' $T ${T#????}; exit 1")
         values = {"secrets.token": "hunter2-hunter2"}

@@ -101,3 +101,88 @@ def test_the_reason_of_a_crash_is_pythons_fatal_error(end):
     log = f"loading...{fatal}\nPython runtime state: initialized\n\n{stack}{end}"
     assert find_reason(LogEnd(), LogEnd(log)) == fatal
     assert find_reason(LogEnd(), LogEnd(f"{log}no such table\n")) == "no such table"
+
+
+TRACEBACK = 'Traceback (most recent call last):\n  File "train.py", line 7, in <module>\n'
+NO_TRACEBACK = "To enable traceback see: https://pytorch.org/docs/stable/elastic/errors.html"
+
+
+def torchrun_footer(rank, traceback=NO_TRACEBACK):
+    """As PyTorch 2.16 writes it, with fewer frames."""
+    return f"""\
+W0104 19:27:15.657000 27077 torch/distributed/elastic/multiprocessing/api.py:1033] Sending process
+E0104 19:27:15.780000 27077 torch/distributed/elastic/api.py:1007] failed (exitcode: 1) local_rank
+Traceback (most recent call last):
+  File "/venv/bin/torchrun", line 10, in <module>
+    sys.exit(main())
+torch.distributed.elastic.multiprocessing.errors.ChildFailedError:{" "}
+============================================================
+train.py FAILED
+------------------------------------------------------------
+Failures:
+[1]:
+  rank      : 5 (local_rank: 5)
+  exitcode  : -15 (pid: 27496)  (SIGTERM)
+  error_file: <N/A>
+  traceback : Signal 15 (SIGTERM) received by PID 27496
+------------------------------------------------------------
+Root Cause (first observed failure):
+[0]:
+  rank      : {rank} (local_rank: {rank})
+  error_file: <N/A>
+  traceback : {traceback}
+============================================================
+"""
+
+
+@pytest.mark.parametrize(
+    ("reason", "after"),
+    [
+        ("ValueError: no checkpoint", ""),
+        ("ValueError: no checkpoint", "[rank1]:[W104 19:27:14.99 Group.cpp:1] Not destroyed\n"),
+        ("[rank1]: ValueError: no checkpoint", "[rank0]: RuntimeError: Connection closed\n"),
+    ],
+)
+def test_under_torchrun_the_reason_is_the_exception_of_the_first_process_to_fail(reason, after):
+    log = f"{TRACEBACK}{reason}\n{after}{torchrun_footer(1)}"
+    assert find_reason(LogEnd("step 7\n"), LogEnd(log)) == reason
+    assert find_reason(LogEnd(log), LogEnd()).startswith(reason)
+    assert find_reason(LogEnd(), LogEnd(f"{log}upload failed\n")) == "upload failed"
+
+
+def test_torchruns_footer_is_the_reason_if_a_signal_is_the_cause():
+    log = "loading\n" + torchrun_footer(0, "Signal 9 (SIGKILL) received by PID 7")
+    assert "Signal 9 (SIGKILL)" in find_reason(LogEnd(), LogEnd(log))
+
+
+RESET = "java.net.SocketException: Connection reset\n\tat a.B.c(B.java:1)\n"
+ANALYSIS = "pyspark.errors.exceptions.captured.AnalysisException: No column `x`. SQLSTATE: 42703"
+
+
+@pytest.mark.parametrize(
+    ("reason", "after"),
+    [
+        ("KeyError: 7", f"WARN TransportChannelHandler: Exception in connection\n{RESET}"),
+        ("KeyError: 7", f"27/01/04 19:27:54 WARN Inbox: Ignoring\n{RESET}Caused by: {RESET}"),
+        ("KeyError: 7", f"ERROR Utils: Uncaught exception in thread stop\n{RESET}"),
+        ("KeyError: 7", " SQLSTATE: 38000)\n"),
+        (f"{ANALYSIS};", "'Project ['x]\n+- Range (0, 3, step=1)\n\n"),
+        (ANALYSIS, '== DataFrame ==\n"__truediv__" was called from\njob.py:4\n\n'),
+        (f"{ANALYSIS} (line 1, pos 0)", "\n== SQL ==\nselec 1\n^^^\n\n"),
+    ],
+)
+def test_under_pyspark_the_reason_is_the_scripts_exception(reason, after):
+    log = f"{TRACEBACK}{reason}\n{after}"
+    assert find_reason(LogEnd(), LogEnd(log)) == reason
+    assert find_reason(LogEnd(), LogEnd(f"{log}upload failed\n")) == "upload failed"
+
+
+def test_spark_submit_has_the_exception_in_stdout():
+    stderr = f"grampus: Spark is ready on 2 nodes\nERROR TaskSetManager: Task 0 failed\n{RESET}"
+    stdout = f"{TRACEBACK}{ANALYSIS};\n'Project ['x]\n+- Range (0, 3, step=1)\n\n"
+    assert find_reason(LogEnd(stdout, 1), LogEnd(stderr, 2)) == f"{ANALYSIS};"
+
+
+@pytest.mark.parametrize("before", ["ERROR Main: giving up\n", "WARN Main: slow\nloading\n"])
+def test_an_exception_of_java_that_belongs_to_no_warning_is_the_reason(before):
+    assert find_reason(LogEnd(), LogEnd(before + RESET)) == RESET.splitlines()[0]

@@ -10,7 +10,7 @@ import re
 from itertools import takewhile
 from typing import NamedTuple
 
-from grampus.domain.scalars.terminal_text import visible_lines
+from grampus.worker.output.footers import without_footers
 
 #: Maximum length of a reason, and of each of several lines in it, in characters.
 MAX_LENGTH, _MAX_PART = 500, 120
@@ -28,12 +28,17 @@ _NOISE = re.compile(
     r"\d%\||\d(?:it/s|s/it)\]|[━█#]{4}.*\d%|^\++ |:\d+: \w*Warning: "
     r"|^[\d\s:,.TZ+\[\]/-]*(?:DEBUG|INFO|(?i:warn(?:ing)?))\b"
     r"|^(?:NOTE: )?Picked up \w*JAVA\w*: "
+    # PyTorch's log, and what is said when Spark or an engine starts.
+    r"|^(?:\[rank\d+\]:)?\[?[IW]\d{3,4} \d\d:|^E\d{4} .* failed \(exitcode: "
+    r"|^Using Spark's default log4j|^Setting (?:default|Spark) log level|^To adjust logging level"
+    r"|^grampus: \w+ is ready on \d"
 )
 #: What follows an error without being its cause: the stack frames of Java and Node.js, the last
-#: words of Node.js and R, and the place and advice of PostgreSQL.
+#: words of Node.js and R, the place and advice of PostgreSQL, and Spark's error code.
 _TRAILER = re.compile(
     r"\s+at \S.*(?:\)|:\d+)(?: \{| ~?\[.*\])?$|\s+\.\.\. \d+ (?:more|common frames omitted)$"
     r"|Node\.js v\d|Execution halted$|Calls: |LINE \d+: |(?:HINT|DETAIL|CONTEXT):  "
+    r"| SQLSTATE: \w{5}\)?$"
 )
 #: How Python begins the report of a crash, and the lines with which that report can end.
 _FATAL = "Fatal Python error: "
@@ -56,12 +61,13 @@ class LogEnd(NamedTuple):
 
 def find_reason(stdout: LogEnd, stderr: LogEnd) -> str:
     """Returns one line for people, or "" if the program has written nothing to read."""
-    errors = _with_words(visible_lines(stderr.text))
+    errors = _with_words(without_footers(stderr.text, stdout.text))
     fatal = [line[line.index(_FATAL) :] for line in errors if _FATAL in line]
     if fatal and _FATAL_END.match(errors[-1]):
         return fatal[-1].strip()[:MAX_LENGTH]
     said = _without_noise(errors)
-    lines = _with_words([_FRAME.sub("", line).strip() for line in visible_lines(stdout.text)])
+    printed = without_footers(stdout.text)  # spark-submit puts tracebacks there.
+    lines = _with_words([_FRAME.sub("", line).strip() for line in printed])
     lines = list(takewhile(lambda line: not line.startswith(_AFTERWORD), lines))
     named = _named_failures(lines[-_SEARCHED:])
     # A launcher such as `uv run` writes to stderr before the program that fails.

@@ -40,10 +40,15 @@ from grampus.worker.process.warden_messages import Ended
 _MAX_JSON_GROWTH = 6
 #: How many bytes at the end of each stream are searched for the reason of a failure.
 _TAIL_BYTES = 8192
-#: The same for stderr with a stack of Java, or a crash of Python, whose error is above hundreds of
-#: frames.
+#: The same for stderr with a stack of Java, a crash of Python or the footer of torchrun, whose
+#: error is above hundreds of lines.
 _STACK_BYTES = 128 * 1024
-_STACK_SIGNS = ("\n\tat ", "\nExtension modules: ", "(most recent call first):\n")
+_STACK_SIGNS = (
+    "\n\tat ",
+    "\nExtension modules: ",
+    "(most recent call first):\n",
+    "\n  error_file: ",
+)
 
 
 class Results:
