@@ -169,10 +169,30 @@ def test_a_dask_cluster_as_a_gang(tmp_path):
 @pytest.mark.raft
 @pytest.mark.timeout(1_500)
 def test_pytorch_ends_with_the_same_weights_whatever_happens(tmp_path):
-    """PyTorch listens at all addresses, so all of it runs in a network of its own."""
+    run_alone("tests.acceptance.torch_gang", tmp_path)
+
+
+@pytest.mark.peers
+@pytest.mark.timeout(1_500)
+@pytest.mark.parametrize("heading", ["Lightning", "The Hugging Face Trainer", "Accelerate"])
+def test_the_guides_lines_join_a_gang_and_resume_also_on_one_node(tmp_path, heading):
+    torchrun = Path(find_torchrun())
+    packages = ("lightning", "accelerate", "transformers")
+    if not all(any(torchrun.parents[1].glob(f"lib/*/site-packages/{name}")) for name in packages):
+        pytest.skip(f"needs more beside torchrun: pip install {' '.join(packages)}")
+    run_alone("tests.acceptance.torch_frameworks", tmp_path, torchrun, heading)
+
+
+def find_torchrun():
     torchrun = shutil.which(os.environ.get("TORCHRUN", "torchrun"))
     if torchrun is None:
         pytest.skip("needs PyTorch: pip install torch, and set TORCHRUN to the path of torchrun")
+    return torchrun
+
+
+def run_alone(module, *arguments):
+    """PyTorch listens at all addresses, so all of it runs in a network of its own."""
+    torchrun = find_torchrun()
     alone = [
         "unshare",
         "-n" if os.getuid() == 0 else "-rn",
@@ -183,7 +203,7 @@ def test_pytorch_ends_with_the_same_weights_whatever_happens(tmp_path):
     if not shutil.which("unshare") or subprocess.run([*alone, "sh", "true"]).returncode:
         pytest.skip("needs `unshare` and `ip`, and the right to make a network namespace")
     done = subprocess.run(
-        [*alone, "sh", sys.executable, "-m", "tests.acceptance.torch_gang", tmp_path],
+        [*alone, "sh", sys.executable, "-m", module, *arguments],
         cwd=ROOT,
         env=os.environ | {"PATH": f"{os.environ['PATH']}:{os.path.dirname(torchrun)}"},
         capture_output=True,
