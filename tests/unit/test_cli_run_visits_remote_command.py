@@ -3,6 +3,8 @@
 from base64 import b64decode, b64encode
 from unittest.mock import Mock
 
+import pytest
+
 from grampus.cli.run.visits import remote_command
 from grampus.cli.run.visits.remote_command import RemoteCommand
 
@@ -30,3 +32,26 @@ def test_the_last_output_is_printed_before_a_successful_exit(monkeypatch, capsys
     monkeypatch.setattr(remote_command, "post_patiently", post := Mock(side_effect=answers))
     assert RemoteCommand([], "r", False)._print_output(None) == 0
     assert (bodies(post), capsys.readouterr()) == ([{"piece": 1}, {"piece": 2}], ("ab", "xy"))
+
+
+def test_a_rate_adds_a_pause_for_what_has_passed_in_each_direction(monkeypatch):
+    output = {"stdout": b64encode(b"12345678"), "stderr": "", "exit": 0}
+    answers = [{"taken": 2}, {"taken": 6}, {}, output]
+    monkeypatch.setattr(remote_command, "post_patiently", Mock(side_effect=answers))
+    monkeypatch.setattr(remote_command, "_read_input", Mock(side_effect=[b"abcdef", b""]))
+    monkeypatch.setattr(remote_command, "time", clock := Mock())
+    command = RemoteCommand([], "r", False, rate=2)
+    command._send_input(None)
+    command._print_output(None)
+    assert [each.args[0] for each in clock.sleep.mock_calls] == [1, 2, 4, 0]
+
+
+@pytest.mark.parametrize(
+    ("sizes", "blocks"),
+    [([1, 1], [1, 1]), ([5000, 5000, 1, 1], [10_001, 1]), ([5000, 0, 0], [5000, 0]),
+     ([1 << 18, 1 << 18, 1], [1 << 19, 1])],
+)  # fmt: skip
+def test_large_reads_share_a_request_and_keystrokes_do_not_wait(monkeypatch, sizes, blocks):
+    monkeypatch.setattr(remote_command, "os", Mock(read=Mock(side_effect=map(bytes, sizes))))
+    monkeypatch.setattr(remote_command, "select", Mock(select=lambda ready, *_: [ready]))
+    assert [len(remote_command._read_input()) for _ in blocks] == blocks

@@ -7,6 +7,7 @@ kernel, so a slow client slows the command down.
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import os
 import select
 import socket
@@ -41,6 +42,8 @@ class Command:
         with ExitStack() as ours, ExitStack() as theirs:
             if size is None:
                 pairs = [os.pipe()[::-1], os.pipe(), os.pipe()]
+                with suppress(OSError):  # With less room, the output only takes more requests.
+                    fcntl.fcntl(pairs[1][0], fcntl.F_SETPIPE_SZ, _PIECE_BYTES)
             else:
                 master, slave = os.openpty()
                 termios.tcsetwinsize(master, size)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 from contextlib import closing, suppress
 from pathlib import Path
@@ -53,20 +54,21 @@ def exec_(
     from grampus.cli.run.visits.remote_command import RemoteCommand
     from grampus.system.portable import IS_WINDOWS
 
-    login = b""
+    login, rate = b"", math.inf
     if ssh is not None:
-        from grampus.cli.run.visits.ssh import read_login, split_host
+        from grampus.cli.run.visits.ssh import MAX_RATE, read_login, split_host
         from grampus.protocol.visits import SSH_COMMAND
 
         login, command, tty = read_login(ssh, run), [SSH_COMMAND], False
-        run, task = split_host(run)
+        (run, task), rate = split_host(run), MAX_RATE
     if tty is None:
         tty = not IS_WINDOWS and all(map(os.isatty, (0, 1, 2)))
     elif tty and (IS_WINDOWS or not os.isatty(0)):
         raise UsageError("--tty needs a terminal as input, on Linux or macOS")
     choice = "as in TASK.ID.grampus" if ssh else "with --task"
     id, task = _choose_task_or_kernel(connect, run, task, choice)
-    raise typer.Exit(RemoteCommand(connect.addresses(), id, tty).run(task, command or [], login))
+    remote = RemoteCommand(connect.addresses(), id, tty, rate)
+    raise typer.Exit(remote.run(task, command or [], login))
 
 
 def ssh_setup(

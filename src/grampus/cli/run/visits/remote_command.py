@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import errno
+import math
 import os
+import select
 import signal
 import sys
 import threading
@@ -19,11 +21,12 @@ from grampus.http_client.transport import Transport
 from grampus.sdk.client import TIMEOUT
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
+from grampus.system.portable import IS_WINDOWS
 
 #: How long requests are repeated, as during an election, in seconds.
 PATIENCE_S = 30.0
 _KEEP_ALIVE_S, _RESIZE_S = 15.0, 0.2
-_BLOCK_BYTES = 1 << 18
+_BLOCK_BYTES, _LARGE_BYTES, _MORE_S = 1 << 19, 1 << 12, 0.005
 
 
 def post_patiently(transport: Transport, path: str, body: dict[str, Any]) -> dict[str, Any]:
@@ -38,7 +41,11 @@ def post_patiently(transport: Transport, path: str, body: dict[str, Any]) -> dic
 
 
 class RemoteCommand:
-    def __init__(self, addresses: Sequence[Address], run: str, has_terminal: bool) -> None:
+    def __init__(
+        self, addresses: Sequence[Address], run: str, has_terminal: bool, rate: float = math.inf
+    ) -> None:
+        """`rate` limits each direction, in bytes per second."""
+        self._rate = rate
         self._addresses, self._run, self._has_terminal = addresses, run, has_terminal
         self._path, self._first_input = "", b""
         #: What has ended one of the threads.
@@ -72,8 +79,9 @@ class RemoteCommand:
             piece += 1
             answer = post_patiently(transport, self._path, {"piece": piece})
             for name, stream in (("stdout", sys.stdout), ("stderr", sys.stderr)):
-                stream.buffer.write(b64decode(answer[name]))
+                stream.buffer.write(data := b64decode(answer[name]))
                 stream.buffer.flush()
+                time.sleep(len(data) / self._rate)
             if answer["exit"] is not None:
                 return int(answer["exit"])
         raise self._error
@@ -91,6 +99,7 @@ class RemoteCommand:
             while data:
                 body = {"offset": offset, "stdin": b64encode(data).decode()}
                 taken = post_patiently(transport, self._path, body)["taken"]
+                time.sleep((taken - offset) / self._rate)
                 data, offset = data[taken - offset :], taken
         post_patiently(transport, self._path, {"offset": offset, "eof": True})
 
@@ -112,8 +121,15 @@ class RemoteCommand:
 
 
 def _read_input() -> bytes:
+    """A pipe holds only a part of a block, and each request costs the leader time. So after a large
+    read, this waits briefly for more."""
     try:
-        return os.read(0, _BLOCK_BYTES)
+        data = more = os.read(0, _BLOCK_BYTES)
+        while not IS_WINDOWS and len(more) >= _LARGE_BYTES and len(data) < _BLOCK_BYTES:
+            if not select.select([0], [], [], _MORE_S)[0]:
+                break
+            data += (more := os.read(0, _BLOCK_BYTES - len(data)))
+        return data
     except OSError as error:
         if error.errno == errno.EBADF:
             return b""  # `nohup` leaves no input to read.
