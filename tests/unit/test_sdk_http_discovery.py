@@ -285,12 +285,12 @@ def test_a_node_that_publishes_again_or_withdraws_leaves_nothing_open(tmp_path: 
     assert os.listdir("/proc/self/fd") == before
 
 
-def test_a_task_without_a_node_on_its_machine_is_told_what_to_give_it(
+def test_a_task_is_not_told_to_start_a_node(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     tried = [f"{URL}: connection refused"]
     monkeypatch.delenv("GRAMPUS_RUN", raising=False)
     assert "grampus up" in str(unreachable_error(tried))
     monkeypatch.setenv("GRAMPUS_RUN", "a")
-    assert "GRAMPUS_SERVER" in str(unreachable_error(tried))
+    assert "grampus up" not in str(unreachable_error(tried))
     assert "GRAMPUS_TOKEN_FILE" in str(unreachable_error(tried))
