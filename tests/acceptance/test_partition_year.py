@@ -1,13 +1,16 @@
 """A year is backfilled on disks that can't hold it, through the loss of a worker and the leader."""
 
+import json
 import os
 import random
 import subprocess
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from datetime import date, timedelta
 
 import pytest
 
+from grampus.domain.datasets.partition_names import MAX_PARTITIONS
 from tests.acceptance.node import until
 from tests.acceptance.test_cluster_leases import Town
 from tests.acceptance.test_datasets import deploy
@@ -102,3 +105,95 @@ def test_every_report_has_the_rows_of_plain_files_after_a_correction(town, tmp_p
     for number, day in enumerate(DAYS):
         report = (tmp_path / "weekly" / f"day={day}").iterdir()
         assert miles_by_carrier(report) == miles_by_carrier(files[: number + 1][-7:]), day
+
+
+def add_up(table, **reads):
+    """Returns a task that writes the sum of all numbers that it reads."""
+    entries = {
+        f"{name}/day={{{{ {days} }}}}": {"folder": f"in/{name}", "allow_missing": True}
+        for name, days in reads.items()
+    }
+    return {
+        "shell": f"mkdir out/{TODAY} && find in -type f | xargs cat"
+        f" | awk '{{n += $1}} END {{print n}}' > out/{TODAY}/rows",
+        "reads": entries,
+        "writes": {f"{table}/{TODAY}": {"folder": "out", "replace": True}},
+    }
+
+
+#: For each report: its task, and the days that the date with a number adds up.
+REPORTS = {
+    "week": (add_up("week", miles="tick.date | trailing('7d')"), lambda n: DAYS[: n + 1][-7:]),
+    "month": (
+        add_up("month", miles="tick.date | floor('mo') | through(tick.date)"),
+        lambda n: [day for day in DAYS[: n + 1] if day.month == DAYS[n].month],
+    ),
+    "total": (add_up("total", miles="tick.date", total="tick.yesterday"), lambda n: DAYS[: n + 1]),
+}
+
+
+def test_one_command_repairs_a_year_in_format_3(town, tmp_path):
+    (source := tmp_path / "source").mkdir()
+    chance = random.Random(1)
+    miles = dict.fromkeys(DAYS, 0)
+
+    def deliver(day):
+        miles[day] += (amount := chance.randrange(1, 5_000))
+        with (source / str(day)).open("a") as file:
+            file.write(f"{amount}\n")
+
+    load = {
+        "shell": "for back in 0 1 2; do day=$(date -d {{ tick.date }}-$back\\ days +%F);"
+        f" [ -e {source}/$day ] && mkdir out/day=$day && cp {source}/$day out/day=$day; done; true",
+        "writes": {
+            "miles/day={{ tick.date | trailing('3d') }}": {"folder": "out", "replace": True}
+        },
+    }
+    options = {"data_rules": 3, "schedule": {"cron": "0 3 * * *", "paused": True}}
+    with town.client(120) as client:
+
+        def fill(days):
+            for names in (["load"], REPORTS):
+                started = [client.backfills.start(x, str(days[0]), str(days[-1])) for x in names]
+                assert {client.backfills.wait(each.id).state for each in started} == {"SUCCEEDED"}
+
+        for name, task in {"load": load, **{x: task for x, (task, _) in REPORTS.items()}}.items():
+            deploy(town, client, name, {name: task}, **options)
+        for day in DAYS:
+            deliver(day)
+        fill(DAYS[:-2])
+        deliver(DAYS[-4])  # A late file, within the lookback of the next night.
+        fill(DAYS[-2:])
+        deliver(DAYS[73])
+        client.start("load", tick=str(DAYS[73]), wait=True)
+
+        servers = ",".join(f"http://{town.address(name)}" for name in town.ports)
+        town.env |= {
+            "GRAMPUS_SERVER": servers,
+            "GRAMPUS_TOKEN_FILE": f"{town.folder_of('a')}/token",
+        }
+        words = "backfill start load --only outdated --dependents --wait -o json".split()
+        before = len(list(client.runs("total")))
+        with ThreadPoolExecutor() as pool:
+            repair = pool.submit(town.cli, *words, timeout=900)
+            until(lambda: len(list(client.runs("total"))) >= before + 20, 300, 0.5)
+            town.kill(leader := town.leader())
+            town.leader(among=town.others(leader))
+            town.launch(leader).ready()
+        assert repair.result().returncode == 0, repair.result()
+        repaired = json.loads(repair.result().stdout)["backfills"]
+        assert {each["workflow"] for each in repaired} == set(REPORTS)
+        for name, (_, days_of) in REPORTS.items():
+            client.datasets.get(name, tmp_path / "got" / name)
+            got = [int((tmp_path / f"got/{name}/day={day}/rows").read_text()) for day in DAYS]
+            assert got == [sum(miles[day] for day in days_of(n)) for n in range(len(DAYS))], name
+
+        # The largest write, which outdates all those dates, causes no election.
+        term = town.settled(3).term
+        for number in range(MAX_PARTITIONS):
+            (folder := tmp_path / f"all/day={DAYS[0] + timedelta(number)}").mkdir(parents=True)
+            (folder / "rows").write_text("1\n")
+        client.datasets.put("miles", tmp_path / "all", replace=True)
+        outdated = {each.name: each.outdated for each in client.workflows()}
+        assert outdated == {"load": 0} | dict.fromkeys(REPORTS, len(DAYS))
+        assert town.settled(3).term == term
