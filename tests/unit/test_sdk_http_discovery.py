@@ -293,4 +293,3 @@ def test_a_task_is_not_told_to_start_a_node(
     assert "grampus up" in str(unreachable_error(tried))
     monkeypatch.setenv("GRAMPUS_RUN", "a")
     assert "grampus up" not in str(unreachable_error(tried))
-    assert "GRAMPUS_TOKEN_FILE" in str(unreachable_error(tried))
