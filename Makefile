@@ -388,7 +388,13 @@ $(VENV)/brokers.stamp: tests/acceptance/kafka.pom.xml | $(VENV)/dev.stamp
 	$(BIN)/uv pip install -q --python $(BIN)/python --target $(VENV)/brokers/py confluent-kafka boto3 'moto[sqs]' flask flask-cors
 	@touch $@
 
-needs-peer-programs: $(BROKERS) $(NEEDS_OF_CI) needs-engines $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
+# A repository with Delta Lake's JARs, because the tests of engines have no network.
+DELTA := $(if $(shell command -v mvn),$(VENV)/delta.stamp)
+$(VENV)/delta.stamp: tests/engines/delta.pom.xml | $(VENV)/dev.stamp
+	mvn -q -B -f $< dependency:resolve -Dmaven.repo.local=$(abspath $(VENV))/delta
+	@touch $@
+
+needs-peer-programs: $(BROKERS) $(DELTA) $(NEEDS_OF_CI) needs-engines $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/clients.stamp $(VENV)/snakemake.stamp $(VENV)/pages.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(MINIO) $(PROMETHEUS) $(KUBERNETES)
 
 # One at a time, because these programs use all cores.
 test-peers: needs-peer-programs

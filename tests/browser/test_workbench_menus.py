@@ -187,14 +187,16 @@ def read_report(console: Page) -> None:
 def choose_memory_and_gpus(lab: Page, client: Client) -> None:
     lab.get_by_role("button", name="Kernel Settings…").click()
     dialog = lab.get_by_role("dialog", name="Kernel settings for")
-    dialog.get_by_label("Memory").fill("1G")
+    dialog.get_by_label("Memory").fill("2G")
     dialog.get_by_label("GPUs").fill("2")
-    dialog.get_by_label("Engine").select_option("Dask")
+    dialog.get_by_label("Engine").select_option("Spark")
+    dialog.get_by_label("JARs").fill("org.a:b_2.13:1, lib/c-1.jar")
     dialog.get_by_label("Nodes").fill("1")
     with lab.expect_response(lambda each: each.request.method == "PATCH") as answer:
         dialog.get_by_role("button", name="Apply").click()
-    assert answer.value.request.post_data_json["kernel"]["grampus"]["engine"] == "dask"
-    wanted = ("READY", 1_000_000_000, 2)
+    asked = answer.value.request.post_data_json["kernel"]["grampus"]
+    assert (asked["engine"], asked["jars"]) == ("spark", ["org.a:b_2.13:1", "lib/c-1.jar"])
+    wanted = ("READY", 2_000_000_000, 2)
     until(
         lambda: wanted in [(k.state, k.memory, k.gpu) for k in client.interpreters.list()], 120, 0.2
     )

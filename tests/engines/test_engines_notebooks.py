@@ -1,16 +1,20 @@
 """Notebooks with a cluster, in the Workbench and as tasks, on workers that share nothing."""
 
 import json
+import os
 import re
 import ssl
+import tempfile
 import uuid
 from contextlib import closing, contextmanager, suppress
+from pathlib import Path
 
 import httpx
 import psutil
 import pytest
 
 from tests.engines.machines import ENV, engine_site, finish, log_of
+from tests.requirements import ENGINES
 from tests.waiting import until
 
 pytestmark = [
@@ -21,6 +25,11 @@ pytestmark = [
     pytest.mark.timeout(900),
 ]
 SIZE = {"nodes": 2, "cpu": 1, "memory": "3G"}
+MAVEN, DELTA = ENGINES.with_name("delta"), "io.delta:delta-spark_4.3_2.13:4.5.0"
+SPARK_DEFAULTS = f"""
+spark.jars.repositories={MAVEN.as_uri()}
+spark.jars.excludes=io.unitycatalog:unitycatalog-client,io.unitycatalog:unitycatalog-hadoop
+"""
 MODULE = """
 import os, pathlib, time
 
@@ -55,16 +64,20 @@ def cell(engine):
     return f"!rm -f part-*\nfrom shared import work\n{CALLS[engine]}\nsorted(found)"
 
 
-def notebook(engine, *sources):
+def notebook(engine, *sources, **settings):
     empty = {"cell_type": "code", "metadata": {}, "outputs": [], "execution_count": None}
     cells = [empty | {"source": each} for each in sources]
-    metadata = {"grampus_interpreter": {"engine": engine, **SIZE}}
+    metadata = {"grampus_interpreter": {"engine": engine, **SIZE, **settings}}
     return json.dumps({"nbformat": 4, "nbformat_minor": 4, "metadata": metadata, "cells": cells})
 
 
 @pytest.fixture(scope="module")
 def site():
-    with engine_site(GRAMPUS_PASS_ENV=",".join(ENV), **ENV) as site:
+    conf = tempfile.TemporaryDirectory(dir=ENGINES)  # Tasks see nothing in /tmp.
+    os.chmod(conf.name, 0o755)
+    Path(conf.name, "spark-defaults.conf").write_text(SPARK_DEFAULTS)
+    env = ENV | {"SPARK_CONF_DIR": conf.name}
+    with conf, engine_site(GRAMPUS_PASS_ENV=",".join(env), **env) as site:
         yield site
 
 
@@ -75,7 +88,7 @@ def client(site):
 
 
 @contextmanager
-def kernel(site, client, engine, monkeypatch):
+def kernel(site, client, engine, monkeypatch, **settings):
     """Yields its run, a page, and a function that restarts it."""
     from tests.integration.workbench_ground import Page
 
@@ -83,7 +96,7 @@ def kernel(site, client, engine, monkeypatch):
     monkeypatch.setenv("WEBSOCKET_CLIENT_CA_BUNDLE", authority)
     monkeypatch.setenv("no_proxy", "*")
     client.interpreters.start_workbench()
-    workbench, setup = client.service("grampus.workbench"), {"engine": engine, **SIZE}
+    workbench, setup = client.service("grampus.workbench"), {"engine": engine, **SIZE, **settings}
     started = client.interpreters.start(str(uuid.uuid4()), note=f"{engine}/a.ipynb", setup=setup)
     try:
         until(lambda: client.interpreters.get(started.id, wait=5).state in ("READY", "ENDED"), 240)
@@ -130,6 +143,69 @@ def test_executors_have_the_notebooks_folder_and_packages(site, client, engine, 
     ended = client.wait(run, timeout=600)
     assert (ended.state, list(ended.warnings)) == ("SUCCEEDED", []), log_of(client, run)
     assert client.result(run, "notebook") == ["new0", "new1"]
+
+
+WITH_DELTA = """
+spark = (
+    spark.builder%s
+    .config("spark.sql.extensions", "io.delta.sql.DeltaSparkSessionExtension")
+    .config("spark.sql.catalog.spark_catalog", "org.apache.spark.sql.delta.catalog.DeltaCatalog")
+    .config("spark.databricks.delta.snapshotPartitions", 2)
+    .getOrCreate()
+)
+spark.range(100).write.format("delta").save("t")
+print("sum", spark.read.format("delta").load("t").groupBy().sum().first()[0])
+"""
+needs_delta = pytest.mark.skipif(not MAVEN.is_dir(), reason="needs Maven, and make test-peers")
+
+
+@needs_delta
+def test_spark_has_the_jars_of_the_kernels_settings(site, client, monkeypatch):
+    client.notes.put("spark/a.ipynb", notebook("spark"), replace=True)
+    with kernel(site, client, "spark", monkeypatch, jars=[DELTA]) as (_, page, _):
+        shown = page.run(WITH_DELTA % "")
+        assert "sum 4950" in shown, shown
+        assert "Spark Executor Command" not in shown
+        page.run("!rm -r t")
+
+
+@needs_delta
+def test_a_session_after_stop_has_a_new_java_with_its_own_jars(site, client, monkeypatch):
+    client.notes.put("spark/a.ipynb", notebook("spark"), replace=True)
+    with kernel(site, client, "spark", monkeypatch) as (_, page, _):
+        stop = "old, java = spark, spark._sc._gateway.proc; spark.stop()"
+        shown = page.run(stop + WITH_DELTA % f".config('spark.jars.packages', '{DELTA}')")
+        assert "sum 4950" in shown, shown
+        assert "True" in page.run("old.stop(); java.poll() is not None")
+        assert "4950" in page.run("%%sql\nSELECT sum(id) FROM range(100)")
+        page.run("!rm -r t")
+
+
+TRIALS = """
+import distributed, mlflow
+
+def trial():
+    import os, mlflow
+
+    mlflow.set_experiment("sweep")
+    with mlflow.start_run(run_name="x" + os.environ["GRAMPUS_RANK"]):
+        mlflow.log_metric("loss", 0.5)
+        mlflow.log_text("tea", "notes.txt")
+
+mlflow.set_experiment("sweep")
+distributed.Client().run(trial)
+for run in mlflow.search_runs(output_format="list"):
+    notes = mlflow.artifacts.load_text(run.info.artifact_uri + "/notes.txt")
+    print(run.info.run_name, run.data.metrics["loss"], notes)
+"""
+
+
+@pytest.mark.serving
+def test_executors_log_to_the_kernels_mlflow(site, client, monkeypatch):
+    client.notes.put("dask/a.ipynb", notebook("dask"), replace=True)
+    with kernel(site, client, "dask", monkeypatch) as (_, page, _):
+        shown = page.run(TRIALS)
+        assert sorted(re.findall(r"x(\d) 0.5 tea", shown)) == ["0", "1"], shown
 
 
 def test_a_notebook_of_a_project_writes_a_dataset_or_names_the_missing_engine(site, client):

@@ -62,6 +62,13 @@ def test_a_submitted_ray_job_keeps_the_checkpoints_of_all_nodes(site, client):
     assert "checkpoints: ['0', '1']" in log_of(client, run)
 
 
+def test_with_one_node_tune_saves_in_the_tasks_folder_if_files_lists_it(site, client):
+    options = {"python": "ray_dask:tune_on_each_node", "files": ["ray_results"], "nodes": 1}
+    run = site.start(client, "ray", **options)
+    assert finish(client, run) == []
+    assert "checkpoint_000000/rank" in site.cli("run", "files", run).stdout
+
+
 def test_trials_that_fail_for_a_local_storage_path_give_a_warning(site, client):
     call = {"call": "ray_dask:tune_on_each_node", "args": {"storage_path": "/tmp/trials"}}
     (warning,) = finish(client, site.start(client, "ray", python=call))

@@ -1,5 +1,6 @@
 """The parts of an engine's cluster that need no engine."""
 
+import json
 import os
 import select
 import socket
@@ -16,7 +17,7 @@ from grampus.domain.workbench import InterpreterSetup, own_workflow
 from grampus.domain.workflow import Resources, Shell, Task
 from grampus.errors import InvalidInput
 from grampus.sdk.loading import note_workflow
-from grampus.tasks.engines import attempt, daemons, link
+from grampus.tasks.engines import attempt, daemons, link, ray, spark
 from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
 from grampus.tasks.engines.member import LOOPBACK, Member, Place, Program, listen, require_package
@@ -163,6 +164,39 @@ def test_a_scheduled_notebook_has_the_cluster_of_its_kernel():
     for task in (scheduled, *own_workflow("default", setup).tasks):
         assert (task.engine, task.nodes, task.resources.cpu, task.slots) == ("ray", 3, 2000, 1)
     assert not list(check_resources(scheduled))
+
+
+def note_task(**settings):
+    content = json.dumps({"metadata": {"grampus_interpreter": settings}}).encode()
+    return note_workflow._task("a.ipynb", content, (), None, None, None)
+
+
+def test_spark_gets_the_jars_of_a_kernel_and_of_its_scheduled_notebook(monkeypatch):
+    jars = ("io.delta:delta:4", "lib/a.jar", "/opt/b.jar", "https://example.com:8/c.jar")
+    (kernel,) = own_workflow("default", InterpreterSetup(engine="spark", jars=jars)).tasks
+    for task in (kernel, note_task(engine="spark", jars=jars)):
+        monkeypatch.setenv("ENGINE_JARS", task.env["ENGINE_JARS"])
+        assert spark._jars(Mock(cwd="/notes")) == {
+            "spark.jars.packages": "io.delta:delta:4",
+            "spark.jars": "/notes/lib/a.jar,/opt/b.jar,https://example.com:8/c.jar",
+        }
+
+
+def test_jars_need_spark_and_are_never_templates():
+    with pytest.raises(InvalidInput, match="only a Spark cluster"):
+        check_engine(InterpreterSetup(jars=("a.jar",)))
+    with pytest.raises(InvalidInput, match="only a Spark cluster"):
+        note_task(engine="ray", jars=["a.jar"])
+    with pytest.raises(InvalidInput, match="jars"):
+        note_task(engine="spark", jars=["{{secrets.key}}"])
+
+
+@pytest.mark.parametrize(
+    ("files", "is_in_folder"),
+    [((), False), (("out",), False), (("ray_results",), True), (("./ray_results/*",), True)],
+)
+def test_one_node_of_ray_saves_in_the_folder_only_if_files_asks_for_it(files, is_in_folder):
+    assert ray._saves_in_folder(Mock(files=files, place=Mock(nodes=1))) == is_in_folder
 
 
 def test_a_mistyped_dashboard_setting_is_refused(monkeypatch):

@@ -1418,6 +1418,8 @@ export interface components {
             engine: ("dask" | "ray" | "spark") | null;
             /** @default 0 */
             gpu: number;
+            /** @default [] */
+            jars: string[];
             /** @default  */
             memory: string;
             /** @default 1 */

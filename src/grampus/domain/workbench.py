@@ -16,7 +16,7 @@ from grampus.domain.access.caller import NODE_USER
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.service import ENDPOINT_TASK, WORKBENCH
-from grampus.domain.training.engines import EngineName
+from grampus.domain.training.engines import EngineName, jars_env
 from grampus.domain.workflow import (
     DEFAULT_GROUP,
     Endpoint,
@@ -103,6 +103,8 @@ class InterpreterSetup(Struct, frozen=True, omit_defaults=True):
     engine: EngineName | None = None
     nodes: int = 1
     cpu: int = 0
+    #: For Spark: Maven coordinates, paths or URLs.
+    jars: tuple[str, ...] = ()
 
 
 class _Params(Struct):
@@ -218,6 +220,7 @@ def own_workflow(
     task = replace(task, resources=replace(task.resources, gpu=setup.gpu, cpu=setup.cpu))
     if setup.engine:  # Each node takes a slot, as in a task, so that quotas count it.
         task = replace(task, engine=setup.engine, nodes=setup.nodes, slots=1)
+        task = replace(task, env={**task.env, **jars_env(setup.jars)})
     assert task.endpoint is not None
     task = replace(task, endpoint=replace(task.endpoint, prefers=setup.worker, leans_to=leans_to))
     param = Param("setup", default="{}", description="What it knows from its start, as JSON.")

@@ -28,7 +28,7 @@ from grampus.workbench.visitor import visitor
 READY_WITHIN_S = 60
 #: Seconds for which one request to the HTTP API waits until the interpreter answers.
 WAIT_S = 20
-_ASKED = ("secrets", "connections", "memory", "worker", "engine", "nodes", "cpu")
+_ASKED = ("secrets", "connections", "memory", "worker", "engine", "nodes", "cpu", "jars")
 
 
 def page_name(kernel: str, group: str, has_gpu: bool = False) -> str:

@@ -98,7 +98,7 @@ def save_checkpoint(config):
     from ray import tune
 
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "rank").write_text(os.environ["GRAMPUS_RANK"])
+        Path(folder, "rank").write_text(os.environ.get("GRAMPUS_RANK", "0"))
         tune.report({"score": 1}, checkpoint=tune.Checkpoint.from_directory(folder))
 
 

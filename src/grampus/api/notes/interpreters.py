@@ -78,6 +78,9 @@ def read_resources(memory: str, gpu: float) -> dict[str, int]:
 
 def check_engine(setup: InterpreterSetup) -> None:
     """Raises InvalidInput."""
+    if setup.jars and setup.engine != "spark":
+        text = "only a Spark cluster loads JARs: choose the engine spark, or remove them"
+        raise InvalidInput([Problem(text, field="setup.jars")])
     if setup.engine is None:
         if setup.nodes > 1 or setup.cpu:
             text = "`nodes` and `cpu` are the size of a cluster: choose spark, ray or dask"

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.domain.scalars.size import parse_size
-from grampus.domain.training.engines import EngineName
+from grampus.domain.training.engines import JAR_PATTERN, MAX_JAR_LENGTH, MAX_JARS, EngineName
 from grampus.domain.workflow import Resources
 from grampus.errors import InvalidInput, Problem
 
@@ -25,6 +25,7 @@ GPU_MARK = "--_gpu"
 #: Field of the metadata with the names. `grampus` is taken by the tag of a page and by results.
 _FIELD = "grampus_interpreter"
 _Name = Annotated[str, Meta(pattern=r"^[A-Za-z_][A-Za-z0-9_]{0,62}\Z")]
+_Jar = Annotated[str, Meta(pattern=JAR_PATTERN, max_length=MAX_JAR_LENGTH)]
 
 
 class NoteNeeds(Struct, frozen=True):
@@ -40,6 +41,7 @@ class NoteNeeds(Struct, frozen=True):
     nodes: Annotated[int, Meta(ge=1)] = 1
     #: The CPUs of each node.
     cpu: Annotated[float, Meta(ge=0, le=4096)] = 0
+    jars: Annotated[tuple[_Jar, ...], Meta(max_length=MAX_JARS)] = ()
 
     @property
     def resources(self) -> Resources:
@@ -63,6 +65,8 @@ def read_needs(path: str, content: bytes) -> NoteNeeds:
     try:
         found = msgspec.convert(notebook.metadata.get(_FIELD) or {}, NoteNeeds)
         found.resources  # noqa: B018
+        if found.jars and found.engine != "spark":
+            raise ValueError("only a Spark cluster loads `jars`")
     except (msgspec.ValidationError, ValueError) as error:
         text = f"{error}: choose again under Kernel > Kernel Settings…, and save {path}"
         raise InvalidInput([Problem(text, field=f"metadata.{_FIELD}")]) from None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 from msgspec.structs import replace
@@ -19,6 +20,10 @@ MEMBER_VARIABLE, COPY_VARIABLE = "_GRAMPUS_ENGINE_MEMBER", "_GRAMPUS_ENGINE_COPY
 DASHBOARD_VARIABLE = "ENGINE_DASHBOARD"
 #: In a task's `env`: the folders, separated by colons, that helpers may write on their own disks.
 LOCAL_PATHS_VARIABLE = "ENGINE_LOCAL_PATHS"
+#: In a task's `env`: Spark's JARs, as Maven coordinates, paths or URLs, separated by commas.
+JARS_VARIABLE = "ENGINE_JARS"
+#: One of them in a kernel's settings. Without braces, it can't be read as a template.
+JAR_PATTERN, MAX_JAR_LENGTH, MAX_JARS = r"^[\w.:/@%+=~*-]+$", 500, 50
 #: Workers pass these variables on to tasks, and helpers may write to the folders that they name.
 CACHE_VARIABLES = (
     "XDG_CACHE_HOME HF_HOME HF_HUB_* HF_*_CACHE HF_*_OFFLINE HF_ENDPOINT"
@@ -26,6 +31,11 @@ CACHE_VARIABLES = (
 )
 #: The exit codes of a helper that could not start, and of one that has dropped out later.
 NOT_STARTED_EXIT, DROPPED_OUT_EXIT = 1, 69
+
+
+def jars_env(jars: Sequence[str]) -> dict[str, str]:
+    """Returns the `env` of a notebook whose kernel's settings have these JARs."""
+    return {JARS_VARIABLE: ",".join(jars)} if jars else {}
 
 
 def for_helper(task: Task) -> Task:

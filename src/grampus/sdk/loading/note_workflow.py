@@ -12,6 +12,7 @@ from grampus.domain.graph import canonical
 from grampus.domain.note_path import HOME, SHARED
 from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
 from grampus.domain.secrets.note_needs import read_needs
+from grampus.domain.training.engines import jars_env
 from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.workflow import (
     DEFAULT_GROUP,
@@ -131,7 +132,7 @@ def _task(
     group = group or needs.group or DEFAULT_GROUP
     return Task(
         TASK, action, group=group, secrets=needs.secrets, connections=needs.connections,
-        resources=needs.resources, engine=needs.engine, nodes=needs.nodes,
+        resources=needs.resources, engine=needs.engine, nodes=needs.nodes, env=jars_env(needs.jars),
     )  # fmt: skip
 
 

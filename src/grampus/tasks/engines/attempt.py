@@ -125,6 +125,7 @@ def _describe_member(host: Host, stack: ExitStack) -> Member:
         secret=secret,
         cwd=host.working_directory(),
         reads=tuple(map(os.path.abspath, host.spec.reads.values())),
+        files=tuple(task.files),
         dashboard_port=free_port(LOOPBACK) if dashboard in ("on", "true") else 0,
         driver=os.getpid() if booked else 0,
         is_interactive=is_interpreter(host.spec.workflow),

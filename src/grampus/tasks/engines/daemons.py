@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import glob
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -58,7 +59,10 @@ class Daemon:
     def _copy_logs(self) -> None:
         for path in glob.glob(self._program.log_files):
             with suppress(OSError), open(path, "rb") as file:
-                file.seek(self._copied_bytes.get(path, 0))
+                if (start := self._copied_bytes.get(path)) is None:
+                    header = re.match(self._program.log_header, file.read(_MAX_LINE_BYTES))
+                    start = header.end() if header else 0
+                file.seek(start)
                 # Only whole lines, because a secret that other output splits wouldn't be masked.
                 for line in file:
                     if not line.endswith(b"\n"):

@@ -22,8 +22,9 @@ from msgspec.structs import replace
 
 from grampus.domain.training.engines import COPY_VARIABLE, MEMBER_VARIABLE
 from grampus.tasks.engines import attempt
-from grampus.tasks.engines.adapting import command_variables
+from grampus.tasks.engines.adapting import Patches, command_variables
 from grampus.tasks.engines.member import KernelFolders, Member, load_engine
+from grampus.tasks.engines.spark import stop_with_java
 from grampus.tasks.failure import TaskFailure
 
 
@@ -62,8 +63,9 @@ class KernelCluster:
             stack.enter_context(attempt.added_variables(command_variables(member.engine)))
             stack.enter_context(load_engine(member.engine).client(started.variables))
             if member.engine == "spark":
-                builder = importlib.import_module("pyspark.sql").SparkSession.builder
-                self._shell.user_ns["spark"] = builder.getOrCreate()
+                session = importlib.import_module("pyspark.sql").SparkSession
+                self._shell.user_ns["spark"] = session.builder.getOrCreate()
+                stack.enter_context(Patches()).wrap(session, "stop", stop_with_java)
                 self._shell.events.register("post_run_cell", _cancel_interrupted_jobs)
             attempt.announce(member, started)
             self._supervisor = supervisor

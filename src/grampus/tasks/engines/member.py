@@ -78,6 +78,8 @@ class Member(Struct, frozen=True, kw_only=True):
     #: The working directory of the task's code, and the folders of its `reads`.
     cwd: str
     reads: tuple[str, ...] = ()
+    #: The task's `files`.
+    files: tuple[str, ...] = ()
     #: The port of the engine's head. Helpers learn it from member 0.
     head_port: int = 0
     #: 0 if it is off.
@@ -125,6 +127,8 @@ class Program(NamedTuple):
     is_logged: bool = False
     #: A pattern for further files that belong there.
     log_files: str = ""
+    #: A regular expression for what such a file may begin with, which is left out.
+    log_header: bytes = b""
     #: How often it is started again if it ends before it is ready.
     restarts: int = 0
     #: The seconds between SIGTERM and SIGKILL, if it has files outside the scratch folder.

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
 from importlib.util import find_spec
+from pathlib import PurePath
 
 from grampus.system.portable import IS_LINUX
 from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls
@@ -63,8 +64,14 @@ def configure(member: Member) -> dict[str, str]:
         "RAY_TMPDIR": _short_scratch(member),
         FOLDER_VARIABLE: folder,
         JOBS_VARIABLE: f"http://{LOOPBACK}:{_api_port()}" if member.dashboard_port else "",
-        RESULTS_VARIABLE: f"{folder}/ray_results" if member.place.nodes > 1 else "",
+        RESULTS_VARIABLE: f"{folder}/ray_results" if _saves_in_folder(member) else "",
     }
+
+
+def _saves_in_folder(member: Member) -> bool:
+    """Otherwise Tune and Train keep Ray's default, `~/ray_results`."""
+    is_listed = any(PurePath(each).parts[:1] == ("ray_results",) for each in member.files)
+    return is_listed or member.place.nodes > 1
 
 
 @cache

@@ -15,7 +15,7 @@ from grampus.tasks.run_warnings import warn
 
 #: The address of the cluster's own job API, if the dashboard is on.
 JOBS_VARIABLE = "_GRAMPUS_RAY_JOBS"
-#: Where checkpoints go by default. Only a cluster of several nodes sets it.
+#: Where checkpoints go by default, or "" for Ray's own choice.
 RESULTS_VARIABLE = "_GRAMPUS_RAY_RESULTS"
 _SETUP_HOOK = "worker_process_setup_hook"
 _FOOTER_READER = "ray.data._internal.datasource_v2.formats.parquet.footer_reader"

@@ -9,11 +9,13 @@ import os
 import shlex
 import shutil
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from typing import Any
 
+from grampus.domain.training.engines import JARS_VARIABLE
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, require_package
 from grampus.tasks.engines.spark_leftovers import find_leftover
 from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find_spark
@@ -73,7 +75,9 @@ def configure(member: Member) -> dict[str, str]:
     users = file.read_bytes() if file.exists() else b""
     # The last line for a setting counts.
     defaults = _defaults(member) | _gpu_settings(member, "driver", "executor")
-    file.write_bytes(_lines(defaults) + users + b"\n" + _lines(_fixed(member)))
+    if not _can_java_write_home():  # Spark would download packages to there.
+        defaults["spark.jars.ivy"] = f"{place.scratch}/ivy"
+    file.write_bytes(_lines(defaults) + users + b"\n" + _lines(_jars(member) | _fixed(member)))
     for_daemons = _fixed(member) | _daemon_settings() | _gpu_settings(member, "worker")
     (folder / "daemon.conf").write_bytes(_lines(for_daemons))
     _write_scripts(member, home)
@@ -90,6 +94,16 @@ def configure(member: Member) -> dict[str, str]:
         CWD_VARIABLE: member.cwd,
         "PATH": f"{place.scratch}/bin:{home}/bin:{os.environ.get('PATH', os.defpath)}",
     }
+
+
+def _can_java_write_home() -> bool:
+    """Java ignores HOME, and takes the home of the account, which a service may lack."""
+    import pwd
+
+    try:
+        return os.access(pwd.getpwuid(os.getuid()).pw_dir, os.W_OK)
+    except KeyError:
+        return False
 
 
 def _write_scripts(member: Member, home: Path) -> None:
@@ -143,6 +157,15 @@ def _defaults(member: Member) -> dict[str, object]:
         "spark.ui.killEnabled": "false",
         "spark.ui.showConsoleProgress": "false",
     }
+
+
+def _jars(member: Member) -> dict[str, object]:
+    """Maven's coordinates have two colons, and no slash. All other entries are files."""
+    entries = os.environ.get(JARS_VARIABLE, "").replace(",", " ").split()
+    packages = [each for each in entries if each.count(":") == 2 and "/" not in each]
+    files = [x if ":/" in x else os.path.join(member.cwd, x) for x in entries if x not in packages]
+    settings = {"spark.jars.packages": packages, "spark.jars": files}
+    return {name: ",".join(values) for name, values in settings.items() if values}
 
 
 def _fixed(member: Member) -> dict[str, object]:
@@ -213,6 +236,7 @@ def programs(member: Member) -> list[Program]:
         ],
         ready="Successfully registered with master",
         log_files=f"{glob.escape(work)}/*/*/std*",
+        log_header=rb"Spark Executor Command: .*\n=+\n\n",
         find_leftover=partial(find_leftover, work, os.path.getmtime(folder)),
     )
     return [worker] if place.rank else [master, worker]
@@ -224,6 +248,13 @@ def client(variables: Mapping[str, str]) -> Iterator[None]:
     _stop_driver()
     yield
     _stop_driver()  # Not after an exception, which still needs Java for its text.
+
+
+def stop_with_java(stop: Callable[[Any], None], session: Any) -> None:
+    """Wraps `SparkSession.stop` in a notebook, so that the next session can have other JARs."""
+    if session._jvm is sys.modules["pyspark"].SparkContext._jvm:  # Otherwise its Java has ended.
+        stop(session)
+        _stop_driver()
 
 
 def _stop_driver() -> None:

@@ -125,16 +125,18 @@
   };
 
   const clusterOf = (context) => {
-    const { engine, nodes, cpu } = context?.model.getMetadata(FIELD) ?? {};
-    return engine ? { engine: String(engine), nodes: Number(nodes) || 1, cpu: Number(cpu) || 1 } : {};
+    const { engine, nodes, cpu, jars } = context?.model.getMetadata(FIELD) ?? {};
+    return engine ? { engine: String(engine), nodes: Number(nodes) || 1, cpu: Number(cpu) || 1, ...withJars(Array.isArray(jars) ? jars.map(String) : []) } : {};
   };
-  const clusterKey = (path, { engine, nodes, cpu }) => `${engine} ${nodes} ${cpu} ${path}`;
+  const withJars = (jars) => (jars.length > 0 ? { jars } : {});
+  const clusterKey = (path, { engine, nodes, cpu, jars = [] }) => [engine, nodes, cpu, ...jars, path].join(' ');
 
   const allowedCluster = async (context) => {
     const cluster = clusterOf(context);
     if (!cluster.engine || readAllowed().includes(clusterKey(context.path, cluster))) return cluster;
     const size = `${cluster.nodes} node${cluster.nodes > 1 ? 's' : ''}`;
-    const text = `${context.path} asks for ${ENGINES[cluster.engine] ?? cluster.engine} on ${size}. It keeps their CPUs and memory until you shut its kernel down.`;
+    const jars = cluster.jars ? `, with the JARs ${cluster.jars.join(', ')}` : '';
+    const text = `${context.path} asks for ${ENGINES[cluster.engine] ?? cluster.engine} on ${size}${jars}. It keeps their CPUs and memory until you shut its kernel down.`;
     const buttons = [['Start without', 'no'], ['Allow', 'yes', 'main']];
     if ((await ask('Give a cluster to this notebook?', [make('p', {}, text)], buttons)) !== 'yes') return {};
     remember([clusterKey(context.path, cluster)]);
@@ -184,14 +186,18 @@
     const cpu = make('input', { type: 'number', required: true, min: 0.1, step: 'any', value: asked.cpu ?? 1 });
     const rows = [['Nodes', nodes], ['CPUs', cpu]].map(([text, input]) => make('label', {}, make('span', {}, text), input));
     const size = make('div', {}, ...rows, quiet('Each node gets these CPUs, and the resources above.'));
+    const jars = make('input', { value: asked.jars?.join(', ') ?? '', pattern: '[\\w.:\\/@%+=~*, \\-]*', style: 'flex: 1' });
+    const forSpark = make('div', {}, make('label', {}, make('span', {}, 'JARs'), jars), quiet('Maven coordinates, paths or URLs, separated by commas.'));
+    const readJars = () => withJars(jars.disabled ? [] : jars.value.split(/[\s,]+/).filter(Boolean));
     engine.onchange = () => {
+      forSpark.hidden = jars.disabled = engine.value !== 'spark';
       size.hidden = nodes.disabled = cpu.disabled = !engine.value;
       memory.required = Boolean(engine.value);
       if (engine.value) memory.value ||= '4G';
     };
     engine.onchange();
-    const element = make('fieldset', {}, make('legend', {}, 'Cluster'), engine, size);
-    return { element, read: () => (engine.value ? { engine: engine.value, nodes: Number(nodes.value), cpu: Number(cpu.value) } : {}) };
+    const element = make('fieldset', {}, make('legend', {}, 'Cluster'), engine, size, forSpark);
+    return { element, read: () => (engine.value ? { engine: engine.value, nodes: Number(nodes.value), cpu: Number(cpu.value), ...readJars() } : {}) };
   };
 
   const choices = (kind, stored, chosen) => {

@@ -8,7 +8,7 @@ from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
 from grampus.domain.resources.booking import MAX_NODES
-from grampus.domain.training.engines import EngineName
+from grampus.domain.training.engines import JAR_PATTERN, MAX_JAR_LENGTH, MAX_JARS, EngineName
 from grampus.domain.workbench import InterpreterState
 from grampus.domain.workflow import DEFAULT_GROUP
 
@@ -55,6 +55,9 @@ class InterpreterSetupFields(Request):
     )
     nodes: int = Field(1, ge=1, le=MAX_NODES, description="The number of workers in its cluster.")
     cpu: float = Field(0, ge=0, le=4096, description="The CPUs of each node of its cluster.")
+    jars: list[Annotated[str, Field(pattern=JAR_PATTERN, max_length=MAX_JAR_LENGTH)]] = Field(
+        [], max_length=MAX_JARS, description="For Spark: Maven coordinates, paths or URLs of JARs."
+    )
 
 
 class InterpreterRequest(Request):
