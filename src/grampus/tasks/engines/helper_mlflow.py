@@ -15,6 +15,7 @@ from contextlib import suppress
 from urllib.parse import urlsplit
 
 from grampus.domain.tracking.mlflow_address import TASK_USER
+from grampus.system.http_proxy import loopback_exception
 from grampus.tasks.engines import link
 from grampus.tasks.engines.member import LOOPBACK, listen
 
@@ -63,9 +64,7 @@ def forward(
         os.environ.pop(name, None)
     os.environ.update({**settings, **exit_plugin.install(scratch)})
     os.environ[_URI] = f"{settings[_URI].rpartition(':')[0]}:{listener.getsockname()[1]}"
-    # The lower-case name takes precedence, and `*` means all hosts only if it stands alone.
-    if (unproxied := os.environ.get("no_proxy") or os.environ.get("NO_PROXY")) != "*":
-        os.environ["no_proxy"] = f"{unproxied},{LOOPBACK}" if unproxied else LOOPBACK
+    os.environ.update(loopback_exception(os.environ))
 
 
 def _accept(listener: socket.socket, connect: Callable[[], ssl.SSLSocket]) -> None:
