@@ -4,14 +4,17 @@ import os
 import pwd
 import select
 import subprocess
+import tempfile
 import uuid
 from contextlib import contextmanager
+from pathlib import Path
 
 import httpx
 import pytest
 
 from grampus.sdk.client import Client
 from tests.acceptance.cluster import site
+from tests.acceptance.lan import machines
 from tests.acceptance.node import until
 from tests.fake_gpus import FakeGpus
 from tests.ports import free_port
@@ -220,3 +223,27 @@ def test_under_landlock_the_user_logs_in_to_the_workers_account(tmp_path):
         assert f"connect to gpu@{anna.host}" in anna.run(*anna.ssh, anna.host, "true").stderr
         found = anna.ask(f"gpu@{anna.host}", "echo $CUDA_VISIBLE_DEVICES $PWD; cat ~/team")
         assert found == f"{anna.gpu} {anna.folder}\nml_fit\n"
+
+
+@pytest.mark.peers
+def test_an_ordinary_users_worker_behind_nat(monkeypatch):
+    """Unlike those of pytest, this temporary folder can be opened to other users."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as name, machines(Path(name), "a", "w") as cluster:
+        cluster.lan.move_away("w", delay_ms=20, nat=True)
+        cluster.grow("a")
+        cluster.wait_for_version()
+        home, join = cluster.folder_of("w"), cluster.token("worker")
+        home.mkdir()
+        for path in (name, home, join, cluster.tmp):
+            os.chown(path, 65534, 65534)
+        prefix = "setpriv --reuid=65534 --regid=65534 --clear-groups env".split()
+        prefix += [f"HOME={home}", f"GRAMPUS_STATE={home}/state", "CUDA_VISIBLE_DEVICES=0"]
+        cluster.worker("w", f"--token-file={join}", f"--data={home}/data", prefix=prefix)
+        cluster.env["GRAMPUS_CA"] = str(cluster.folder_of("a") / "tls/ca.pem")
+        monkeypatch.setenv("GRAMPUS_CA", cluster.env["GRAMPUS_CA"])
+        token = (cluster.folder_of("a") / "token").read_text().strip()
+        anna = Person(cluster, "anna", token, f"https://{cluster.address('a')}")
+        anna.start(cluster, "ml_fit", FLOW.replace("resources: {gpu: 1}", ""))
+        found = anna.ask(anna.host, "whoami; tty; pwd", "-tt", "-q").split()
+        assert found[::2] == ["nobody", anna.folder]
+        assert found[1].startswith("/dev/pts/")
