@@ -29,7 +29,7 @@ from grampus.protocol.visits import SshLogin
 from grampus.system.portable import IS_WINDOWS
 
 #: In bytes per second. Everything passes through the leader, which has other work to do.
-MAX_RATE = 5e6
+MAX_RATE = 2.5e6
 _SUFFIX = ".grampus"
 _CONFIG = """\
 # Written by `grampus run ssh-setup`, which replaces this file.
