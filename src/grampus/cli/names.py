@@ -57,7 +57,7 @@ COMMAND_SECTIONS = {
         "Start": "start wait",
         "Inspect": "list show logs explain result files metrics models elements history"
         " rendered-inputs",
-        "Debug": "debug exec open",
+        "Debug": "debug exec open ssh-setup",
         "Stop and repair": "retry cancel pause resume set declare-lost delete",
         "Approve": "approvals approve decline",
     },
