@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.domain.datasets import gaps
+from grampus.domain.flow import dataset_gaps as gaps
 from grampus.domain.workflow import Schedule
 from grampus.ledger.dataset_overview.gaps import read_gaps
 from grampus.ledger.dataset_overview.graph import read_graph
