@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from grampus.config import DEFAULT_SERVER, load_config
+from grampus.config import load_config
 from grampus.errors import ServerUnreachable
 from grampus.http_client.connections import ConnectionPool, NotConnected
 from grampus.sdk.client import Client
@@ -53,7 +53,7 @@ def test_a_task_acts_as_itself_once_there_are_users(
     ("variables", "used"),
     [
         ({}, [(OWN, "attempt.r.1.s"), (FAR, "attempt.r.1.s")]),
-        ({"GRAMPUS_TOKEN": "given"}, [(DEFAULT_SERVER, "given"), (OWN, "given")]),
+        ({"GRAMPUS_TOKEN": "given"}, [(OWN, "given")]),
         ({"GRAMPUS_TOKEN": "given", "GRAMPUS_SERVER": OTHER}, [(OTHER, "given")]),
         ({"GRAMPUS_SERVER": OTHER}, [(OTHER, None)]),
     ],

@@ -40,14 +40,14 @@ def is_scoped(own: Sequence[Address]) -> bool:
 
 
 def add_task_servers(found: Sequence[Address], config: Config) -> Sequence[Address]:
-    """Adds the servers of the attempt for a client that has a token, but only the default address
-    to go by. Leaves out those to which the token would be sent in the clear."""
+    """Returns the servers of the attempt for a client that has a token, but only the default
+    address, where any program could listen. Leaves out those that would get it in the clear."""
     own = attempt_addresses()
     if not own or config.server or config.cluster_servers or running_nodes(config.state):
         return found
-    added = (
+    added = [
         replace(each, token=found[0].token)
         for each in own
         if each.url.startswith("https:") or is_local_host(urlsplit(each.url).hostname or "")
-    )
-    return list(dict.fromkeys([*found, *added]))
+    ]
+    return added or found
