@@ -54,6 +54,7 @@ class Cluster:
 
     def __init__(self, given: str, members: str) -> None:
         self.members, self.dead, self.hanging, self.now = members, "", "", 0
+        self.cut_off = ""
         addresses = [Address(f"https://{name}:1", "secret") for name in given]
         self.transport = Transport(addresses, 6, known=KnownServers(lambda urls: ()))
         self.transport._connections = Mock(send=self._send)
@@ -74,6 +75,9 @@ class Cluster:
         if name in self.hanging:
             self.now += round(read_timeout * 1000)
             raise TimedOut("timed out")
+        if name in self.cut_off:
+            problem = b'{"type": "urn:grampus:problem:no-quorum", "title": "", "status": 503}'
+            return Mock(read=lambda: Response(503, {}, problem))
         named = ",".join(f"{each}:1" for each in self.members)
         return Mock(read=lambda: Response(200, {"Grampus-Servers": named}, b""))
 
@@ -84,6 +88,12 @@ def test_spares_take_no_time_from_a_given_server() -> None:
     cluster.dead = "a"
     assert cluster.ask() == [("a", 6), ("b", 3)]
     assert cluster.ask() == [("b", 6)]
+
+
+def test_a_server_without_a_majority_gives_way_to_a_spare() -> None:
+    cluster = Cluster("a", "abc")
+    cluster.cut_off = "a"
+    assert [name for name, _ in cluster.ask()] == ["a", "b"]
 
 
 def test_after_a_server_has_used_up_the_time_the_next_request_begins_with_a_spare() -> None:

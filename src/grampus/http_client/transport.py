@@ -269,7 +269,7 @@ class Transport:
         if path.startswith("/api/v1/") and len(content or b"") <= LARGE_UPLOAD_BYTES:
             sent[LARGE_HEADER] = "refuse"
         deadline = self._clock.ticks() + self._max_overload_wait_ms
-        other_addresses = len(self._given_urls) - 1
+        other_addresses = len(self.all_addresses()) - 1
         while True:
             parameters = self._parameters(method, path, query)
             response = self._send(
