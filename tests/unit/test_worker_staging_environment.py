@@ -73,7 +73,7 @@ def test_an_attempt_learns_where_the_api_is(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("env", "changed"),
     [
-        ({"https_proxy": "p"}, {"no_proxy": "127.0.0.1"}),
+        ({"https_proxy": "p"}, {"NO_PROXY": "127.0.0.1"}),
         ({"HTTPS_PROXY": "p"}, {"NO_PROXY": "127.0.0.1"}),
         ({"https_proxy": "p", "NO_PROXY": ".in"}, {"NO_PROXY": ".in,127.0.0.1"}),
         ({"no_proxy": "a", "NO_PROXY": "*"}, {"no_proxy": "a,127.0.0.1", "NO_PROXY": "*"}),

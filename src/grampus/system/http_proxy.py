@@ -89,10 +89,8 @@ def proxy_variables(environ: Mapping[str, str]) -> dict[str, str]:
 def loopback_exception(environ: Mapping[str, str]) -> dict[str, str]:
     """Returns the variables that keep requests to 127.0.0.1 away from a proxy. Most programs make
     no such exception by themselves."""
-    names = [name for name in ("no_proxy", "NO_PROXY") if name in environ]
-    if not names:
-        # Some programs read only lower case, but that would hide a NO_PROXY that a script sets.
-        names = ["no_proxy" if any(map(str.islower, proxy_variables(environ))) else "NO_PROXY"]
+    # A new variable in lower case would hide a NO_PROXY that the task's script sets.
+    names = [name for name in ("no_proxy", "NO_PROXY") if name in environ] or ["NO_PROXY"]
     changed = {}
     for name in names:
         hosts = environ.get(name) or environ.get(name.swapcase(), "")
