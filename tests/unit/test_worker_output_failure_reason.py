@@ -183,6 +183,8 @@ def test_spark_submit_has_the_exception_in_stdout():
     assert find_reason(LogEnd(stdout, 1), LogEnd(stderr, 2)) == f"{ANALYSIS};"
 
 
-@pytest.mark.parametrize("before", ["ERROR Main: giving up\n", "WARN Main: slow\nloading\n"])
+@pytest.mark.parametrize(
+    "before", ["ERROR Main: giving up\n", "12:00:00 INFO Starting\n", "WARN Main: slow\nloading\n"]
+)
 def test_an_exception_of_java_that_belongs_to_no_warning_is_the_reason(before):
     assert find_reason(LogEnd(), LogEnd(before + RESET)) == RESET.splitlines()[0]

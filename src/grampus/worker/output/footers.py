@@ -18,7 +18,7 @@ _QUERY = re.compile(
     r"(SQLSTATE: \w{5}.{0,100})(?:(?<=;)\n|\n+== (?:SQL|DataFrame)\b.*\n)(?:.+\n?)*"
 )
 #: How lines of Java's log begin, with a time or without.
-_JAVA_WARNING = re.compile(r"[\d\s:,.TZ+\[\]/-]*(?:INFO|WARN) ")
+_JAVA_WARNING = re.compile(r"[\d\s:,.TZ+\[\]/-]*WARN ")
 _SPARK_ERROR = re.compile(r"(?:\d\d/\d\d/\d\d [\d:]{8} )?ERROR [A-Z][\w$]+: ")
 #: How an exception of Java begins, and how its other lines do.
 _JAVA_EXCEPTION = re.compile(r"(?:[a-z]\w*\.)+[A-Z][\w$]*(?::|$)")
