@@ -34,7 +34,7 @@ _SUFFIX = ".grampus"
 _CONFIG = """\
 # Written by `grampus run ssh-setup`, which replaces this file.
 Host *{suffix}
-  ProxyCommand {proxy} "%r@%n"
+  ProxyCommand {proxy} {quote}%r@%n{quote}
   User task
   IdentityFile "{folder}/user_key"
   IdentitiesOnly yes
@@ -64,7 +64,8 @@ def set_up(folder: Path, ssh_config: Path, options: list[str]) -> bool:
             if not (folder / name).exists():
                 _replace(folder / name, _new_key())
         _replace(folder / "known_hosts", f"grampus {_public_key(folder / 'host_key')}\n".encode())
-        text = _CONFIG.format(suffix=_SUFFIX, proxy=proxy, folder=path)
+        quote = '"' if IS_WINDOWS else "'"  # A shell would expand a host's name in double quotes.
+        text = _CONFIG.format(suffix=_SUFFIX, proxy=proxy, folder=path, quote=quote)
         _replace(folder / "config", os.fsencode(text))
     except (OSError, ValueError) as error:
         raise UsageError(f"can't set up {folder}: {error}. Delete it, and try again") from None
