@@ -19,6 +19,7 @@ import msgspec
 
 from grampus.errors import Refused
 from grampus.protocol.visits import SshLogin
+from grampus.system.syscalls import memfd_create
 
 _LOGIN_BYTES = 4096
 _NEWNS, _MS_BIND, _MS_REC, _MS_SLAVE = 0x20000, 0x1000, 0x4000, 0x80000
@@ -161,7 +162,8 @@ def _check_account(login: SshLogin) -> None:
 
 def _keep_in_memory(text: str) -> str:
     """Returns a path with this text, which lasts as long as this process."""
-    fd = os.memfd_create("grampus-ssh", 0)
+    fd = memfd_create("grampus-ssh")
+    os.set_inheritable(fd, True)
     os.fchmod(fd, 0o600)
     with open(fd, "wb", closefd=False) as file:
         file.write(os.fsencode(text))
