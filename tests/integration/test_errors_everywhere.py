@@ -39,6 +39,7 @@ from grampus.errors import (
 from grampus.ledger.keys.commands import Compact, encode_command
 from grampus.sdk.client import Client
 from grampus.testing.cluster import next_version
+from tests.waiting_async import until
 
 pytestmark = pytest.mark.raft
 
@@ -156,7 +157,8 @@ CASES = {
     "lock-lost": Case(
         LockLost, 409, 4,
         gives_up_what_it_has_not, Http("DELETE", "/api/v1/locks/x?session={session}"), unlocks,
-        ("kv", "lock", "x", "sleep", "60"), meanwhile=end_the_holder,
+        ("kv", "lock", "x", "--", "sh", "-c", "touch running; exec sleep 60"),
+        meanwhile=end_the_holder,
     ),
     "compacted": Case(
         Compacted, 410, 4,
@@ -234,6 +236,7 @@ def to_a_client(url: str, case: Case) -> str:
 async def to_a_command(server: OneServer, url: str, folder: Path, case: Case) -> None:
     running = asyncio.ensure_future(by_the_command(url, folder, case.command))
     if case.meanwhile is not None:
+        await until((folder / "running").exists)  # Before that, it would get in line again.
         await case.meanwhile(server)
     code, said = await running
     assert code == case.exit_code, said
