@@ -21,7 +21,7 @@ CONTEXT = f"""\
 import grampus
 from grampus import {", ".join(grampus.__all__)}
 client = Client()
-async def fragment(spark, model, optimizer, loader):
+async def fragment():
 """
 
 
