@@ -541,7 +541,7 @@ def workflow(
     `atomic`: publishes what a run writes to datasets only when it succeeds, all together. Default:
         False, so each task's writes appear with its own success.
     `data_rules`: 3 gives the workflow the data rules of `format: 3`, even outside such a project.
-        Default: those of the project, and the earlier rules for a single file.
+        Default: the project's rules, or the earlier rules for a file outside a project.
     `max_active_runs`: how many runs can be active at once. Default: no limit.
     `overlap`: what happens to a run over that limit. "queue" (default) makes it wait, "skip"
         refuses it, "cancel_old" cancels the oldest active run, and "allow" starts it anyway.

@@ -1,6 +1,6 @@
 """Names the cluster's servers to a client that has reached this one directly.
 
-A client behind a proxy or a forwarded port is told nothing, because the same addresses may lead to
+A client behind a proxy or a forwarded port gets no list, because the same addresses may lead to
 other machines where it runs. `http_client/known_servers.py` is the client's side.
 """
 

@@ -73,7 +73,7 @@ class PlannedDate:
     tasks: set[str] = field(default_factory=set)
     #: The dates of the plan that have to be repaired first.
     needs: set[Date] = field(default_factory=set)
-    #: Those of its needs that only write partitions which it reads.
+    #: The needs that it has only because they write partitions that it reads.
     writers: set[Date] = field(default_factory=set)
     #: True for a follower that has never had a run for this tick.
     is_new: bool = False
@@ -267,7 +267,7 @@ def _choose(
 
 
 def _follow_range(db: Database, wanted: Wanted) -> set[Success]:
-    """Returns the dates that depend on the wanted ones, such as those of a trailing window."""
+    """Returns the dates that depend on the wanted ones, for example through a trailing window."""
     workflow = workflow_of(wanted.name)
     sql = "SELECT name, tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
     starts = db.query(sql, (workflow, wanted.first, wanted.last))

@@ -45,7 +45,7 @@ class Repair:
     max_parallel: int
     max_failed: int
     looks_ahead: bool = True
-    #: Those of all rounds, as they were last seen.
+    #: The backfills of all rounds, as they were last seen.
     backfills: dict[str, Backfill] = field(default_factory=dict)
     rounds: int = 0
     circle: tuple[str, ...] = ()

@@ -77,7 +77,7 @@ def daily(reader: Workflow) -> list[Dates]:
 
 def unexplained_reads(task: Task) -> dict[str, DatasetRead]:
     """Returns the reads that have neither `@latest` nor `dated`, by dataset. Pass the task of the
-    definition, because that of a `Graph` has lost `@latest`."""
+    definition, because a `Graph` removes `@latest` from its tasks."""
     reads = {name: in_full(entry) for name, entry in task.reads.items()}
     return {name: x for name, x in reads.items() if not name.endswith(LATEST) and not x.dated}
 
