@@ -250,6 +250,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.datasets", "schema_13_claims.sql"),
     ),
     14: (("grampus.ledger.datasets", "schema_14.sql"), ("grampus.ledger.pauses", "schema_14.sql")),
+    15: (),
 }
 
 

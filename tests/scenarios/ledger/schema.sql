@@ -1,4 +1,4 @@
--- The ledger's schema at apply version 14. Written by `make generate`; don't edit it.
+-- The ledger's schema at apply version 15. Written by `make generate`; don't edit it.
 -- The scripts in src/grampus/ledger/*/schema*.sql explain the columns.
 
 CREATE TABLE accepted_time (

@@ -154,4 +154,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     12: _VERSION_8,
     13: _VERSION_13,
     14: _VERSION_13,
+    15: _VERSION_13,
 }
