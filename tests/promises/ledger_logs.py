@@ -35,6 +35,8 @@ SOURCES = [
     ),
     *(TESTS / f"unit/ledger/test_kept_{name}.py" for name in ("events", "ticks")),
     *(TESTS / f"unit/ledger/test_partition_{name}.py" for name in ("gaps", "versions", "writers")),
+    TESTS / "unit/ledger/test_data_rules.py",
+    TESTS / "unit/ledger/test_dataset_gaps.py",
     TESTS / "unit/ledger/test_pool_rates.py",
     TESTS / "unit/ledger/test_rollout_timing.py",
     TESTS / "unit/ledger/test_records_keeper.py",

@@ -81,7 +81,7 @@ from grampus.storage.sqlite import Migration
 
 FIRST = 1
 #: The newest version that is released. Handlers and scripts of a later one may still change.
-RELEASED = 13
+RELEASED = 14
 #: What is added to the handlers of runs. Each subject wraps those above it, so the order decides
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (
