@@ -9,8 +9,9 @@ version 5, without `alerts.py`. cef9340 has version 6 and 277d7d1 version 7, bot
 ce5ea6d has version 8 and a snapshot of its node, without `analytics.py`. 09e5bd9 is 0.2.0, with
 version 9, without `production.py`. 6317416 is 0.3.0, with version 10, without `lasting_data.py`.
 dd4689c is 0.4.0, with version 11, without `safeguards.py`. 1ab573c is 0.5.0, with version 12,
-without `growing_data.py`. 1ccdc8e is 0.6.0, with version 13. A new format version gets folders of
-its own. A task in them waits for two minutes, so they pass only after that.
+without `growing_data.py`. 1ccdc8e is 0.6.0, with version 13, without `ruled_data.py`. 6ac7642 is
+0.7.0, with version 14. A new format version gets folders of its own.
+A task in them waits for two minutes, so they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`
 are taken away: with them a folder that lies elsewhere is a copy, which is refused.
@@ -39,6 +40,7 @@ from tests.promises.flows import fill_flows
 from tests.promises.growing_data import fill_growing_data
 from tests.promises.lasting_data import fill_lasting_data
 from tests.promises.production import fill_production, provide_index
+from tests.promises.ruled_data import fill_ruled_data
 from tests.promises.safeguards import fill_drafts_and_dates, fill_home, take_backup
 from tests.promises.team import fill_team
 from tests.support.ports import free_ports
@@ -194,6 +196,11 @@ def listen_at(site: Site, port: int) -> None:
     site.address = lambda name: f"{HOSTS[name]}:{port}"  # type: ignore[method-assign]
 
 
+def unless_absolute_link(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """Such links lead to this machine's packages, and a worker makes them again."""
+    return None if os.path.isabs(member.linkname) else member
+
+
 def pack(folders: dict[str, Path], others: list[Path], out: Path) -> None:
     for folder in folders.values():
         evict_large_blobs(folder)
@@ -206,7 +213,7 @@ def pack(folders: dict[str, Path], others: list[Path], out: Path) -> None:
             (folder / leftover).unlink(missing_ok=True)
     with tarfile.open(out, "w:xz") as archive:
         for name, folder in folders.items():
-            archive.add(folder, name)
+            archive.add(folder, name, filter=unless_absolute_link)
         for path in others:
             archive.add(path, path.name)
 
@@ -230,11 +237,12 @@ def main(out: Path) -> None:
                 fill_lasting_data(client, ground)
                 fill_analytics(client, ground, [ground.data])
                 fill_growing_data(client, ground)
+                fill_ruled_data(client, ground)
                 fill(client, ground)
                 client.save_snapshot(ground.folder / "backup.tar")
         finally:
             node.kill()
-            _end(ground)
+            end_processes(ground)
         others = [ground.folder / "bucket", ground.folder / "index"]
         pack({"node": ground.data}, others, out / "node.tar.xz")
         with tarfile.open(out / "snapshot.tar.xz", "w:xz") as archive:
@@ -265,16 +273,17 @@ def main(out: Path) -> None:
                 fill_lasting_data(client, site)
                 fill_analytics(client, site, [site.folder_of(name) for name in "abc"])
                 fill_growing_data(client, site)
+                fill_ruled_data(client, site)
                 fill(client, site)
         finally:
             for name in (*site.workers, *site.servers):
                 site.kill(name)
-            _end(site)
+            end_processes(site)
         others = [site.folder / "bucket", site.folder / "index", site.write("port", str(port))]
         pack({name: site.folder_of(name) for name in "abcw"}, others, out / "cluster.tar.xz")
 
 
-def _end(ground: Ground) -> None:
+def end_processes(ground: Ground) -> None:
     for pid in ground.processes():
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, 9)

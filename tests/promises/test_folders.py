@@ -27,9 +27,18 @@ from tests.promises.analytics import check_analytics, check_dag_runs, provide_ai
 from tests.promises.flows import check_flows
 from tests.promises.growing_data import check_growing_data
 from tests.promises.lasting_data import check_lasting_data
-from tests.promises.make_folders import MODEL, PYTHON, READY, YAML, listen_at, post_order
+from tests.promises.make_folders import (
+    MODEL,
+    PYTHON,
+    READY,
+    YAML,
+    listen_at,
+    post_order,
+    unless_absolute_link,
+)
 from tests.promises.production import check_production, provide_index
 from tests.promises.releases import NEWEST
+from tests.promises.ruled_data import check_ruled_data
 from tests.promises.safeguards import check_drafts_and_dates, check_home
 from tests.promises.team import check_team
 from tests.support.processes.cluster import Site
@@ -47,6 +56,7 @@ WITHOUT_PRODUCTION = {*WITHOUT_ANALYTICS, "09e5bd9"}
 WITHOUT_LASTING_DATA = {*WITHOUT_PRODUCTION, "6317416"}
 WITHOUT_SAFEGUARDS = {*WITHOUT_LASTING_DATA, "dd4689c"}
 WITHOUT_GROWING_DATA = {*WITHOUT_SAFEGUARDS, "1ab573c"}
+WITHOUT_RULED_DATA = {*WITHOUT_GROWING_DATA, "1ccdc8e"}
 
 
 def with_marks(releases):
@@ -66,7 +76,7 @@ def beside_the_bucket(tmp_path, monkeypatch):
 def unpack(release: str, name: str, folder: Path) -> None:
     with tarfile.open(HERE / release / f"{name}.tar.xz") as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(folder)
+        archive.extractall(folder, filter(unless_absolute_link, archive))
 
 
 def prepare(ground: Ground) -> None:
@@ -103,6 +113,8 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
         check_home(client, is_restored=is_restored)
     if release not in WITHOUT_GROWING_DATA:
         check_growing_data(client, ground)
+    if release not in WITHOUT_RULED_DATA:
+        check_ruled_data(client, ground)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
