@@ -101,7 +101,9 @@ def test_the_chart_installs_under_restricted_pod_security_and_keeps_its_secrets(
     call(larger)
 
 
-@pytest.mark.parametrize("release", ["09e5bd91", "63174165", "dd4689cc", "1ab573c2", "1ccdc8e0"])
+@pytest.mark.parametrize(
+    "release", ["09e5bd91", "63174165", "dd4689cc", "1ab573c2", "1ccdc8e0", "6ac7642f"]
+)
 def test_a_release_of_the_previous_chart_upgrades_with_its_values(call, tmp_path, release):
     run("git", "-C", CHART.parents[1], "archive", "-o", tmp_path / "old.tar", release, "deploy")
     run("tar", "-xf", tmp_path / "old.tar", "-C", tmp_path)

@@ -35,6 +35,8 @@ STORIES = {
     "KeptEvents": (13, 500),
     "Batches": (13, 375),
     "Probations": (13, 375),
+    "DataRules": (14, 1_000),
+    "PauseEnds": (14, 500),
 }
 VERSIONS = range(5, RELEASED + 1)
 GENERATE = """

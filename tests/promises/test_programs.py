@@ -29,10 +29,18 @@ pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
 RELEASES = (
     "373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416", "dd4689c", "1ab573c",
-    "1ccdc8e",
+    "1ccdc8e", "6ac7642",
 )  # fmt: skip
 #: The releases that come with their servers and workers, and their apply versions.
-COMPLETE = {"373c609": 1, "09e5bd9": 9, "6317416": 10, "dd4689c": 11, "1ab573c": 12, "1ccdc8e": 13}
+COMPLETE = {
+    "373c609": 1,
+    "09e5bd9": 9,
+    "6317416": 10,
+    "dd4689c": 11,
+    "1ab573c": 12,
+    "1ccdc8e": 13,
+    "6ac7642": 14,
+}
 WITHOUT_DIAGNOSTICS = {"373c609", "09e5bd9", "6317416"}
 
 PROGRAM = """
@@ -231,6 +239,7 @@ def recorded(flag: str):
         ("dd4689c", False),
         ("1ab573c", False),
         ("1ccdc8e", False),
+        ("6ac7642", False),
     ],
 )
 def test_the_calls_that_a_release_has_recorded_are_replayed(

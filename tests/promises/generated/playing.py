@@ -5,12 +5,13 @@ from contextlib import closing, suppress
 from tests.promises.generated.cluster import NothingToDo
 from tests.promises.generated.data_stories import Assets, Datasets, Links
 from tests.promises.generated.growing_stories import Batches, KeptEvents, Partitions, Probations
+from tests.promises.generated.ruled_stories import DataRules, PauseEnds
 from tests.promises.generated.safeguard_stories import Dates, Drafts, Holdouts
 from tests.promises.generated.stories import Backfills, Calls, Graphs, Schedules, Services
 
 _STORIES = (
     Graphs, Schedules, Backfills, Calls, Services, Datasets, Links, Assets, Drafts, Dates, Holdouts,
-    Partitions, KeptEvents, Batches, Probations,
+    Partitions, KeptEvents, Batches, Probations, DataRules, PauseEnds,
 )  # fmt: skip
 
 
