@@ -6,7 +6,7 @@ The variables mean the same as for curl. The proxy sees the host and the port, a
 from __future__ import annotations
 
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import ip_address, ip_network
 from urllib.parse import unquote, urlsplit
 
@@ -86,17 +86,20 @@ def proxy_variables(environ: Mapping[str, str]) -> dict[str, str]:
     return {name: environ[name] for name in _PROXY_VARIABLES if environ.get(name)}
 
 
-def loopback_exception(environ: Mapping[str, str]) -> dict[str, str]:
-    """Returns the variables that keep requests to 127.0.0.1 away from a proxy. Most programs make
-    no such exception by themselves."""
-    # A new variable in lower case would hide a NO_PROXY that the task's script sets.
-    names = [name for name in ("no_proxy", "NO_PROXY") if name in environ] or ["NO_PROXY"]
+def proxy_exceptions(environ: Mapping[str, str], urls: Iterable[str] = ()) -> dict[str, str]:
+    """Returns the variables that keep requests away from a proxy if it could read their tokens:
+    those to 127.0.0.1, and to `urls` without TLS. Most programs make no exception by themselves."""
+    plain = (urlsplit(url).hostname for url in urls if url.startswith("http://"))
+    direct = dict.fromkeys([_LOOPBACK, *filter(None, plain)])
+    # wget reads only `no_proxy`. But that would hide a NO_PROXY which the task's script sets, so
+    # without a proxy there is only the name in upper case.
+    has_both = "no_proxy" in environ or proxy_variables(environ)
     changed = {}
-    for name in names:
+    for name in ("no_proxy", "NO_PROXY") if has_both else ("NO_PROXY",):
         hosts = environ.get(name) or environ.get(name.swapcase(), "")
-        # `*` means all hosts only if it stands alone.
-        if hosts.strip() != "*" and _LOOPBACK not in hosts.replace(",", " ").split():
-            hosts = f"{hosts},{_LOOPBACK}" if hosts else _LOOPBACK
+        if hosts.strip() != "*":  # It means all hosts only if it stands alone.
+            known = hosts.replace(",", " ").split()
+            hosts = ",".join(filter(None, [hosts, *(x for x in direct if x not in known)]))
         changed[name] = hosts
     return changed
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from grampus.protocol import ApiAccess, EndpointContext
-from grampus.system.http_proxy import loopback_exception
+from grampus.system.http_proxy import proxy_exceptions
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.masking.proxy_passwords import proxy_passwords
 from grampus.tasks.notebook import with_secrets as notebook_secrets
@@ -72,19 +72,29 @@ def test_an_attempt_learns_where_the_api_is(tmp_path: Path) -> None:
     }
 
 
+BOTH = "no_proxy", "NO_PROXY"
+
+
 @pytest.mark.parametrize(
     ("env", "changed"),
     [
-        ({"https_proxy": "p"}, {"NO_PROXY": "127.0.0.1"}),
-        ({"HTTPS_PROXY": "p"}, {"NO_PROXY": "127.0.0.1"}),
-        ({"https_proxy": "p", "NO_PROXY": ".in"}, {"NO_PROXY": ".in,127.0.0.1"}),
+        ({}, {"NO_PROXY": "127.0.0.1"}),
+        ({"http_proxy": "p"}, {"no_proxy": "127.0.0.1", "NO_PROXY": "127.0.0.1"}),
+        ({"ALL_PROXY": "p"}, {"no_proxy": "127.0.0.1", "NO_PROXY": "127.0.0.1"}),
+        ({"http_proxy": "p", "NO_PROXY": "a"}, dict.fromkeys(BOTH, "a,127.0.0.1")),
         ({"no_proxy": "a", "NO_PROXY": "*"}, {"no_proxy": "a,127.0.0.1", "NO_PROXY": "*"}),
         ({"no_proxy": "", "NO_PROXY": "a"}, {"no_proxy": "a,127.0.0.1", "NO_PROXY": "a,127.0.0.1"}),
-        ({"no_proxy": "a, 127.0.0.1"}, {"no_proxy": "a, 127.0.0.1"}),
+        ({"no_proxy": "a, 127.0.0.1"}, dict.fromkeys(BOTH, "a, 127.0.0.1")),
     ],
 )
 def test_loopback_is_added_to_the_exceptions_of_a_proxy(env, changed) -> None:
-    assert loopback_exception(env) == changed
+    assert proxy_exceptions(env) == changed
+
+
+def test_servers_without_tls_are_reached_without_the_proxy() -> None:
+    urls = "http://localhost:1", "http://[::1]:1", "http://127.0.0.1:2", "https://far.test:1"
+    changed = proxy_exceptions({"http_proxy": "p"}, urls)
+    assert changed == dict.fromkeys(BOTH, "127.0.0.1,localhost,::1")
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from contextlib import suppress
 from urllib.parse import urlsplit
 
 from grampus.domain.tracking.mlflow_address import TASK_USER
-from grampus.system.http_proxy import loopback_exception
+from grampus.system.http_proxy import proxy_exceptions
 from grampus.tasks.engines import link
 from grampus.tasks.engines.member import LOOPBACK, listen
 
@@ -64,7 +64,7 @@ def forward(
         os.environ.pop(name, None)
     os.environ.update({**settings, **exit_plugin.install(scratch)})
     os.environ[_URI] = f"{settings[_URI].rpartition(':')[0]}:{listener.getsockname()[1]}"
-    os.environ.update(loopback_exception(os.environ))
+    os.environ.update(proxy_exceptions(os.environ))
 
 
 def _accept(listener: socket.socket, connect: Callable[[], ssl.SSLSocket]) -> None:

@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from grampus.domain.tracking.mlflow_address import TASK_USER
-from grampus.system.http_proxy import loopback_exception
+from grampus.system.http_proxy import proxy_exceptions
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
@@ -52,7 +52,7 @@ class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
             "MLFLOW_DISABLE_TELEMETRY": "true",
             # A local run has no worker that sets this, and a command may choose a proxy later.
             # The lower-case name takes precedence.
-            "no_proxy": loopback_exception({"no_proxy": "", **os.environ})["no_proxy"],
+            "no_proxy": proxy_exceptions({"no_proxy": "", **os.environ})["no_proxy"],
         }
 
     def handle_error(self, request: Any, client_address: Any) -> None:

@@ -14,8 +14,8 @@ its clients have to send, and tasks that use it get SPARK_REMOTE.
 
 An attempt that runs code of users gets GRAMPUS_API, the URLs of the API, and with
 GRAMPUS_API_CREDENTIAL it uses the API while it runs. On a worker of a cluster with TLS it also gets
-GRAMPUS_CA, the file of the authority whose certificates these servers have. If it has a proxy,
-`no_proxy` gets 127.0.0.1, because the first of those URLs may be a port of its worker.
+GRAMPUS_CA, the file of the authority whose certificates these servers have. `NO_PROXY` and
+`no_proxy` keep its credential away from a proxy, see `proxy_exceptions`.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ from grampus.domain.training.outcome import FIRST_RUN
 from grampus.domain.workflow import Http, Python, Score, Task
 from grampus.protocol import Invocation
 from grampus.system import kept_release
-from grampus.system.http_proxy import loopback_exception, proxy_variables
+from grampus.system.http_proxy import proxy_exceptions
 from grampus.system.team_files import PLACES_VARIABLE
 from grampus.tasks.launch import (
     LaunchSettings,
@@ -230,8 +230,7 @@ class LaunchSteps:
         assert attempt.invocation.api is not None
         for name, text in api_environment(attempt.invocation.api, self.authority).items():
             process.env.setdefault(name, text)  # The task may name its own authority.
-        if proxy_variables(process.env):
-            process.env.update(loopback_exception(process.env))
+        process.env.update(proxy_exceptions(process.env, attempt.invocation.api.servers))
         return process
 
     def _add_spark(self, attempt: _Attempt, process: Process) -> Process:
