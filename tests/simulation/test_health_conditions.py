@@ -235,6 +235,16 @@ def test_a_bucket_outage_alerts_once_while_small_work_carries_on(fleet):
     assert [text.startswith("resolved") for text in fleet.alerts()] == [False, True]
 
 
+def test_a_worker_reports_its_disk_before_it_is_full(fleet, reported):
+    reported["short_of"] = 3 << 30
+    assert fleet.after(55) == [("worker_low_disk", "w1")]
+    [alert] = fleet.alerts()
+    assert "less than 3 GiB" in alert
+    assert fleet.survives_a_failover()
+    reported.clear()
+    assert fleet.after(55) == []
+
+
 def test_a_troubled_worker_has_not_recovered_by_vanishing(fleet, reported):
     reported["trouble"] = STOPPING
     assert fleet.after(20) == []

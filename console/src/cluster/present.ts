@@ -81,6 +81,7 @@ export function splitCommands(text: string): { text: string; isCommand: boolean 
 const WORKER_PROBLEMS: Record<string, string> = {
   worker_unreachable: "unreachable",
   worker_failing: "tasks keep failing",
+  worker_low_disk: "is short of disk space",
   stuck_attempts: "has stuck tasks",
   broken_gpu: "has a broken GPU",
   clock_skew: "its clock is wrong",

@@ -19,6 +19,7 @@ const TITLES: Record<string, string> = {
   worker_unreachable: "Worker * is unreachable",
   worker_troubled: "Worker * can't run tasks",
   worker_failing: "Tasks keep failing on worker *",
+  worker_low_disk: "Worker * is short of disk space",
   stuck_attempts: "Worker * has stuck tasks",
   broken_gpu: "Worker * has a broken GPU",
   server_damage: "Server * has found damaged files",

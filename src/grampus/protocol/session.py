@@ -198,6 +198,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     look_ups: Annotated[str, Meta(max_length=300)] = ""
     #: Which other members a member of a gang can't connect to, by the number of its attempt.
     unreached: dict[int, str] = {}
+    #: If its disk is nearly full, the number of bytes that it can't keep free. Otherwise 0.
+    short_of: int = 0
 
 
 class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):

@@ -594,5 +594,6 @@ class Worker:
                 load = replace(load, look_ups=self._routes.look_up_trouble())
             if self._has_own_folder:
                 notes = recent(read_damage(self._folder.parent), self._clock.now())
-                load = replace(load, damage=tuple(notes))
+                short_of = self._workspace.transfer.disk.short_of
+                load = replace(load, damage=tuple(notes), short_of=short_of)
             self._send(replace(load, gpus=gpus.inventory.gpus, unoffered_gpus=gpus.unoffered))

@@ -30,6 +30,7 @@ from grampus.worker.staging.preparation import describe_vain_wait
 from grampus.worker.staging.unused_copies import NotebookCopies
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
+from tests.support.waiting_async import until
 from tests.unit.worker.test_worker_datasets import Machine, Transfer, data, files_in, in_loop
 
 SIZE = 5 << 16  # Whole blocks of the disk.
@@ -310,3 +311,19 @@ async def test_recent_data_gives_way_if_that_helps_a_running_task(
     transfer.blobs.space, transfer.disk.count_tasks = lambda: (0, reserve), lambda: tasks
     await transfer.disk.keep_reserve(0)
     assert count_copies(top) == left
+
+
+@pytest.mark.parametrize(
+    ("free", "idle", "short_of"), [(15, 0, 0), (14, 0, 15), (11, 4, 0), (11, 3, 15), (0, 0, 15)]
+)
+@in_loop
+async def test_a_disk_is_short_unless_evicting_would_help(
+    tmp_path, monkeypatch, free, idle, short_of
+):
+    monkeypatch.setattr("grampus.worker.disk.owner._WATCH_S", 0.001)
+    disk, _ = plain_disk(tmp_path, {RECENT_MS: idle}, free, reserve=10)
+    disk.short_of = None
+    watching = asyncio.create_task(disk.watch(lambda: RECENT_MS))
+    await until(lambda: disk.short_of is not None)
+    watching.cancel()
+    assert disk.short_of == short_of

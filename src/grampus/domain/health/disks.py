@@ -16,11 +16,16 @@ class DiskSpace(Struct, frozen=True, array_like=True):
     has_refused: bool = False
 
 
+def low_mark(reserve: int) -> int:
+    """Returns the number of free bytes below which a disk counts as nearly full."""
+    return reserve * 3 // 2
+
+
 def low_disk(server: str, space: DiskSpace | None) -> list[Condition]:
     """Warns before the reserve is reached, because results are refused from there on."""
     if space is None:
         return []
-    limit = space.reserve * 3 // 2
+    limit = low_mark(space.reserve)
     if space.has_refused or space.free <= space.reserve:
         cause = f"the disk of server {server} has no room for results and files"
     elif space.free < limit:

@@ -9,10 +9,12 @@ from msgspec import Struct
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.settings import MISPLACED_SETTING
+from grampus.domain.scalars.size import describe_size
 
 #: The kinds that only a connected worker can confirm or end.
 REPORTED_KINDS = (
     "worker_troubled",
+    "worker_low_disk",
     "stuck_attempts",
     "broken_gpu",
     "worker_damage",
@@ -46,6 +48,8 @@ class WorkerReport(Struct, frozen=True):
     stuck: int = 0
     #: The number of each broken GPU, and what is wrong with it.
     gpus: tuple[tuple[int, str], ...] = ()
+    #: If its disk is nearly full, the number of bytes that it can't keep free.
+    short_of: int = 0
 
 
 class UnservedGroup(Struct, frozen=True):
@@ -84,6 +88,14 @@ def judge_report(report: WorkerReport) -> Iterator[Condition]:
     if report.trouble not in ("", STOPPING):
         remedy = f"fix that on {name}, and it takes tasks again by itself"
         yield Condition("worker_troubled", name, f"{who} can't run tasks: {report.trouble}", remedy)
+    elif report.short_of:
+        yield Condition(
+            "worker_low_disk",
+            name,
+            f"{who} has less than {describe_size(report.short_of)} of free disk space, even without"
+            " its caches. Its tasks fail when the disk is full",
+            f"free some space on the disk of the data folder of {name}, or enlarge it",
+        )
     if report.stuck:
         yield Condition(
             "stuck_attempts",

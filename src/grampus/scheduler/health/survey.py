@@ -74,7 +74,13 @@ class Survey:
                 continue
             gpus = tuple((gpu.index, gpu.problem) for gpu in load.gpus if gpu.state == "broken")
             report = self.reports[worker.name] = rules.WorkerReport(
-                worker.name, worker.group, session, load.trouble, len(load.stuck), gpus
+                worker.name,
+                worker.group,
+                session,
+                load.trouble,
+                len(load.stuck),
+                gpus,
+                load.short_of,
             )
             yield from rules.judge_report(report)
             yield from judge_look_ups(worker.name, load.look_ups)

@@ -141,7 +141,9 @@ class StandaloneDirectory:
 
 def _has_problem(load: Load) -> bool:
     has_broken_gpu = any(gpu.state == "broken" for gpu in load.gpus)
-    return bool(load.trouble or load.stuck or load.damage or load.look_ups or has_broken_gpu)
+    return has_broken_gpu or any(
+        (load.trouble, load.stuck, load.damage, load.look_ups, load.short_of)
+    )
 
 
 def _is_significant(known: Load, now: Load) -> bool:
@@ -686,7 +688,7 @@ class WorkerConnections:
         return {session: self._loads.get(session) for session in self._control}
 
     def loads_with_problems(self) -> dict[int, Load]:
-        """Returns the loads that report trouble, damage, stuck attempts or broken GPUs."""
+        """Returns the loads that report a problem, such as trouble, damage or a broken GPU."""
         loads = {session: self._loads.get(session) for session in sorted(self._with_problems)}
         found = {session: load for session, load in loads.items() if load and _has_problem(load)}
         self._with_problems = set(found)

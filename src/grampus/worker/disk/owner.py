@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from typing import TypeVar
 
+from grampus.domain.health.disks import low_mark
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.system.side_work import contained
 from grampus.worker.disk.idle import Idle, eviction_order, worth_evicting
@@ -36,6 +37,8 @@ class Disk:
         self.count_tasks: Callable[[], int] = int
         #: Returns the size of the blobs that are unused, but still too new to count as idle.
         self.measure_new: Callable[[], Awaitable[int]] | None = None
+        #: If evicting everything would leave the disk nearly full, the bytes that should be free.
+        self.short_of = 0
         self._evicting = asyncio.Lock()
 
     def spare_bytes(self) -> int:
@@ -71,12 +74,22 @@ class Disk:
 
     async def watch(self, now: Callable[[], int]) -> None:
         """Keeps the reserve until it is cancelled. A fast writer can use that up in a second."""
-        is_tight = False
+        is_tight, measured = False, 0
         while True:
             await asyncio.sleep(_TIGHT_WATCH_S if is_tight else _WATCH_S)
             await self.keep_reserve(now())
+            if not is_tight or now() >= measured + _WATCH_S * 1000:
+                self.short_of, measured = await self.measure_shortage(), now()
             free, reserve = self._blobs.space()
             is_tight = self.count_tasks() > 0 and reserve < free < _TIGHT_RESERVES * reserve
+
+    async def measure_shortage(self) -> int:
+        """Returns `short_of`. Idle copies count as free: a busy worker fills its disk with them."""
+        free, reserve = self._blobs.space()
+        wanted = low_mark(reserve)
+        if free < wanted:
+            free += sum(each.size for each in await self._list())
+        return wanted if free < wanted else 0
 
     async def keep_reserve(self, now: int) -> None:
         """Evicts for running tasks, which write without asking."""
