@@ -295,3 +295,23 @@ def test_an_option_overrides_the_params_file(grampus: Call, tmp_path: Path) -> N
     _, out, _ = grampus("run", "start", "etl", "-p", "year=2014", "--params-file", str(file))
     view = json.loads(grampus("run", "show", out.strip(), "-o", "json")[1])
     assert view["params"] == {"year": 2014, "tables": ["a", "b"]}
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "run cancel last", "run cancel last load", "run pause last", "run resume last",
+        "run retry last", "run set last load succeeded", "run delete last --yes",
+        "run approve last load", "run decline last load", "run exec last -- true",
+        "run open last 6006", "dataset undo last", "submit --no-folder --resume last",
+    ],
+)  # fmt: skip
+def test_last_changes_or_enters_only_a_run_that_you_started(command, grampus, client, monkeypatch):
+    with monkeypatch.context() as elsewhere:
+        elsewhere.setattr("grampus.sdk.operations.recent_runs.StartedRuns.record", lambda *_: None)
+        run = client.submit("etl").id
+    code, _, err = grampus(*command.split())
+    assert code != 0
+    assert "`grampus run list`" in err
+    assert run in grampus("run", "show", "last")[1]
+    assert not client.run(run).final

@@ -227,6 +227,19 @@ def find_run(client: Client, text: str) -> Run:
     return run
 
 
+def find_own_run(client: Client, text: str) -> Run:
+    """Like `find_run`, for a command that changes or enters the run: `last` is only your own."""
+    if text != "last":
+        return find_run(client, text)
+    if (run := client.last_started()) is None:
+        raise UsageError(
+            "you have started no run from this machine, so `last` would be somebody else's or a"
+            " schedule's. Name the run by its ID, which `grampus run list` shows"
+        )
+    note(f"last is run {run.id} of {run.workflow}")
+    return run
+
+
 def _last(client: Client) -> Run:
     """Returns the newest run that this user started on this machine, or else the newest of all."""
     run, why = client.last_started(), ""

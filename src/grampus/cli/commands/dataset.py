@@ -11,7 +11,7 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.commands.dataset_undone import note_undone
 from grampus.cli.hints import repair_command
-from grampus.cli.options import Connect, Format, Output, Yes, confirm
+from grampus.cli.options import Connect, Format, Output, Yes, confirm, find_own_run
 from grampus.cli.output import (
     ago,
     count_text,
@@ -318,7 +318,7 @@ def undo(
       grampus dataset undo jw2npnt26xjg
     """
     with connect() as client:
-        undone = client.datasets.undo(run, dry_run=dry_run)
+        undone = client.datasets.undo(find_own_run(client, run).id, dry_run=dry_run)
     if output is Format.json:
         print_json(undone)
         return

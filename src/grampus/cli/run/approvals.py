@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from grampus.cli.options import Connect, Format, Output, RunArgument, find_run
+from grampus.cli.options import Connect, Format, Output, RunArgument, find_own_run, find_run
 from grampus.cli.output import ago, escape, note, print_json, print_table
 from grampus.cli.run.arguments import parse_pairs, parse_values
 from grampus.clock import SystemClock
@@ -129,7 +129,7 @@ def decline(
 
 
 def _find(client: Client, run: str, task: str | None) -> Question:
-    id = find_run(client, run).id
+    id = find_own_run(client, run).id
     if task is not None:
         return client.question(id, task)
     found = client.questions(id)

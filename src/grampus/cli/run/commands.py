@@ -12,7 +12,16 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.label_options import Owners, Tags, split_commas
-from grampus.cli.options import Connect, Format, Output, RunArgument, Yes, confirm, find_run
+from grampus.cli.options import (
+    Connect,
+    Format,
+    Output,
+    RunArgument,
+    Yes,
+    confirm,
+    find_own_run,
+    find_run,
+)
 from grampus.cli.origin import find_origin
 from grampus.cli.output import ago, note, print_data, print_json, print_table
 from grampus.cli.run import approvals, control, elements, explain, logs, result, story
@@ -447,7 +456,7 @@ def wait(
 def delete(connect: Connect, run: RunArgument, yes: Yes = False) -> None:
     """Delete a finished run with its logs and results."""
     with connect() as client:
-        view = find_run(client, run)
+        view = find_own_run(client, run)
         confirm(f"Delete run {view.id} of {view.workflow} with its logs and results?", yes)
         client.delete(view.id)
     note(f"{view.id} is deleted")

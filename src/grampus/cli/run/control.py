@@ -19,7 +19,7 @@ from grampus.cli.options import (
     RunArgument,
     Yes,
     confirm,
-    find_run,
+    find_own_run,
 )
 from grampus.cli.output import note, print_json
 from grampus.cli.run.rerun_plan import (
@@ -69,7 +69,7 @@ def cancel(
     if task is not None and now:
         raise UsageError("--now is for whole runs: leave it out to cancel one task")
     with connect() as client:
-        view = client.cancel(find_run(client, run).id, task, now=now)
+        view = client.cancel(find_own_run(client, run).id, task, now=now)
         cancelled = None if task is None else client.task(view.id, task)
     if output is Format.json:
         print_json(view if cancelled is None else cancelled)
@@ -139,7 +139,7 @@ def set_task(
                 f"--value is not JSON ({error}): write a string as '\"text\"'"
             ) from None
     with connect() as client:
-        view = find_run(client, run)
+        view = find_own_run(client, run)
         changed = client.set_task(view.id, task, state, result)
         view = client.run(view.id)
     if output is Format.json:
@@ -193,7 +193,7 @@ def retry(
     if key is not None and not latest:
         raise UsageError("--key needs --latest, because only that starts a new run")
     with connect() as client:
-        view = find_run(client, run)
+        view = find_own_run(client, run)
         if latest and view.trial:
             from grampus.cli.run.jobs import refuse_job
 
@@ -235,7 +235,7 @@ def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Ret
         if task and not dependents:
             name_outdating(plan)
     if view.warnings:  # The retry may have withdrawn or replaced them.
-        print_warnings(find_run(client, view.id))
+        print_warnings(find_own_run(client, view.id))
     else:
         print_plan_warnings(retried.warnings)
     if retried.tasks:
@@ -279,7 +279,7 @@ def _name_newer_version(client: Client, view: Run, task: str | None) -> None:
 def pause(connect: Connect, run: RunArgument, output: Output = Format.text) -> None:
     """Pause a run. Tasks that are already running continue."""
     with connect() as client:
-        view = client.pause(find_run(client, run).id)
+        view = client.pause(find_own_run(client, run).id)
     if output is Format.json:
         print_json(view)
     else:
@@ -290,7 +290,7 @@ def pause(connect: Connect, run: RunArgument, output: Output = Format.text) -> N
 def resume(connect: Connect, run: RunArgument, output: Output = Format.text) -> None:
     """Resume a paused run."""
     with connect() as client:
-        view = client.resume(find_run(client, run).id)
+        view = client.resume(find_own_run(client, run).id)
     if output is Format.json:
         print_json(view)
     else:
@@ -309,7 +309,7 @@ def declare_lost(
     Use this when the attempt's worker is not coming back. If the attempt is still alive, the task
     runs twice."""
     with connect() as client:
-        view = find_run(client, run)
+        view = find_own_run(client, run)
         confirm(f"Is {task} of run {view.id} definitely no longer running on any machine?", yes)
         state = client.declare_lost(view.id, task)
     if output is Format.json:

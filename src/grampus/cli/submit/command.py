@@ -10,7 +10,7 @@ import typer
 
 from grampus.cli.command_group import LeafCommand
 from grampus.cli.errors import INTERRUPTED, run_guarded
-from grampus.cli.options import Connect, Format, Output, find_run
+from grampus.cli.options import Connect, Format, Output, find_own_run
 from grampus.cli.output import escape, note, print_data, print_json
 from grampus.errors import UsageError
 
@@ -202,7 +202,7 @@ def submit(
     earlier = None
     if resume is not None:
         with connect() as client:
-            earlier = resuming.job_to_resume(client, find_run(client, resume), name)
+            earlier = resuming.job_to_resume(client, find_own_run(client, resume), name)
         name = earlier.run.workflow
         task = definition.job_task(
             command or [], each or [], env or [], secret or [], options, earlier.grid()

@@ -155,3 +155,10 @@ def version_authors(queries: RunQueries, workflow: str, first: int, last: int) -
         return {}
     sql = "SELECT version, who FROM version_author WHERE workflow = ? AND version BETWEEN ? AND ?"
     return dict(queries.database.query(sql, (workflow, first, last)))
+
+
+def read_starters(queries: RunQueries, run: str) -> set[str]:
+    """Returns the users who have started or retried a run."""
+    if not queries.has_version(ACCESS_VERSION):
+        return set()
+    return {user for _, user, _ in rows.run_authors(queries.database, run) if user}

@@ -69,7 +69,7 @@ class ApprovalOperations(RunOperations):
         return self._answer(run, task, {"approve": False, "reason": reason, "question": question})
 
     def _answer(self, run: AnyRun, task: str, body: Mapping[str, Any]) -> TaskRun:
-        id, by = self._id(run), {"Grampus-Author": quote(author(), safe="")}
+        id, by = self._id_to_change(run), {"Grampus-Author": quote(author(), safe="")}
         path = f"/runs/{id}/tasks/{segment(task)}/answer"
         self._api.post(path, dict, body, headers=by, idempotent=False)
         return self.task(id, task)

@@ -134,7 +134,7 @@ class RunOperations(Operations):
         if task is not None:
             if now:
                 raise UsageError("`now` is for whole runs: give no task")
-            id = self._id(run)
+            id = self._id_to_change(run)
             self._api.post(f"/runs/{id}/tasks/{segment(task)}/cancel", _State)
             return self.run(id)
         query = {"now": "true"} if now else None
@@ -156,7 +156,7 @@ class RunOperations(Operations):
         body: dict[str, Any] = {"state": state.upper()}
         if value is not msgspec.UNSET:
             body["value"] = value
-        id = self._id(run)
+        id = self._id_to_change(run)
         self._api.post(f"/runs/{id}/tasks/{segment(task)}/set", _State, body)
         return self.task(id, task)
 
@@ -179,7 +179,7 @@ class RunOperations(Operations):
 
         Raises Refused if the run is active or was cancelled.
         """
-        path = f"/runs/{self._id(run)}/retry"
+        path = f"/runs/{self._id_to_change(run)}/retry"
         if dependents and cluster_version(self._api) < 10:
             raise VersionMismatch(f"rerunning dependents needs apply version 10, {UPGRADE}")
         query = {"from": task, "dependents": "true" if dependents else None}
@@ -216,6 +216,12 @@ class RunOperations(Operations):
         "last" may mean another one by the second request."""
         name = run_name(run)
         return name if ids.is_run_id(name) else self.run(name).id
+
+    def _id_to_change(self, run: AnyRun) -> str:
+        """Like `_id`, but raises Refused if "last" is another user's run."""
+        if run == "last":
+            return self._api.get("/runs/last", _Named, {"own": "true"}).id
+        return self._id(run)
 
 
 class _Named(msgspec.Struct):

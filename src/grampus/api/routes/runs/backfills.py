@@ -52,6 +52,7 @@ from grampus.api.schemas.runs.backfills import (
     DateAnswer,
     FailedTick,
 )
+from grampus.domain.access.roles import Role
 from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.selection import MAX_SELECTION, UNFINISHED, Selection
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -124,8 +125,11 @@ async def find_backfill(
         raise NotFound(
             "there is no backfill yet" if id == "last" else f"there is no backfill {id[:60]}"
         )
-    rights.require(found[0].workflow)
-    return found[0]
+    (backfill,), user = found, rights.caller.user
+    rights.require(backfill.workflow)
+    if id == "last" and rights.role is not Role.VIEWER and user not in ("", backfill.author):
+        raise Refused(f"`last` is {backfill.id}, which you didn't start: name a backfill by its ID")
+    return backfill
 
 
 TheBackfill = Annotated[BackfillView, Depends(find_backfill)]

@@ -34,6 +34,7 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.run import RunState
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import is_run_id
+from grampus.ledger.access.queries import read_starters
 from grampus.ledger.apply_versions import FLOW_VERSION
 from grampus.ledger.datasets.queries import has_drafts, read_trial, read_uses
 from grampus.ledger.datasets.writers import has_undone_writes
@@ -83,7 +84,17 @@ async def find_run(backend: TheBackend, rights: TheRights, id: RunId) -> str:
     if rights.role is not Role.VIEWER and not rights.caller.is_admin:
         for workflow in (await backend.reads.query(RunQueries.workflows_of, found)).values():
             rights.require(workflow)
+    if id == "last" and rights.role is not Role.VIEWER:
+        await _require_own(backend, rights, found[0])
     return found[0]
+
+
+async def _require_own(backend: TheBackend, rights: TheRights, run: str) -> None:
+    """Others can start a run at any moment, so `last` must not change or enter one of theirs."""
+    starters, user = await backend.reads.query(read_starters, run), rights.caller.user
+    is_own = user in starters if user else not starters
+    if not is_own:
+        raise Refused(f"`last` is run {run}, which you didn't start: name a run by its ID")
 
 
 def needs_flows(what: str) -> Callable[[int], str]:
@@ -151,7 +162,10 @@ async def get_run(
     prefer: Annotated[
         str | None, Header(description="`wait=SECONDS` waits for the end of the run, see above.")
     ] = None,
+    own: Annotated[bool, Query(description="Refuse a run that you didn't start.")] = False,
 ) -> Response:
+    if own:
+        await _require_own(shared.backend, rights, run)
     if seconds := preferences.wait_seconds(prefer):
         await task_wait.refuse_cycle(run)
         with task_wait.waiting_for(run):

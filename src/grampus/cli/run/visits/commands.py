@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from grampus.cli.console.service_links import PrintOnly, open_by_server
-from grampus.cli.options import Connect, RunArgument, find_run
+from grampus.cli.options import Connect, RunArgument, find_own_run
 from grampus.cli.output import note
 from grampus.cli.task_names import task_name
 from grampus.errors import Forbidden, NotFound, Refused, UsageError
@@ -148,7 +148,7 @@ def _choose_task_or_kernel(
 def _choose(connect: Connect, run: str, task: str | None, is_ssh: bool) -> tuple[str, str]:
     """Returns the run's ID, and the given task or the only one that makes sense."""
     with connect() as client:
-        found = find_run(client, run)
+        found = find_own_run(client, run)
         if task is not None and not is_ssh:
             return found.id, task
         tasks = client.tasks(found.id)
