@@ -35,6 +35,13 @@ def test_jobs_print_their_output_and_pass_on_their_exit_code(tmp_path):
         assert "job.0 failed: x=bad" in done.stderr
         assert "job.1: did not keep typo.txt" in done.stderr
 
+        done = ground.cli(*submit, "sh", "-c", "echo KEY=1 > .env; echo 7 > score")
+        assert done.returncode == 0, done.stderr
+        assert "did not keep .env: it usually holds credentials" in done.stderr
+        assert "on its worker" not in done.stderr
+        assert ground.cli("run", "files", "last", "job", "score", "--to", "-").stdout == "7\n"
+        assert ground.cli("run", "files", "last", "job", ".env", "--to", "-").returncode != 0
+
         done = ground.cli(*submit, "--detach", "--label", "disk=sdd", "true")
         assert (done.returncode, "sdd" in done.stderr) == (0, True), done.stderr
 

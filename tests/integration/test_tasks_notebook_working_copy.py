@@ -236,11 +236,21 @@ def test_a_file_is_not_sent_again_at_once(notes, open_copy, monkeypatch):
     assert (saved(notes), kept(copy)) == ({"p/checkpoint": "1"}, {"p/checkpoint": NOT_SAVED})
 
 
+def test_credential_files_are_named_and_never_saved(notes, open_copy):
+    put(notes, {"p/.pgpass": "stored on purpose"})
+    copy = open_copy()
+    assert on_disk(copy.root) == {"p/.pgpass": "stored on purpose"}
+    written = dict.fromkeys(["p/.pgpass", "p/.netrc", "p/.env.local", "p/.aws/config"], "private")
+    write(copy.root, written)
+    assert synced(copy, notes) == {"p/.pgpass": "stored on purpose"}
+    assert kept(copy) == dict.fromkeys(written, "it usually holds credentials")
+    assert on_disk(copy.root) == written
+
+
 def test_what_stays_on_the_worker_goes_in_neither_direction(notes, open_copy):
     planted = [
         "p/.git/hooks/pre-commit",
         "p/.GIT/config",
-        "p/.env",
         "p/v/x.py",
         "p/big/b",
         "p/b.log",
@@ -253,7 +263,7 @@ def test_what_stays_on_the_worker_goes_in_neither_direction(notes, open_copy):
     before, copy = set(saved(notes)), open_copy()
     assert set(on_disk(copy.root)) == {*ignore, "p/hooks/x"}
     local = [
-        "p/.git/HEAD", "p/.env.local", "p/__pycache__/a.pyc", "p/.mypy_cache/a", "p/e/pyvenv.cfg",
+        "p/.git/HEAD", "p/__pycache__/a.pyc", "p/.mypy_cache/a", "p/e/pyvenv.cfg",
         "p/e/lib/a", "p/node_modules/a", "p/big/a", "p/sub/a.log", "p/keep.log", "p/.env.example",
     ]  # fmt: skip
     write(copy.root, dict.fromkeys(local, "local"))

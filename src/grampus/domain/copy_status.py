@@ -90,7 +90,7 @@ class CopyReport(Struct, frozen=True):
     #: Number of files that are only on this worker.
     only_here: int
     at: int
-    #: True if it has work that is never synced, such as a `.git`, a `.env` or ignored files.
+    #: True if it has work that is never synced, such as a `.git` or ignored files.
     has_private: bool = False
 
     @property

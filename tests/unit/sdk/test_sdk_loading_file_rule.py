@@ -59,7 +59,7 @@ def test_git_decides_and_credentials_need_include(tmp_path: Path) -> None:
     sent = select(root, [], [])
     assert set(sent.sizes) == {*tracked, "new.py"}
     assert "sending hidden files: .conf/, .env.example, .project-root" in sent.remarks([])
-    assert set(sent.withheld) == {*credentials, ".mine"}
+    assert set(sent.withheld) == {*credentials, ".aws", ".mine"} - {".aws/config"}
     assert "--secret VARIABLE=NAME" in "".join(sent.remarks([]))
     more = select(root, [".env", ".mine", "src"], []).sizes.keys() - sent.sizes.keys()
     assert more == {".env", ".mine", "src/data/big"}

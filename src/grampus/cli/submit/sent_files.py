@@ -10,12 +10,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.checkout.file_rule import (
     FILES_LIMIT,
     FileRule,
-    has_credentials,
-    is_hidden,
     listed,
     patterns,
 )
@@ -63,7 +62,7 @@ class SentFiles:
             yield f"sending hidden files: {', '.join(sorted(tops))}"
         if self.withheld:
             yield f"these hidden files are sent only with --include: {listed(self.withheld)}"
-        if any(map(has_credentials, self.withheld)):
+        if any(map(find_credentials, self.withheld)):
             yield (
                 "for a password or key, use `grampus secret put NAME`, and submit with"
                 " --secret VARIABLE=NAME"

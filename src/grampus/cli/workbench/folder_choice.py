@@ -211,7 +211,7 @@ def ask_to_upload(
         note(f"  Replaced by their notes, with yours kept as conflict files: {_listed(differing)}")
     if upload.kept:
         note(f"  Not uploaded: {_listed([f'{each.path} ({each.reason})' for each in upload.kept])}")
-    note("  .git, .env, virtual environments and caches are never uploaded.")
+    note("  .git, credential files, virtual environments and caches are never uploaded.")
     note(f"  {_IGNORE}.")
     if person == NODE_USER:
         note("Everyone who can open the Workbench or use the API can read and change these files.")

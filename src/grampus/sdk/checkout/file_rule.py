@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from pathspec import GitIgnoreSpec
 
+from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.errors import UsageError
 from grampus.sdk.checkout.git import find_repository, ignored_paths, tracked_paths
 from grampus.system.project_root import find_root
@@ -28,16 +29,10 @@ SKIPPED = frozenset({"__pycache__", "venv", "node_modules"})
 #: The search ends after this many files: a data set may have millions.
 _MAX_SEEN = 5 * FILES_LIMIT
 _MAX_NAMED = 5
-#: Hidden files that usually hold credentials. Tracking one in git isn't enough to send it.
-_CREDENTIALS = GitIgnoreSpec.from_lines(
-    [
-        ".env", ".env.*", ".env-*", ".env_*", ".*.env", "!.env.example", "!.env.sample",
-        "!.env.template", ".envrc", ".netrc", ".pgpass", ".my.cnf", ".pypirc", ".npmrc", ".s3cfg",
-        ".boto", ".htpasswd", ".databrickscfg", ".*credentials*", ".*secret*", ".*token*", ".aws/",
-        ".azure/", ".gnupg/", ".kaggle/", ".kube/", ".ssh/", "**/.docker/config.json",
-        "**/.*/**/*secret*", "**/.*/**/*credentials*",
-    ]
-)  # fmt: skip
+USE_SECRETS = (
+    "Store each password or key with `grampus secret put NAME`, and give the task"
+    ' env={"VARIABLE": "{{ secrets.NAME }}"}'
+)
 #: Settings of git, CI and editors. No task needs them, so leaving them behind gets no remark.
 _TOOL_SETTINGS = GitIgnoreSpec.from_lines(
     ["*ignore", ".github/", ".gitlab/", ".gitlab-ci.yml", ".vscode/"]
@@ -154,7 +149,7 @@ class FileRule:
 
         `include` adds ignored files. It adds hidden ones only if the pattern has a hidden name."""
         found, real_root = Selection(), self.root.resolve()
-        dotted = [pattern for pattern in include if is_hidden(pattern.removeprefix("./"))]
+        dotted = hidden_patterns(include)
         wanted, wanted_hidden = patterns(include, "include"), patterns(dotted, "include")
         todo = [self.root]
         while todo and len(found.sizes) < _MAX_SEEN:
@@ -164,7 +159,7 @@ class FileRule:
                 name = path.relative_to(self.root).as_posix()
                 is_ignored = self.is_ignored(path) or self.is_private(path)
                 is_withheld = is_hidden(name) and (
-                    not self.is_tracked(path) or _CREDENTIALS.match_file(name)
+                    not self.is_tracked(path) or bool(find_credentials(name))
                 )
                 if path.is_dir() and not path.is_symlink():
                     asked = dotted if is_withheld else include
@@ -193,7 +188,7 @@ class FileRule:
         if not path.is_symlink():
             return False
         target = path.resolve().relative_to(real_root)
-        return _CREDENTIALS.match_file(target.as_posix()) or self.is_private(self.root / target)
+        return bool(find_credentials(target.as_posix())) or self.is_private(self.root / target)
 
     def _is_generated(self, path: Path) -> bool:
         if path.name in (".git", "__pycache__") or path.suffix in (".pyc", ".pyo"):
@@ -221,13 +216,9 @@ def part_folders(root: Path, pattern: str) -> list[Path]:
     return [root / name for name in glob.glob(f"{pattern}/", root_dir=root, recursive=True)]
 
 
-def is_hidden(name: str) -> bool:
-    return "/." in f"/{name}"
-
-
-def has_credentials(name: str) -> bool:
-    """Returns True if the hidden file or folder `name` usually holds credentials."""
-    return _CREDENTIALS.match_file(name) or _CREDENTIALS.match_file(f"{name}/")
+def hidden_patterns(include: Sequence[str]) -> list[str]:
+    """Returns the patterns of `include` that can ask for hidden files."""
+    return [pattern for pattern in include if is_hidden(pattern)]
 
 
 def listed(names: Sequence[str]) -> str:

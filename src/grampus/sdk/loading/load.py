@@ -151,7 +151,7 @@ def load_file(path: Path, project: Project | None) -> tuple[list[Loaded], list[P
         add_named_files(needed, read.workflow, read.include)
         problems += read.file_problems(needed)
         bundle, wrong, notes = pack_guessed(
-            path.parent, needed.files, path, needed.packages, project
+            path.parent, needed.files, path, needed.packages, project, read.include
         )
         notes += unused_lock(read.workflow, path.parent, project)
         problems += [] if read.stored else wrong
@@ -504,7 +504,9 @@ def _load_function(flow: object) -> tuple[Loaded, list[WorkflowFunction]]:
         if depth:
             needed.add_module(module)
         add_named_files(needed, workflow, read.include)
-        bundle, wrong, notes = pack_guessed(folder, needed.files, path, needed.packages, project)
+        bundle, wrong, notes = pack_guessed(
+            folder, needed.files, path, needed.packages, project, read.include
+        )
         wrong = [*read.named(needed.problems), *wrong]
         notes += unused_lock(workflow, folder, project)
         loaded = _loaded(read, bundle, path, [*read.all_notes(needed), *notes])

@@ -15,6 +15,7 @@ from fnmatch import fnmatchcase
 from operator import itemgetter
 from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 
+from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.domain.run import BLOB_LIMIT, MAX_KEPT_FILES
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.gang_files import UNMATCHED
@@ -45,6 +46,8 @@ class Source(NamedTuple):
     is_expected: bool = True
     #: True for the files of earlier attempts, which only fill the gaps in this one's.
     is_earlier: bool = False
+    #: If so, only a pattern with a hidden name selects a credential file.
+    withholds_credentials: bool = False
 
 
 class Extra(NamedTuple):
@@ -59,8 +62,13 @@ class LeftOut(NamedTuple):
     name: str
     reason: str
     #: `lost`: its content would be gone. `skipped`: it has none, or an earlier attempt has it.
-    #: `unmatched`: `name` is a pattern that matches nothing.
-    kind: Literal["lost", "skipped", "unmatched"] = "lost"
+    #: `unmatched`: `name` is a pattern that matches nothing. `withheld`: it holds credentials.
+    kind: Literal["lost", "skipped", "unmatched", "withheld"] = "lost"
+
+
+def withhold(name: str) -> LeftOut:
+    reason = "it usually holds credentials. To keep it anyway, name it with --files"
+    return LeftOut(name, reason, "withheld")
 
 
 class Packed(NamedTuple):
@@ -102,6 +110,8 @@ def pack(
             else:
                 kept.append(path)
                 room -= needed
+    # One pattern may name what another has withheld.
+    left_out = [x for x in left_out if x.kind != "withheld" or x.name not in search.files]
     return Packed(kept, list(dict.fromkeys(left_out)))
 
 
@@ -122,7 +132,8 @@ class _Search:
         self._is_earlier = source.is_earlier
         for pattern in source.patterns:
             parts = tuple(part for part in pattern.split("/") if part not in ("", "."))
-            found = self._walk(source.folder, parts)
+            withholds = source.withholds_credentials and not is_hidden(pattern)
+            found = self._walk(source.folder, parts, withholds)
             if self._entries > _MAX_ENTRIES:
                 reason = f"the search stopped after {_MAX_ENTRIES:,} files: narrow the pattern"
                 self.left_out.append(LeftOut(pattern, reason))
@@ -140,7 +151,7 @@ class _Search:
                 self._add_file(*each)
         self.left_out[before:] = [each._replace(kind="skipped") for each in self.left_out[before:]]
 
-    def _walk(self, root: str, pattern: tuple[str, ...]) -> bool:
+    def _walk(self, root: str, pattern: tuple[str, ...], withholds: bool) -> bool:
         """Adds the matches below `root`, and returns True if there are any."""
         found, todo = False, [("", pattern or ("**",))]
         while todo and self._entries <= _MAX_ENTRIES:
@@ -154,7 +165,10 @@ class _Search:
                     status = os.lstat(os.path.join(root, name))
                 except OSError:
                     continue
-                if stat.S_ISDIR(status.st_mode):
+                if withholds and find_credentials(name):
+                    self.left_out.append(withhold(name))
+                    found = True
+                elif stat.S_ISDIR(status.st_mode):
                     todo.append((name, parts if part == "**" else rest or (_EVERYTHING,)))
                 elif not rest or (stat.S_ISLNK(status.st_mode) and part != "**"):
                     self._add_file(name, os.path.join(root, name), status)

@@ -22,7 +22,7 @@ from grampus.domain.run import EXPIRED_FILES, Value, describe_expired
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import summarize
-from grampus.domain.training.job_files import max_kept
+from grampus.domain.training.job_files import JOB_TASK, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
 from grampus.domain.workflow import Task
@@ -124,7 +124,7 @@ class AttemptTracking:
         """Records which files to keep of a task. `folder` is the attempt's own. Raises OSError."""
         is_chosen = not is_within(process.cwd, folder)
         cwd = as_seen(self._view, process.cwd) if self._view and is_chosen else process.cwd
-        sources = [Source(cwd, task.files)]
+        sources = [Source(cwd, task.files, withholds_credentials=task.name == JOB_TASK)]
         if task.mlflow:
             sources.append(mlflow_launch.artifact_source(folder))
         root = self.records_of(stem)

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from grampus.domain.airflow.homes import SHARING_ADVICE
 from grampus.domain.airflow.waiting import frees_slots
+from grampus.domain.credential_files import find_credentials
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
@@ -172,6 +173,8 @@ class FileKeeper:
             warnings += check_recorded_folders(scratch, self._mask)
             warnings += map(self._mask, _changes_to_inputs(scratch))
         leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
+        if withheld := {each.name for each in left_out if each.kind == "withheld"}:
+            leftovers = [each for each in leftovers if find_credentials(each) not in withheld]
         if self._carried or self._stored:
             leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]
         if loss and written:

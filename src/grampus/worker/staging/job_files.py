@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from itertools import islice
 
 from msgspec import Struct
 
+from grampus.domain.credential_files import find_credentials
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.job_files import CHECKPOINTS
 from grampus.tasks.kinds.shell import SCRIPT_FILE
-from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut
+from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut, withhold
 from grampus.tasks.tracking.mlflow_launch import is_model_link
 from grampus.worker.process.file_tree import written_files
 
@@ -33,16 +33,18 @@ class JobFiles(Struct, frozen=True):
         """Returns the files that fit, and the others. `earlier` is the folder with the files of
         earlier attempts, and `bundle` has those that were sent. Small files come first, and then
         the newest checkpoints."""
-        inherited = _all_files(earlier) if self.folder else []
-        written = _written(self.folder, bundle, self.datasets)
+        withheld = set[str]()
+        inherited = _describe(earlier, _all_files(earlier), withheld) if self.folder else []
+        written = _describe(self.folder, _written(self.folder, bundle, self.datasets), withheld)
         own = {each.name: each for each in (*inherited, *written)}
         wanted = [each for name, each in own.items() if not _is_reserved(name)]
         wanted.sort(key=lambda each: each.status.st_size)
         if not (was_stopped and self.is_preemptible):
-            saved = sorted(_all_files(self.checkpoints), key=lambda each: -each.status.st_mtime_ns)
+            saved = _describe(self.checkpoints, _all_files(self.checkpoints), withheld)
+            saved.sort(key=lambda each: -each.status.st_mtime_ns)
             wanted += [each._replace(name=f"{CHECKPOINTS}/{each.name}") for each in saved]
         limit = f"the limit is {describe_size(self.max_bytes)}, which --max-kept raises"
-        chosen, left_out, room = [], [], self.max_bytes
+        chosen, left_out, room = [], [withhold(name) for name in sorted(withheld)], self.max_bytes
         for each in wanted:
             if each.status.st_size <= room:
                 chosen.append(each)
@@ -59,24 +61,29 @@ def _is_reserved(name: str) -> bool:
     return name == SCRIPT_FILE or name.startswith(f"{CHECKPOINTS}/")
 
 
-def _written(folder: str, bundle: str, skipped: tuple[str, ...]) -> list[Extra]:
+def _written(folder: str, bundle: str, skipped: tuple[str, ...]) -> Iterator[str]:
     paths = written_files(folder, bundle, with_links=True, skipped=skipped)
-    return _describe(folder, (path for path in paths if not is_model_link(folder, path)))
+    return (path for path in paths if not is_model_link(folder, path))
 
 
-def _all_files(folder: str) -> list[Extra]:
-    paths = (
+def _all_files(folder: str) -> Iterator[str]:
+    return (
         f"{parent}/{name}"
         for parent, folders, files in os.walk(folder)
         for name in (*files, *(each for each in folders if os.path.islink(f"{parent}/{each}")))
     )
-    return _describe(folder, paths)
 
 
-def _describe(folder: str, paths: Iterable[str]) -> list[Extra]:
-    found = []
-    for path in islice(paths, MAX_FILES + 1):
+def _describe(folder: str, paths: Iterable[str], withheld: set[str]) -> list[Extra]:
+    """Credential files are added to `withheld` instead."""
+    found: list[Extra] = []
+    for path in paths:
+        name = path[len(folder) + 1 :]
+        if credentials := find_credentials(name):
+            withheld.add(credentials)
+            continue
         with suppress(OSError):
-            status = os.lstat(path)
-            found.append(Extra(path[len(folder) + 1 :], path, status))
+            found.append(Extra(name, path, os.lstat(path)))
+        if len(found) > MAX_FILES:
+            break
     return found

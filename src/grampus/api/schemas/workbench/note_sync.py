@@ -75,7 +75,7 @@ class CopyReportRequest(Request):
     person: str = Field(pattern=r"^[^/\x00-\x1f]{1,200}$")
     worker: str = Field(pattern=r"^[^/\x00-\x1f]{1,200}$")
     only_here: int = Field(ge=0, le=2**53, description="Number of files that are no notes.")
-    has_private: bool = Field(False, description="It has a `.git`, a `.env` or ignored files.")
+    has_private: bool = Field(False, description="It has a `.git` or ignored files.")
 
 
 class ServerAddresses(Answer):

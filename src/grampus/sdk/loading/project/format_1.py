@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import ast
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.domain.definition.project_lines import LOCK, PROJECT_FILES
 from grampus.domain.workflow import Notebook, Python, Shell, Workflow
 from grampus.errors import Problem
-from grampus.sdk.checkout.file_rule import FileRule, is_hidden, listed
+from grampus.sdk.checkout.file_rule import USE_SECRETS, FileRule, hidden_patterns, listed, patterns
 from grampus.sdk.checkout.git import find_repository
 from grampus.sdk.checkout.local_output import find_local_output, is_local_dataset
 from grampus.sdk.loading.bundle import pack
@@ -33,11 +34,14 @@ def pack_guessed(
     source: Path,
     packages: Iterable[tuple[Path, Path]],
     project: Project | None,
+    include: Sequence[str] = (),
 ) -> tuple[bytes | None, list[Problem], list[Problem]]:
-    """Like `pack`, but without what a `.grampusignore` names. Also returns warnings."""
+    """Like `pack`, but without what a `.grampusignore` names, and without the credential files that
+    `include` doesn't name. Also returns warnings."""
+    wanted = patterns([each.replace("../", "") for each in hidden_patterns(include)], "include")
     rules: dict[Path, FileRule] = {}
     kept: dict[str, tuple[Path, Path]] = {}
-    private, ignored, notes = [], [], []
+    private, withheld, ignored, notes = [], [], [], []
     pairs = [*((folder, file) for file in files), *packages]
     local = find_local_output(Path(os.path.abspath(file)) for _, file in pairs)
     for base, file in pairs:
@@ -46,6 +50,9 @@ def pack_guessed(
         path, name = Path(os.path.abspath(file)), relative_name(file, base)
         if path != source and rules[base].is_private(path):
             private.append(name)
+            continue
+        if path != source and _holds_credentials(path, name) and not wanted.match_file(name):
+            withheld.append(name)
             continue
         if path in local.left_out:
             continue
@@ -59,7 +66,7 @@ def pack_guessed(
             ignored.append(name)
     if project is None and source != folder:
         packed = {Path(os.path.abspath(file)) for _, file in kept.values()}
-        if named := sorted(_named_in_code(folder, packed | local.left_out) - {*private}):
+        if named := sorted(_named_in_code(folder, packed | local.left_out) - {*private, *withheld}):
             notes.append(
                 f"the code mentions {listed(named)}, which workers don't get: use `include`, or"
                 f" {_switch(project)}"
@@ -67,6 +74,11 @@ def pack_guessed(
     notes += local.notes(folder)
     if private:
         notes.append(f"not sending what .grampusignore names: {listed(private)}")
+    if withheld:
+        notes.append(
+            f"these credential files are sent only if `include` names them: {listed(withheld)}."
+            f" Tasks get none of their values. {USE_SECRETS}"
+        )
     if ignored:
         notes.append(
             f"sending files that git ignores: {listed(ignored)}. To keep them here, list them in"
@@ -74,6 +86,12 @@ def pack_guessed(
         )
     bundle, problems = pack(folder, (), source, kept.values(), project.root if project else None)
     return bundle, problems, [Problem(text, display_path(str(source))) for text in notes]
+
+
+def _holds_credentials(path: Path, name: str) -> bool:
+    """A link is sent as a copy of its target, so that counts too."""
+    target = relative_name(path.resolve(), path.parent.resolve()) if path.is_symlink() else ""
+    return bool(find_credentials(name) or find_credentials(target))
 
 
 def _named_in_code(folder: Path, packed: set[Path]) -> set[str]:

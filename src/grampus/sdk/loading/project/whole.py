@@ -11,6 +11,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.domain.datasets.options import bundle_path, uses_of
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import PROJECT_FILES, is_itself, project_line
@@ -20,10 +21,9 @@ from grampus.domain.workflow import Notebook, Python, Workflow
 from grampus.errors import Problem
 from grampus.sdk.checkout.file_rule import (
     FILES_LIMIT,
+    USE_SECRETS,
     FileRule,
     Selection,
-    has_credentials,
-    is_hidden,
     listed,
     part_folders,
     patterns,
@@ -43,11 +43,6 @@ from grampus.system.portable import normal_name, relative_name
 from grampus.system.project_root import PROJECT_FILE, find_root
 from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
 from grampus.system.text_files import display_path
-
-_USE_SECRETS = (
-    "Store each password or key with `grampus secret put NAME`, and give the task"
-    ' env={"VARIABLE": "{{ secrets.NAME }}"}'
-)
 
 
 class WholeProject:
@@ -207,8 +202,8 @@ class WholeProject:
         yield from (Problem(text, self._at) for text in local.notes(self.root))
         if withheld := [name for name in self._selection.withheld if self.root / name not in sent]:
             text = f"these hidden files are sent only if `include` names them: {listed(withheld)}"
-            if any(map(has_credentials, withheld)):
-                text += f". Tasks get none of their values. {_USE_SECRETS}"
+            if any(map(find_credentials, withheld)):
+                text += f". Tasks get none of their values. {USE_SECRETS}"
             yield Problem(text, self._at)
 
 
@@ -291,8 +286,8 @@ class WholeFiles(SourceFiles):
         is_imported_again = any(isinstance(task.action, Python) for task in workflow.tasks)
         for name in unsent_files(self.folder, reads, self.sent()):
             text = f"importing this file reads {name}, which isn't sent to workers"
-            if is_hidden(name) and has_credentials(name):
-                self.add_note("", f"{text}. {_USE_SECRETS}. To send the file, add it to `include`")
+            if find_credentials(name):
+                self.add_note("", f"{text}. {USE_SECRETS}. To send the file, add it to `include`")
             elif is_hidden(name) or not is_imported_again:
                 # Hidden files are usually meant to be optional.
                 self.add_note("", f"{text}: if tasks need it, add it to `include`")

@@ -33,7 +33,7 @@ class CopyInfo(Struct, frozen=True):
     #: Bytes on the disk.
     size: int
     is_in_use: bool
-    #: What would be lost with the copy: files that are no notes, `.git` and `.env`.
+    #: What would be lost with the copy: files that are no notes, and `.git`.
     only_here: list[str]
 
 

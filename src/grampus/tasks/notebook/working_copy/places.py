@@ -17,7 +17,7 @@ from urllib.parse import quote
 
 from grampus.clock import SystemClock
 from grampus.domain.copy_status import KeptFile
-from grampus.domain.note_path import folder_of, size_limit
+from grampus.domain.note_path import folder_of
 from grampus.tasks.notebook.working_copy import rules
 from grampus.tasks.notebook.working_copy.copy import WorkingCopy, list_kept
 from grampus.tasks.notebook.working_copy.disk import Disk
@@ -104,8 +104,8 @@ def list_upload(folder: Path, limit: int | None = None) -> Upload:
     for path, (_, size, _) in scan.files.items():
         if folder_of(path) in crowded:
             kept[path] = CROWDED
-        elif size > size_limit(path):
-            kept[path] = f"it is larger than {size_limit(path) >> 20} MiB"
+        elif reason := rules.why_never_sent(path, size):
+            kept[path] = reason
     files = [(path, stamp[1]) for path, stamp in scan.files.items() if path not in kept]
     return Upload(sorted(files), list(list_kept(kept, crowded)))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import posixpath
+import re
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from enum import Enum, auto
@@ -11,7 +12,15 @@ from enum import Enum, auto
 from msgspec.structs import replace
 
 from grampus.domain.copy_status import Question
-from grampus.domain.note_path import NAME_LIMIT, area_of, folder_of, is_notebook, is_within
+from grampus.domain.credential_files import find_credentials
+from grampus.domain.note_path import (
+    NAME_LIMIT,
+    area_of,
+    folder_of,
+    is_notebook,
+    is_within,
+    size_limit,
+)
 from grampus.domain.note_sync import Entry, FolderChanges, Move
 from grampus.tasks.notebook.working_copy.state import NO_HASH, Base, State, Update
 
@@ -20,6 +29,7 @@ PROJECT_FILE = "pyproject.toml"
 MAX_MADE_FILES = 5000
 #: Up to this many files of a project are deleted without a question, even if they are most of it.
 MAX_UNASKED = 100
+_CONFLICT_MARK = re.compile(r"\.conflict-[^/]+?-\d{4}(-\d+)?")
 _EMPTY = hashlib.sha256().hexdigest()
 
 
@@ -135,6 +145,15 @@ def conflict_name(path: str, person: str, time: str, number: int) -> str:
         stem, suffix = stem + suffix, ""
     room = NAME_LIMIT - len((mark + suffix).encode())
     return stem.encode()[:room].decode(errors="ignore") + mark + suffix
+
+
+def why_never_sent(path: str, size: int) -> str:
+    """Returns why a file must not become a note, or ""."""
+    if find_credentials(_CONFLICT_MARK.sub("", path)):
+        return "it usually holds credentials"
+    if size > size_limit(path):
+        return f"it is larger than {size_limit(path) >> 20} MiB"
+    return ""
 
 
 def crowded_folders(new: Collection[str], base: Mapping[str, Base], top: str) -> dict[str, str]:

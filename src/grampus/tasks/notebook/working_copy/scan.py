@@ -20,8 +20,8 @@ IGNORE_FILE = ".grampusignore"
 OWN_FOLDER = ".grampus-copy"
 _ENVIRONMENT_FILE = "pyvenv.cfg"
 _MAX_IGNORE_BYTES = 1 << 20
-#: Names that nothing can make again, and names that programs make again when they need them.
-_PRIVATE = re.compile(r"\.git|\.env(\.(?!example$|sample$|template$).+)?", re.IGNORECASE)
+_REPOSITORY = ".git"
+#: Names that programs make again when they need them.
 _GENERATED = re.compile(
     r"__pycache__|node_modules|\.(ipynb_checkpoints|grampus-copy|venv|(.+[_-])?cache|nfs[0-9a-f]+)"
 )
@@ -38,7 +38,7 @@ class Scan:
     kept: dict[str, str] = field(default_factory=dict)
     #: What goes in neither direction.
     excluded: set[str] = field(default_factory=set)
-    #: Those of `excluded` that are somebody's work: `.git`, `.env`, and what is ignored.
+    #: Those of `excluded` that are somebody's work: `.git`, and what is ignored.
     private: list[str] = field(default_factory=list)
     #: The ignore files with their stamps, and the environments.
     rules: set[object] = field(default_factory=set)
@@ -127,7 +127,7 @@ def _add(
         if name[0] in "._n":
             if _is_special(name):
                 scan.excluded.add(path)
-                if _PRIVATE.fullmatch(name):
+                if name.lower() == _REPOSITORY:
                     scan.private.append(path)
                 continue
             if name == IGNORE_FILE:
@@ -161,7 +161,7 @@ def _fault(path: str) -> str:
 
 
 def _is_special(name: str) -> bool:
-    return bool(_PRIVATE.fullmatch(name) or _GENERATED.fullmatch(name))
+    return name.lower() == _REPOSITORY or bool(_GENERATED.fullmatch(name))
 
 
 def _is_ignored(patterns: Patterns, path: str) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from msgspec.structs import replace
 
 from grampus.domain.copy_status import MAX_LISTED, Question, Replaced
-from grampus.domain.note_path import folder_of, is_within, size_limit
+from grampus.domain.note_path import folder_of, is_within
 from grampus.domain.note_sync import MAX_BATCH, MAX_BATCH_BYTES, Edit, EditResult, Entry
 from grampus.errors import InvalidInput, Lagging, NotAdmitted, Overloaded, Refused, TooLarge
 from grampus.tasks.notebook.working_copy import rules
@@ -167,8 +167,8 @@ class Sender:
         known, refused = base.get(path), self._refused.get(path)
         if known is not None and known.is_folder:
             return False  # It follows when the folder has been deleted.
-        if stamp is not None and stamp[1] > size_limit(path):
-            self.kept[path] = f"it is larger than {size_limit(path) >> 20} MiB"
+        if stamp is not None and (reason := rules.why_never_sent(path, stamp[1])):
+            self.kept[path] = reason
         elif refused is not None and refused[0] == stamp:
             self.kept[path] = refused[2]
         elif path in self._receiver.missing or path in state.doubts:
