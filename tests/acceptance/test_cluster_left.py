@@ -48,7 +48,7 @@ def finish(ground: Site, run: str, server: str) -> None:
     assert (ground.folder / "ran").read_text() == "once\n"
 
 
-def recover(ground: Site) -> tuple[str, str]:
+def recover(ground: Site, unfinished: int = 1) -> tuple[str, str]:
     """All servers die; the one that led goes on alone: its name, and those of the others."""
     left = ground.leader()
     rest = ground.others(left)
@@ -57,6 +57,8 @@ def recover(ground: Site) -> tuple[str, str]:
     done = ground.cli("cluster", "recover", "--data", str(ground.folder_of(left)), "--yes")
     assert done.returncode == 0, done.stderr
     ground.launch(left).ready()
+    with ground.client(servers=left) as client:
+        assert len(client.release_held(None)) == unfinished
     return left, rest
 
 
@@ -122,7 +124,7 @@ def test_a_survivor_that_was_left_behind_may_be_recovered_itself(ground: Site) -
     ground.grow()
     with ground.client() as client:
         client.kv.put("/k", b"old")
-    left, rest = recover(ground)
+    left, rest = recover(ground, unfinished=0)
     is_refused(ground.launch(rest[0]))
     ground.kill(left)
     done = ground.cli("cluster", "recover", "--data", str(ground.folder_of(rest[0])), "--yes")

@@ -99,8 +99,10 @@ def test_each_server_follows_at_once_and_a_snapshot_has_the_users(tmp_path):
         )  # fmt: skip
         assert done.returncode == 0, done.stderr
         url = other.launch("x").ready().url
-        assert [status(url, each, "PUT") for each in (kept, token, new)] == [200, 401, 401]
+        assert status(url, kept) == 401
         with other.client() as client:
+            client.release_held(["ci"])
+            assert [status(url, each, "PUT") for each in (kept, token, new)] == [200, 401, 401]
             assert len([*client.audit.list(operation="renewNodeToken")]) == 1
 
 

@@ -174,7 +174,7 @@ def test_a_snapshot_of_the_cron_job_restores_the_cluster(pods):
     for name in SERVERS:
         pods.kill(name)
         shutil.rmtree(pods.folder / f"{name}-data")
-    restore = "grampus cluster restore /mnt/backup.tar --yes --name grampus-0 --listen"
+    restore = "grampus cluster restore /mnt/backup.tar --no-hold --yes --name grampus-0 --listen"
     command = [*restore.split(), "grampus-0.grampus.team.svc:8470"]
     mounts = {"/data": pods.volume("grampus-0-data")}
     code, said = pods.start_container("restore", command, {}, mounts, []).ended()

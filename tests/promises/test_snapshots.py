@@ -31,6 +31,12 @@ def restore(ground, file, *options):
     return done.stderr
 
 
+def list_runs(ground, token):
+    file = ground.write("token", token)
+    file.chmod(0o600)
+    return ground.cli("run", "list", "--token-file", str(file))
+
+
 @pytest.mark.rotates("release")
 @pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(release, tmp_path):
@@ -43,6 +49,8 @@ def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again
         ground, tmp_path / "backup.tar"
     )
     with ground.up(), ground.client() as client:
+        assert not any(token.state == "valid" for token in client.tokens.list())
+        client.release_held(None)
         check_all(release, client, ground, is_restored=True)
         runs, before = {run.id for run in client.runs()}, client.cluster().history
         client.save_snapshot(tmp_path / "again.tar")
@@ -54,6 +62,7 @@ def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again
     with ground.up(), ground.client() as client:
         assert runs <= {run.id for run in client.runs()}
         assert client.cluster().history != before
+        client.release_held(None)
         assert client.wait(client.submit("ship", {"order": 3}).id, 60).state == "SUCCEEDED"
     assert (
         "has a ledger" in ground.cli("cluster", "restore", f"{tmp_path}/again.tar", "--yes").stderr
@@ -71,6 +80,7 @@ def test_a_released_automatic_backup_restores(archive, tmp_path):
     restore(ground, backup)
     with ground.up(), ground.client() as client:
         client.trust_clock()
+        client.release_held(None)
         check_drafts_and_dates(client, ground)
 
 
@@ -80,7 +90,7 @@ def test_a_single_node_restores_to_a_cluster_and_back(tmp_path):
     with site(tmp_path / "cluster", "a") as cluster:
         prepare(cluster)
         options = ("--data", str(cluster.folder_of("a")), "--listen", cluster.address("a"))
-        restore(cluster, tmp_path / "backup.tar", "--name", "a", *options)
+        restore(cluster, tmp_path / "backup.tar", "--name", "a", "--no-hold", *options)
         cluster.launch("a").ready()
         cluster.worker("w")
         with cluster.client() as client:
@@ -94,7 +104,7 @@ def test_a_single_node_restores_to_a_cluster_and_back(tmp_path):
         assert client.result(run.id, "send") == {"order": "3"}
 
 
-def test_held_work_waits_for_a_decision_and_a_snapshot_is_recorded(tmp_path):
+def test_held_work_and_users_wait_for_a_decision_and_a_snapshot_is_recorded(tmp_path):
     ground, gate = without_rust(tmp_path / "first"), tmp_path / "gate"
     shell = f"until [ -e {gate} ]; do sleep 0.1; done"
     ground.write("w.yaml", f"workflow: w\noverlap: allow\ntasks:\n  a:\n    shell: '{shell}'\n")
@@ -103,6 +113,10 @@ def test_held_work_waits_for_a_decision_and_a_snapshot_is_recorded(tmp_path):
         done, wanted = client.submit("w").id, client.submit("w").id
         client.set_snapshot_age(0.001)
         until(lambda: "no snapshot was taken" in client.cluster().advice[-1])
+        tokens = {}
+        for name in ("anna", "leaver"):
+            ground.cli("user", "add", name, "--role", "viewer", "--no-login", "--yes")
+            tokens[name] = ground.cli("token", "create", "ci", "--user", name).stdout.strip()
         client.save_snapshot(tmp_path / "backup.tar")
         until(lambda: client.expiry().last_snapshot)
         assert "doesn't use TLS" in ground.cli("cluster", "renew-ca").stderr
@@ -112,13 +126,21 @@ def test_held_work_waits_for_a_decision_and_a_snapshot_is_recorded(tmp_path):
     printed = ground.cli(
         "cluster", "restore", f"{tmp_path}/backup.tar", "--hold", "--yes", "-o", "json"
     )
-    runs = json.loads(printed.stdout)["may_run_twice"]["runs"]
+    runs, users = (json.loads(printed.stdout)["may_run_twice"][key] for key in ("runs", "users"))
+    assert users == [{"name": name, "access": "viewer for *; token ci"} for name in tokens]
     assert [run["id"] for run in runs] == [done, wanted]
     with ground.up(), ground.client() as client:
         assert "held after a restore" in ground.cli("run", "explain", wanted).stdout
         assert "isn't held" in ground.cli("cluster", "held", "cancel", wanted, "typo").stderr
         assert [each.id for each in client.cancel_held([done])] == [done]
-        assert "released 1," in ground.cli("cluster", "held", "release", "--all").stderr
+        for name in tokens:
+            assert f"grampus cluster held release {name}" in list_runs(ground, tokens[name]).stderr
+        assert "user disable leaver" in ground.cli("cluster", "held", "cancel", "leaver").stderr
+        assert ground.cli("user", "disable", "leaver").returncode == 0
+        assert "viewer for *; token ci" in ground.cli("cluster", "held").stdout
+        assert "released 2," in ground.cli("cluster", "held", "release", "--all").stderr
+        assert wanted in list_runs(ground, tokens["anna"]).stdout
+        assert "is disabled" in list_runs(ground, tokens["leaver"]).stderr
         states = [client.wait(run, PATIENCE).state for run in (done, wanted)]
         assert states == ["CANCELLED", "SUCCEEDED"]
         assert "may run twice" in ground.cli("run", "show", wanted).stdout

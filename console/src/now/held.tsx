@@ -13,11 +13,12 @@ import "./trouble_item.css"
 const MAX_ROWS = 20
 const decide = (action: "release" | "cancel") => address(["cluster", "held", action])
 
-/** Work that doesn't continue after a restore until an admin decides. */
+/** Work and users that wait after a restore until an admin decides. */
 export function Held() {
   const isAdmin = useMay("admin")
   const { data, error } = useRead<HeldList>(isAdmin ? address(["cluster", "held"]) : null)
   const items = data?.items ?? []
+  const hasUsers = items.some((item) => item.access)
   return (
     <article className="trouble-item">
       <Mark state="ADVICE" size={20} />
@@ -26,11 +27,14 @@ export function Held() {
         <p>
           Some runs or backfills may have done their work already, so they wait until{" "}
           {isAdmin ? "you release or cancel them." : "an admin releases or cancels them."}
+          {hasUsers && " Users wait too. Disable those who have left, and release the others."}
         </p>
         <ProblemText error={error} />
-        {items.slice(0, MAX_ROWS).map((item) => (
-          <Row key={item.id} {...item} />
-        ))}
+        {items
+          .slice(0, MAX_ROWS)
+          .map((item) =>
+            item.access ? <UserRow key={item.id} {...item} /> : <Row key={item.id} {...item} />,
+          )}
         {items.length > MAX_ROWS && <p>and {count(items.length - MAX_ROWS, "more", "more")}</p>}
         <div className="buttons">
           <ActionButton
@@ -40,13 +44,24 @@ export function Held() {
             body={{ all: true }}
             confirm={{
               title: "Release everything that is held?",
-              text: "Work that the original cluster has finished will run a second time.",
+              text: "Work that the original cluster has finished will run a second time, and all users get their access back.",
               action: "Release all",
             }}
           />
         </div>
       </div>
     </article>
+  )
+}
+
+function UserRow({ id, access }: HeldList["items"][number]) {
+  return (
+    <div className="buttons trouble-item-row">
+      <span className="text">
+        {id}: {access}
+      </span>
+      <ActionButton label="Release" name={id} path={decide("release")} body={{ ids: [id] }} plain />
+    </div>
   )
 }
 

@@ -142,3 +142,4 @@ UNUSED_VERSION = 14  # A single notebook server sleeps while nobody uses it.
 EXPORT_VERSION = 14  # A run can convert a result to a table file.
 LOOK_AHEAD_VERSION = 14  # A repair can list dates that it may outdate through partitions.
 PAUSE_END_VERSION = 14  # A pause can end by itself, and cover all schedules of a project.
+HELD_USER_VERSION = 15  # A restore holds users too.

@@ -70,6 +70,7 @@ from grampus.ledger.publishing import handlers as publishing
 from grampus.ledger.quotas import handlers as quotas
 from grampus.ledger.reservations import handlers as reservations
 from grampus.ledger.restores.handlers import RESTORES
+from grampus.ledger.restores.users import HELD_USERS
 from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.ledger.services import handlers as services
@@ -107,7 +108,7 @@ SUBJECTS: tuple[Subject, ...] = (
     elastic.EPHEMERAL,
     packages.PACKAGES,
     LINEAGE,
-    RESTORES,
+    RESTORES, HELD_USERS,
     CLEARED_ENDS,
     DATASETS, TRIAL_GUARD, TURNS, IDLE_TURNS, EARLY_EXPIRY, UNDO, PARTITIONED_VERSIONS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
@@ -250,7 +251,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.datasets", "schema_13_claims.sql"),
     ),
     14: (("grampus.ledger.datasets", "schema_14.sql"), ("grampus.ledger.pauses", "schema_14.sql")),
-    15: (),
+    15: (("grampus.ledger.restores", "schema_15.sql"),),
 }
 
 

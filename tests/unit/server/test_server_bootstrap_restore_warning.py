@@ -6,6 +6,9 @@ import pytest
 
 from grampus.domain.cluster.member import Member
 from grampus.domain.workflow import Schedule
+from grampus.ledger.access.commands import AddPerson
+from grampus.ledger.access.queries import read_table
+from grampus.ledger.apply_versions import ACCESS_VERSION
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.queries import list_held
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -29,14 +32,19 @@ def test_a_cluster_with_peers_needs_no_tokens(tmp_path):
     assert ("usual commands" in text, "ca.pem" in text, "--join" in text) == (True, True, False)
 
 
-@pytest.mark.parametrize("version", range(1, 10))
+@pytest.mark.parametrize("version", range(1, 15))
 def test_a_snapshot_of_any_version_is_listed_and_held(tmp_path, version):
     book, path = Book(version=version, schedule=Schedule(every=60_000)), tmp_path / "ledger.db"
     book.submit("r")
+    users = ["anna"] if version >= ACCESS_VERSION else []
+    for name in users:
+        book.do(AddPerson(1, name))
     book.ledger.database.copy_to(path)
     assert upgrade_ledger(path, 200_000)
     work = mark_repeated_work(path, 200_000, hold=True)
     assert [(run.id, run.state) for run in work.runs] == [("r", "RUNNING")]
     assert [(due.schedule, due.count) for due in work.ticks] == [("w", 3)]
     with closing(Ledger(path)) as ledger:
-        assert [each.id for each in list_held(RunQueries(ledger.database, GraphCache()))] == ["r"]
+        queries = RunQueries(ledger.database, GraphCache())
+        assert [each.id for each in list_held(queries)] == ["r"]
+        assert list(read_table(queries).held) == [each.name for each in work.users] == users

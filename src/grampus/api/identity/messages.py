@@ -3,7 +3,14 @@
 from __future__ import annotations
 
 from grampus.api.schemas.base import time_text
-from grampus.domain.access.people import DAY_MS, FOR_EDITORS, PROVIDER_GRACE_MS, ApiToken, TokenKind
+from grampus.domain.access.people import (
+    DAY_MS,
+    FOR_EDITORS,
+    PROVIDER_GRACE_MS,
+    ApiToken,
+    TokenKind,
+    explain_hold,
+)
 from grampus.domain.access.table import AccessTable
 
 LOGIN_ENDED = (
@@ -26,6 +33,8 @@ def explain_invalid(table: AccessTable, token: ApiToken, state: str) -> str:
     name = token.person
     if (person := table.people.get(name)) is not None and person.disabled:
         return f"the user {name} is disabled: ask an admin"
+    if state == "held":
+        return explain_hold(name)
     if state == "resting":
         days = PROVIDER_GRACE_MS // DAY_MS
         return f"{name} has not logged in for {days} days: the token works again after a login"

@@ -42,7 +42,7 @@ from grampus.ledger.health.queries import read_bucket_problems
 from grampus.ledger.heartbeat_calls.queries import list_failures
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.reservations.queries import list_token_groups
-from grampus.ledger.restores.queries import list_held
+from grampus.ledger.restores.queries import count_held_users, list_held
 
 router = new_router("/api/v1", tags=["cluster"])
 
@@ -108,6 +108,8 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
     advice += [notice.text for notice in notices if notice is not None]
     if held := await backend.reads.query(list_held):
         advice.append(f"work is held after a restore ({len(held)}): grampus cluster held")
+    if users := await backend.reads.query(count_held_users):
+        advice.append(f"users are held after a restore ({users}): grampus cluster held")
     return advice
 
 

@@ -1,12 +1,13 @@
-"""Routes for the runs and backfills that are held after a restore."""
+"""Routes for the runs, backfills and users that are held after a restore."""
 
 from __future__ import annotations
 
+from shlex import quote
 from typing import Annotated, Literal
 
 from fastapi import Path
 
-from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.dependencies import AppState, TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
@@ -14,9 +15,9 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.upkeep import HeldLine, HeldList, HeldRequest
-from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ledger.restores.commands import DecideHeld, EndHold
-from grampus.ledger.restores.queries import Held, list_held
+from grampus.ledger.restores.queries import Held, list_held, list_held_users
 
 router = new_router("/api/v1", wait_until_current, tags=["cluster"])
 
@@ -28,10 +29,15 @@ def _line(held: Held) -> HeldLine:
     return HeldLine.of(held, tick=None if held.tick is None else time_text(held.tick))
 
 
+async def _read_held(state: AppState) -> list[Held]:
+    users = list_held_users(await state.access.table(), state.backend.clock.now())
+    return [*await state.backend.reads.query(list_held), *users]
+
+
 @router.get("/cluster/held", operation_id="listHeld", summary="List what is held after a restore")
 @may_be_heavy
-async def get_held(backend: TheBackend) -> HeldList:
-    return HeldList(items=[_line(each) for each in await backend.reads.query(list_held)])
+async def get_held(state: TheState) -> HeldList:
+    return HeldList(items=[_line(each) for each in await _read_held(state)])
 
 
 @router.post(
@@ -42,24 +48,30 @@ async def get_held(backend: TheBackend) -> HeldList:
     responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
 )
 async def decide_held(
-    backend: TheBackend,
+    state: TheState,
     author: TheAuthor,
     action: Annotated[Literal["release", "cancel"], Path(description="The decision.")],
     asked: Annotated[HeldRequest, json_body()],
 ) -> HeldList:
     if asked.all == bool(asked.ids):
         raise InvalidInput([Problem("pass either `ids` or `all`", field="ids")])
-    release = action == "release"
+    backend, release = state.backend, action == "release"
     if asked.all and release:
         ending = EndHold(backend.clock.now())
         await propose_newer(backend, ending, lambda version: "holds need a newer version")
         await backend.barrier()
-    held = {each.id: each for each in await backend.reads.query(list_held)}
+    held = {each.id: each for each in await _read_held(state)}
     if unknown := [id for id in asked.ids if id not in held]:
         raise NotFound(
             f"{unknown[0]:.100} isn't held, so nothing was changed: grampus cluster held"
         )
     chosen = [each for each in held.values() if asked.all or each.id in asked.ids]
+    if not release and (users := [held[id] for id in asked.ids if held[id].access]):
+        command = "disable" if users[0].kind == "user" else "revoke"
+        raise Refused(
+            f"{users[0].id} is a {users[0].kind}, so nothing was changed. To keep them out:"
+            f" grampus user {command} {quote(users[0].id)}"
+        )
     changed: list[HeldLine] = []
     for start in range(0, len(chosen), BATCH):
         batch, now = chosen[start : start + BATCH], backend.clock.now()

@@ -29,7 +29,7 @@ from grampus.api.shared_answer import SharedAnswer
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.dates.queries import list_failed_backfills
 from grampus.ledger.links.queries import count_outdated
-from grampus.ledger.restores.queries import list_held
+from grampus.ledger.restores.queries import count_held_users, list_held
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection, WorkflowSummary
 
@@ -66,6 +66,8 @@ async def _encode_overview(backend: Backend, rights: Rights) -> bytes:
     failed = [each.failing.run for each in view.workflows if each.failing]
     runs = (*failed, *view.running.runs, *view.waiting.runs, *view.jobs)
     held = sum(visible.has(each.workflow) for each in await backend.reads.query(list_held))
+    if visible.is_all:
+        held += await backend.reads.query(count_held_users)
     answers = {each.id: each for each in await run_answers(backend, runs)}
     conditions = condition_answers(backend, rights)
     failing = {each.name: each.failing.run.tick for each in view.workflows if each.failing}

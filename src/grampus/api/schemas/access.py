@@ -140,8 +140,9 @@ class ApiTokenAnswer(Answer):
     name: str
     user: str
     kind: Literal["token", "browser", "cli", "invitation"]
-    state: Literal["valid", "expired", "revoked", "disabled", "resting"] = Field(
+    state: Literal["valid", "expired", "revoked", "disabled", "resting", "held"] = Field(
         description="`resting`: its user has to log in at the provider before it works again."
+        " `held`: an admin has to release its user after a restore."
     )
     role: RoleName | None
     pattern: str | None

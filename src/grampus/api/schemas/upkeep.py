@@ -8,12 +8,13 @@ from grampus.api.schemas.base import Answer, Request
 
 
 class HeldLine(Answer):
-    """A run or a backfill that `cluster restore --hold` has held."""
+    """A run, backfill, user or group that is held after a restore."""
 
     id: str
-    kind: str = Field(description="`run` or `backfill`.")
+    kind: str = Field(description="`run`, `backfill`, `user` or `group`.")
     workflow: str
     tick: str | None = Field(description="The planned tick of a run that a schedule has started.")
+    access: str = Field(description="The roles of a user or group, and their tokens and logins.")
 
 
 class HeldList(Answer):
@@ -21,8 +22,10 @@ class HeldList(Answer):
 
 
 class HeldRequest(Request):
-    ids: list[str] = Field([], max_length=1000, description="IDs of runs and backfills.")
-    all: bool = Field(False, description="Take everything that is held, instead of `ids`.")
+    ids: list[str] = Field([], max_length=1000, description="IDs, and names of users.")
+    all: bool = Field(
+        False, description="Take everything that is held, instead of `ids`. `cancel` skips users."
+    )
 
 
 class ExpiryLine(Answer):

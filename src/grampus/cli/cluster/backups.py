@@ -16,6 +16,14 @@ from grampus.errors import UsageError
 Folder = Annotated[
     str | None, typer.Option("--data", metavar="DIR", help="Data folder of the stopped server.")
 ]
+Hold = Annotated[
+    bool,
+    typer.Option(
+        "--hold/--no-hold",
+        help="Hold unfinished runs, due ticks and users until you decide with `grampus cluster"
+        " held` (the default).",
+    ),
+]
 
 
 def snapshot(
@@ -87,6 +95,7 @@ def recover(
     look: Annotated[
         bool, typer.Option("--look", help="Only show what would be kept and what would be lost.")
     ] = False,
+    hold: Hold = True,
     yes: Yes = False,
     output: Output = Format.text,
 ) -> None:
@@ -108,7 +117,7 @@ def recover(
         "Are most of the servers permanently lost? Writes that only they have are lost with them.",
         yes,
     )
-    recover_folder(data)
+    recover_folder(data, hold=hold)
 
 
 def restore(
@@ -132,13 +141,7 @@ def restore(
             help="Key that decrypts its secrets (default: FILE.key next to the snapshot).",
         ),
     ] = None,
-    hold: Annotated[
-        bool,
-        typer.Option(
-            "--hold",
-            help="Hold unfinished runs and due ticks until you decide with `grampus cluster held`.",
-        ),
-    ] = False,
+    hold: Hold = True,
     quiet: Annotated[
         bool,
         typer.Option(
@@ -161,7 +164,8 @@ def restore(
     """Restore a snapshot into an empty folder.
 
     You get a single node for `grampus up`. To restore the first server of a cluster, add --name and
-    --listen. The command prints how to start it, and lists the work that may run twice.
+    --listen. The command prints how to start it, and lists the work that may run twice and the
+    users who come back. Both are held until you release them with `grampus cluster held`.
 
     Without the key, secrets and connections are locked until `grampus secret unlock`."""
     from grampus.cli.commands.recovery import check_snapshot, restore_folder, restore_from_bucket
@@ -187,4 +191,4 @@ def restore(
     if output is Format.json:
         print_json(report)
     else:
-        print_repeated_work(report.may_run_twice, hold=hold)
+        print_repeated_work(report.may_run_twice, report.folder, hold=hold)

@@ -1,15 +1,23 @@
-"""`grampus cluster held`: decides about the work that `cluster restore --hold` has held."""
+"""`grampus cluster held`: decides about the work and the users that a restore has held."""
 
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import note, print_json, print_table
 from grampus.errors import UsageError
+
+if TYPE_CHECKING:
+    from grampus.sdk.answers.upkeep import HeldWork
+
+CHECK_USERS = (
+    "Repeat what has changed since the snapshot (grampus user disable, user revoke, token revoke),"
+    " and let the others in: grampus cluster held release NAME, or --all"
+)
 
 
 class Action(StrEnum):
@@ -24,21 +32,24 @@ def held(
         Action, typer.Argument(metavar="ACTION", help="list (the default), release or cancel.")
     ] = Action.list,
     ids: Annotated[
-        list[str] | None, typer.Argument(metavar="ID", help="IDs of runs or backfills.")
+        list[str] | None,
+        typer.Argument(metavar="ID", help="IDs of runs or backfills, or user names."),
     ] = None,
     everything: Annotated[
-        bool, typer.Option("--all", help="Release or cancel everything that is held.")
+        bool, typer.Option("--all", help="Release everything that is held, or cancel all work.")
     ] = False,
     output: Output = Format.text,
 ) -> None:
     """List, release or cancel what is held after a restore.
 
     Cancel what the original cluster has finished, and release the rest. Cancelling runs no cleanup
-    tasks.
+    tasks. Before you release users, disable those who have left since the snapshot, and revoke the
+    tokens and roles that they had lost.
 
     \b
     Examples:
       grampus cluster held cancel RUN_ID
+      grampus cluster held release anna
       grampus cluster held release --all
     """
     if action is Action.list and (ids or everything):
@@ -58,9 +69,18 @@ def held(
     elif action is Action.list and not found:
         note("nothing is held")
     elif action is Action.list:
-        rows = [
-            (e.id, e.kind, e.workflow, f"{e.tick:%Y-%m-%d %H:%M:%SZ}" if e.tick else "")
-            for e in found
-        ]
-        print_table(("ID", "KIND", "WORKFLOW", "TICK"), rows)
+        _print_held(found)
+
+
+def _print_held(found: list[HeldWork]) -> None:
+    work = [
+        (e.id, e.kind, e.workflow, f"{e.tick:%Y-%m-%d %H:%M:%SZ}" if e.tick else "")
+        for e in found
+        if not e.access
+    ]
+    if work:
+        print_table(("ID", "KIND", "WORKFLOW", "TICK"), work)
         note("held runs count as active, so a schedule may skip its ticks until you decide")
+    if users := [(each.id, each.access) for each in found if each.access]:
+        print_table(("USER", "ACCESS"), users)
+        note(CHECK_USERS)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from grampus.cli.commands.restore_report import RestoreReport
+from grampus.cli.commands.restore_report import RestoreReport, print_repeated_work
 from grampus.cli.output import note
 from grampus.clock import SystemClock
 from grampus.config import BUCKET_FILE, Config, load_config
@@ -26,6 +26,7 @@ from grampus.domain.secrets.backup_key import read_backup_key
 from grampus.errors import InvalidInput, Refused, UsageError
 from grampus.http_client.author import author
 from grampus.ledger.backup import LEDGER, read_contents, unpack
+from grampus.ledger.ledger import Ledger
 from grampus.rpc.address import is_everywhere
 from grampus.server.alerts.restoring import drop_old_alerts
 from grampus.server.backups.folder import BackupFolder, require_backup
@@ -39,7 +40,12 @@ from grampus.server.bootstrap.founding import (
 )
 from grampus.server.bootstrap.identity import with_public_key
 from grampus.server.bootstrap.live_servers import find_live_servers
-from grampus.server.bootstrap.repeated_work import mark_repeated_work, upgrade_ledger
+from grampus.server.bootstrap.repeated_work import (
+    RepeatedWork,
+    mark_ledger,
+    mark_repeated_work,
+    upgrade_ledger,
+)
 from grampus.server.bootstrap.restore_steps import (
     original_peers,
     revoke_join_tokens,
@@ -106,8 +112,9 @@ def describe(found: Survey) -> list[str]:
     ]
 
 
-def recover_folder(data: str | None) -> None:
-    """Makes the server in this folder the only member of its cluster.
+def recover_folder(data: str | None, *, hold: bool = True) -> None:
+    """Makes the server in this folder the only member of its cluster. The others may have gone on
+    without it, so `hold` does what it does for a restore.
 
     Raises Refused while another server of the cluster answers, because such a server stops
     permanently as soon as it connects to this one. Raises FolderError if the folder cannot be
@@ -124,13 +131,20 @@ def recover_folder(data: str | None) -> None:
                 f"other servers still respond: {names}; if they are a majority, no recovery is"
                 " needed (see: grampus cluster status), otherwise stop them permanently first"
             )
-        made = recover(folder.path, me, _new_history())
+        held: list[RepeatedWork] = []
+
+        def hold_work(ledger: Ledger) -> None:
+            held.append(mark_ledger(ledger, SystemClock().now(), hold=True))
+
+        made = recover(folder.path, me, _new_history(), prepare=hold_work if hold else None)
         folder.adopt(folder.identity.cluster, made.history)
     note(
         f"{config.data} is now the only member, in history {made.history}. Start it: grampus server"
         f" start --data {config.data} --name {me.name} --listen {me.address}. The servers of the"
         " old history cannot connect: empty their data folders, and let them join again"
     )
+    for work in held:
+        print_repeated_work(work, str(config.data), hold=True)
 
 
 def restore_from_bucket(
@@ -141,7 +155,7 @@ def restore_from_bucket(
     key: Path | None,
     quiet: bool,
     credentials: Path | None,
-    hold: bool = False,
+    hold: bool = True,
 ) -> RestoreReport:
     """Like `restore_folder`, for a snapshot in a bucket."""
     with tempfile.TemporaryDirectory() as folder:
@@ -162,7 +176,7 @@ def restore_folder(
     quiet: bool = False,
     credentials: Path | None = None,
     url: str = "",
-    hold: bool = False,
+    hold: bool = True,
 ) -> RestoreReport:
     """Restores a snapshot into an empty folder. Raises UsageError, Refused and FolderError.
 
@@ -172,7 +186,7 @@ def restore_folder(
     `key` is the file with the backup key. By default it is FILE.key, if that exists. With `quiet`,
     no alerts are raised, and heartbeats are deleted. `credentials` for the bucket are copied into
     the folder. `url` is where the file was downloaded from. With `hold`, the work that may run
-    twice waits for an admin."""
+    twice waits for an admin, and so do the users."""
     config = load_config({"data": data, "name": name, "listen": listen})
     check_snapshot(file)
     backup_key = _read_key(file, key)

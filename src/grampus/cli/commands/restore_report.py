@@ -1,9 +1,13 @@
-"""Prints what may run twice after `grampus cluster restore`."""
+"""Prints what may run twice after `grampus cluster restore` or `recover`, and who gets back in."""
 
 from __future__ import annotations
 
+from pathlib import Path
+from shlex import quote
+
 from msgspec import Struct
 
+from grampus.cli.commands.held import CHECK_USERS
 from grampus.cli.output import count_text, note, print_table
 from grampus.server.bootstrap.repeated_work import RepeatedWork
 
@@ -18,7 +22,7 @@ class RestoreReport(Struct, frozen=True):
     may_run_twice: RepeatedWork
 
 
-def print_repeated_work(work: RepeatedWork, *, hold: bool) -> None:
+def print_repeated_work(work: RepeatedWork, folder: str, *, hold: bool) -> None:
     rows = [
         (f"run {run.id}", run.workflow, _describe(run.state, run.parent, hold)) for run in work.runs
     ]
@@ -44,10 +48,7 @@ def print_repeated_work(work: RepeatedWork, *, hold: bool) -> None:
             " start, release or cancel them with: grampus cluster held"
         )
     elif rows:
-        note(
-            "It runs again as soon as you start the copy, with a warning. To decide about it first,"
-            " restore into an empty folder with --hold."
-        )
+        note("It runs again as soon as you start the copy, with a warning.")
     if work.datasets:
         note(
             "These datasets go back to the snapshot, with their cursors. Warehouses and other"
@@ -58,6 +59,15 @@ def print_repeated_work(work: RepeatedWork, *, hold: bool) -> None:
             for each in work.datasets
         ]
         print_table(("DATASET", "VERSION", "WRITTEN"), versions)
+    if work.users:
+        note("These users and tokens come back, even if they were disabled or revoked since:")
+        print_table(("USER", "ACCESS"), [(each.name, each.access) for each in work.users])
+    if work.users and hold:
+        note(
+            "None of them works until you release it. After the start, use the node's token:"
+            f" export GRAMPUS_TOKEN_FILE={quote(str(Path(folder, 'token')))}"
+        )
+        note(CHECK_USERS)
 
 
 def _describe(state: str, parent: str, hold: bool) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from enum import StrEnum
+from shlex import quote
 
 from msgspec import Struct
 
@@ -38,6 +39,14 @@ def check_user_name(name: str) -> str:
     if name in RESERVED_NAMES:
         return f"the name {name} is reserved: choose another one"
     return "" if re.fullmatch(USER_NAME, name) else f"a user name has {USER_NAME_FORMAT}"
+
+
+def explain_hold(who: str) -> str:
+    """Returns the refusal for a user or `group:NAME` that is held after a restore."""
+    return (
+        f"this cluster was restored, and {who} is held until an admin has checked their access. Ask"
+        f" one to run, with the node's token: grampus cluster held release {quote(who)}"
+    )
 
 
 def is_group(who: str) -> bool:

@@ -23,6 +23,8 @@ class AccessTable(Struct, frozen=True, kw_only=True):
     grants: dict[str, tuple[Grant, ...]] = {}
     #: By ID, including those that have ended recently.
     tokens: dict[str, ApiToken] = {}
+    #: The users and groups that wait for an admin's release after a restore.
+    held: frozenset[str] = frozenset()
 
     def grants_of(self, name: str) -> tuple[Grant, ...]:
         """Returns the grants of a user and of their groups; none for a disabled or unknown user."""
@@ -67,7 +69,8 @@ class AccessTable(Struct, frozen=True, kw_only=True):
 
     def state_of(self, token: ApiToken, now: int) -> str:
         """Returns `valid`, or why a token does not work: `revoked` (also for a used code),
-        `expired`, `disabled` (its user is), `resting` (its user has to log in at the provider)."""
+        `expired`, `disabled` or `held` (its user is), `resting` (its user has to log in at the
+        provider)."""
         if token.ended is not None:
             return "revoked"
         if token.expires <= now:
@@ -75,4 +78,6 @@ class AccessTable(Struct, frozen=True, kw_only=True):
         person = self.people.get(token.person)
         if person is not None and person.disabled:
             return "disabled"
+        if token.person in self.held:
+            return "held"
         return "resting" if self.end_of(token) <= now else "valid"

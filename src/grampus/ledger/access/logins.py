@@ -23,7 +23,7 @@ from grampus.domain.access.people import (
 from grampus.ledger.access import audit, rows
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.access.people import add_person, raise_stamp
-from grampus.ledger.access.tokens import end_token, store_token
+from grampus.ledger.access.tokens import end_token, refuse_held, store_token
 from grampus.ledger.apply_versions import ACCESS_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -150,7 +150,7 @@ def log_in_by_provider(tx: RunTransaction, command: LogInByProvider) -> Stored |
     at, identity = command.at, (command.issuer, command.subject)
     sql = "SELECT name FROM person WHERE issuer = ? AND subject = ? AND issuer <> ''"
     known = tx.db.one(sql, identity)
-    has_role = any(rows.own_grants(tx.db, GROUP + group) for group in command.groups)
+    granted = [GROUP + group for group in command.groups if rows.own_grants(tx.db, GROUP + group)]
     if command.invitation:
         invitation = _find_valid(tx, at, command.invitation, TokenKind.INVITATION)
         if invitation is None:
@@ -163,15 +163,19 @@ def log_in_by_provider(tx: RunTransaction, command: LogInByProvider) -> Stored |
         name = known[0]
     else:
         name = command.login.person
-        if not has_role:
+        if not granted:
             return Refusal(NO_ROLE, "")
+        # They may have been added after a restored snapshot, and then disabled.
+        for group in granted:
+            if refusal := refuse_held(tx, group):
+                return refusal
         if not name or check_user_name(name) or rows.find_person(tx.db, name) is not None:
             return Refusal(NO_NAME, "")
         if isinstance(added := add_person(tx, AddPerson(at, name, (), True, *identity)), Refusal):
             return added
         audit.write_row(tx.db, at, name, "", "addUser", f"{name} by single sign-on", of_rights=True)
     login = replace(command.login, person=name)
-    is_allowed = has_role or bool(command.invitation or rows.own_grants(tx.db, name))
+    is_allowed = bool(granted or command.invitation or rows.own_grants(tx.db, name))
     if is_allowed and (refusal := store_token(tx, at, login)):
         return refusal
     if command.invitation:

@@ -11,7 +11,7 @@ from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.ledger.access import rows
 from grampus.ledger.access.audit import HOUR_MS, KEEP_AUDIT_MS, KEEP_ENDED_MS
-from grampus.ledger.apply_versions import ACCESS_VERSION
+from grampus.ledger.apply_versions import ACCESS_VERSION, HELD_USER_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -54,6 +54,8 @@ def read_table(queries: RunQueries) -> AccessTable:
         revision = db.one("SELECT value FROM meta WHERE key = 'access_revision'")
         tokens = db.query(f"SELECT {rows.TOKEN_COLUMNS} FROM api_token ORDER BY id")
         people = db.query(f"{rows.PEOPLE} ORDER BY name")
+        has_holds = queries.has_version(HELD_USER_VERSION)
+        held = db.query("SELECT name FROM held_user") if has_holds else []
         return AccessTable(
             is_supported=True,
             revision=0 if revision is None else revision[0],
@@ -62,6 +64,7 @@ def read_table(queries: RunQueries) -> AccessTable:
             people={row[0]: rows.read_person(row) for row in people},
             grants=grants,
             tokens={row[0]: rows.read_token(row) for row in tokens},
+            held=frozenset(name for (name,) in held),
         )
 
 

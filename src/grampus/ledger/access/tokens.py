@@ -8,7 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.access.caller import NODE_USER
-from grampus.domain.access.people import MAX_TOKENS, MAX_TOKENS_PER_USER, ApiToken, TokenKind
+from grampus.domain.access.people import (
+    MAX_TOKENS,
+    MAX_TOKENS_PER_USER,
+    ApiToken,
+    TokenKind,
+    explain_hold,
+)
 from grampus.ledger.access.changes import actor_name, announce
 from grampus.ledger.access.commands import (
     CreateApiToken,
@@ -17,6 +23,7 @@ from grampus.ledger.access.commands import (
 )
 from grampus.ledger.access.events import NodeTokenRenewed
 from grampus.ledger.access.rows import TOKEN_COLUMNS, find_person, find_token, node_token_number
+from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -42,6 +49,8 @@ def store_token(tx: RunTransaction, at: int, token: ApiToken) -> Refusal | None:
             return Refusal("not-found", f"there is no user {name}")
         if person.disabled:
             return Refusal("conflict", f"the user {name} is disabled")
+        if refusal := refuse_held(tx, name):
+            return refusal
     if find_token(tx.db, token.id) is not None:
         return Refusal("conflict", f"there is a token with the ID {token.id} already")
     valid = tx.db.query(
@@ -80,6 +89,12 @@ def store_token(tx: RunTransaction, at: int, token: ApiToken) -> Refusal | None:
     )  # fmt: skip
     announce(tx, at, name)
     return None
+
+
+def refuse_held(tx: RunTransaction, who: str) -> Refusal | None:
+    sql = "SELECT 1 FROM held_user WHERE name = ?"
+    is_held = tx.version >= HELD_USER_VERSION and tx.db.one(sql, (who,)) is not None
+    return Refusal("conflict", explain_hold(who)) if is_held else None
 
 
 def revoke_token(tx: RunTransaction, command: RevokeApiToken) -> bool | Refusal:

@@ -18,7 +18,8 @@ class MarkRestored(
 class DecideHeld(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="decide-held"
 ):
-    """Releases or cancels a held run or backfill. Answer: False if it isn't held."""
+    """Releases or cancels a held run or backfill, or releases a user. Answer: False if it isn't
+    held."""
 
     at: int
     name: str

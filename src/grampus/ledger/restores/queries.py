@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from grampus.ledger.apply_versions import RESTORE_VERSION
+from grampus.domain.access.people import TokenKind, is_group
+from grampus.domain.access.table import AccessTable
+from grampus.ledger.apply_versions import HELD_USER_VERSION, RESTORE_VERSION
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
@@ -12,6 +14,12 @@ from grampus.storage.sqlite import Database
 #: SQL condition for a backfill that is held.
 HELD_BACKFILL = f"state = 'PAUSED' AND changed_by = '{RESTORE}'"
 _HELD_RUNS = "held_run h CROSS JOIN run r ON r.id = h.run AND r.state IN ('QUEUED', 'PAUSED')"
+_WAYS_IN = {
+    TokenKind.TOKEN: "token {}",
+    TokenKind.BROWSER: "browser login",
+    TokenKind.CLI: "terminal login",
+    TokenKind.INVITATION: "invitation",
+}
 
 
 class UnfinishedRun(Struct, frozen=True):
@@ -23,14 +31,16 @@ class UnfinishedRun(Struct, frozen=True):
 
 
 class Held(Struct, frozen=True):
-    """A run or a backfill that waits for an admin's decision."""
+    """A run, backfill, user or group that waits for an admin's decision."""
 
     id: str
-    #: `run` or `backfill`.
+    #: `run`, `backfill`, `user` or `group`.
     kind: str
     workflow: str
     #: The planned tick of a run, in wall ms.
     tick: int | None
+    #: The roles of a user or group, and the tokens and logins that work after a release.
+    access: str = ""
 
 
 def unfinished_runs(db: Database) -> list[UnfinishedRun]:
@@ -59,6 +69,41 @@ def list_held(queries: RunQueries) -> list[Held]:
         f" USING (id) WHERE {HELD_BACKFILL} ORDER BY seq"
     )
     return [Held(*row) for row in (*runs, *backfills)]
+
+
+def describe_users(table: AccessTable, now: int) -> list[Held]:
+    """Returns everybody who has access, or will once they are released."""
+    ways_in: dict[str, list[str]] = {}
+    for token in table.tokens.values():
+        if token.ended is None and token.expires > now and token.kind is not TokenKind.CODE:
+            ways_in.setdefault(token.person, []).append(_WAYS_IN[token.kind].format(token.label))
+    found = []
+    for name, person in table.people.items():
+        if not person.disabled:
+            roles = ", ".join(map(str, table.grants_of(name))) or "no role"
+            access = "; ".join([roles, *sorted(set(ways_in.get(name, ())))])
+            found.append(Held(name, "user", "", None, access))
+    return found + [
+        Held(name, "group", "", None, ", ".join(map(str, grants)))
+        for name, grants in table.grants.items()
+        if is_group(name)
+    ]
+
+
+def list_held_users(table: AccessTable, now: int) -> list[Held]:
+    users = describe_users(table, now) if table.held else []
+    return [each for each in users if each.id in table.held]
+
+
+def count_held_users(queries: RunQueries) -> int:
+    """Returns the length of `list_held_users`, without reading all tokens."""
+    if not queries.has_version(HELD_USER_VERSION):
+        return 0
+    count: int = queries.database.value(
+        "SELECT count(*) FROM held_user h LEFT JOIN person p USING (name) WHERE NOT p.disabled"
+        " OR (p.name IS NULL AND EXISTS (SELECT 1 FROM access WHERE who = h.name))"
+    )
+    return count
 
 
 def read_peers(db: Database) -> tuple[str, ...]:

@@ -119,7 +119,8 @@ class ApiTokenInfo(Struct, frozen=True, kw_only=True):
     """A token, login or invitation, without its secret.
 
     `kind`: "token", "browser", "cli" or "invitation".
-    `state`: "valid", "expired", "revoked", "disabled", or "resting" until its user logs in again.
+    `state`: "valid", "expired", "revoked", "disabled", "held" after a restore, or "resting" until
+    its user logs in again.
     `role`, `pattern`, `operations`: its own limits. `grants`: what it may do now.
     """
 

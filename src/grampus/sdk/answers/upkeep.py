@@ -8,14 +8,16 @@ from msgspec import Struct
 
 
 class HeldWork(Struct, frozen=True):
-    """A run or a backfill that `cluster restore --hold` has held."""
+    """A run, backfill, user or group that is held after a restore."""
 
     id: str
-    #: `run` or `backfill`.
+    #: `run`, `backfill`, `user` or `group`.
     kind: str
     workflow: str
     #: The planned tick of a run that a schedule has started.
     tick: datetime | None = None
+    #: The roles of a user or group, and their tokens and logins.
+    access: str = ""
 
 
 class ExpiryItem(Struct, frozen=True):

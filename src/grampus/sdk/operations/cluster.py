@@ -210,15 +210,15 @@ class ClusterOperations(Operations):
             return msgspec.json.decode(summary.read(), type=list[DiagnosedNode])
 
     def held(self) -> list[HeldWork]:
-        """Returns the runs and backfills that `cluster restore --hold` has held."""
+        """Returns the runs, backfills, users and groups that are held after a restore."""
         return self._api.items("/cluster/held", HeldWork)
 
     def release_held(self, ids: Sequence[str] | None) -> list[HeldWork]:
-        """Lets held runs and backfills continue, or all of them for None. Raises NotFound."""
+        """Releases held runs, backfills and users, or all of them for None. Raises NotFound."""
         return self._decide_held("release", ids)
 
     def cancel_held(self, ids: Sequence[str] | None) -> list[HeldWork]:
-        """Like `release_held`, but cancels them without running their cleanup tasks."""
+        """Cancels held runs and backfills, or all of them for None, without cleanup tasks."""
         return self._decide_held("cancel", ids)
 
     def _decide_held(self, action: str, ids: Sequence[str] | None) -> list[HeldWork]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -35,6 +36,7 @@ from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import NORMAL, HardState
 
+Prepare = Callable[[Ledger], None]
 _DECODER = msgspec.msgpack.Decoder(list[bytes])
 
 
@@ -161,20 +163,28 @@ def inspect_survivor(folder: Path) -> Survivor:
         log.close()
 
 
-def recover(folder: Path, me: Member, history: str, *, disk: Disk | None = None) -> FolderState:
+def recover(
+    folder: Path,
+    me: Member,
+    history: str,
+    *,
+    disk: Disk | None = None,
+    prepare: Prepare | None = None,
+) -> FolderState:
     """Makes this server the only member of its cluster, in a new cluster history.
 
     It keeps its ledger and all entries of its log, as if it had been elected: all acknowledged
     writes that have reached it, and maybe some that were never acknowledged. Servers of the lost
     majority that come back are refused because of their history. The caller has locked the
-    folder."""
+    folder. `prepare` can change the ledger once it has the whole log."""
     before = read_folder_state(folder)
     if before is None:
         raise Refused(f"{folder} belongs to no cluster: there is nothing to recover")
     path = before.generation.ledger / LEDGER_FILE
     made = _install_ledger(
-        before.generation, path, me, history, REVISIONS_PER_HISTORY, disk, rest=before.generation
-    )
+        before.generation, path, me, history, REVISIONS_PER_HISTORY, disk,
+        rest=before.generation, prepare=prepare,
+    )  # fmt: skip
     for name in (SPARE_FILE, FACTS_FILE):
         (folder / name).unlink(missing_ok=True)
     enable_folder(folder, disk or Disk())
@@ -208,6 +218,7 @@ def _install_ledger(
     disk: Disk | None,
     rest: Generation | None = None,
     version: int = versions.FIRST,
+    prepare: Prepare | None = None,
 ) -> FolderState:
     """Copies the ledger `source`, applies the log of the generation `rest` to the copy, makes `me`
     the only member, and installs the copy as the next generation with an empty log. `skip` is added
@@ -232,6 +243,8 @@ def _install_ledger(
         if ledger.applied_index == 0:
             # Raft starts after the entry of the snapshot, so there must be one.
             ledger.apply(1, 1, [encode_command(RaiseVersion(0, version))])
+        if prepare is not None:
+            prepare(ledger)
         members = Members() if me is None else _only_member(me, Members.decode(ledger.members))
         index, base_term = ledger.begin_history(members.encode(), history, skip)
         ledger.checkpoint()

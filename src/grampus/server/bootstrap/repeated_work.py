@@ -1,7 +1,8 @@
-"""Finds and marks what may run twice in a ledger that is being restored."""
+"""Finds and marks what may run twice in a ledger that is being restored, and who gets back in."""
 
 from __future__ import annotations
 
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -10,12 +11,13 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
-from grampus.ledger.apply_versions import RESTORE_VERSION
+from grampus.ledger.access.queries import read_table
+from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.commands import MarkRestored
-from grampus.ledger.restores.queries import UnfinishedRun, unfinished_runs
+from grampus.ledger.restores.queries import UnfinishedRun, describe_users, unfinished_runs
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.schedules import read_schedules
@@ -51,6 +53,13 @@ class RestoredDataset(Struct, frozen=True):
     written: datetime
 
 
+class RestoredUser(Struct, frozen=True):
+    #: A user, or `group:NAME`.
+    name: str
+    #: Their roles, tokens and logins.
+    access: str
+
+
 class RepeatedWork(Struct, frozen=True):
     """What the original cluster may have run after the snapshot. States are the snapshot's."""
 
@@ -61,40 +70,46 @@ class RepeatedWork(Struct, frozen=True):
     events: list[str]
     #: They go back to the snapshot, unlike the other systems that their writers have loaded.
     datasets: list[RestoredDataset] = []
+    #: Those who had access then, and may have lost it since.
+    users: list[RestoredUser] = []
 
 
 def upgrade_ledger(path: Path, now: int) -> bool:
     """Raises an old snapshot to a version that has warnings and holds. Its first server would do
-    that too, but only after it has begun to start tasks. Returns False if it had that version."""
+    that too, but only after it has begun to start tasks and to accept tokens. Returns False if it
+    had that version."""
     ledger = Ledger(path)
     try:
-        is_older = ledger.apply_version < RESTORE_VERSION
-        _apply(ledger, RaiseVersion(now, RESTORE_VERSION))
+        is_older = ledger.apply_version < HELD_USER_VERSION
+        _apply(ledger, RaiseVersion(now, HELD_USER_VERSION))
         return is_older
     finally:
         ledger.close()
 
 
 def mark_repeated_work(path: Path, now: int, *, hold: bool) -> RepeatedWork:
-    ledger = Ledger(path)
-    try:
-        db, graphs = ledger.database, GraphCache()
-        schedules = read_schedules(db, graphs, _ALL, "", ALL_NAMES)
-        sql = "SELECT id, workflow, state FROM backfill WHERE ended IS NULL ORDER BY seq"
-        found = RepeatedWork(
-            runs=unfinished_runs(db),
-            ticks=[due for view in schedules if (due := _due_ticks(view, now))],
-            backfills=[UnfinishedBackfill(*row) for row in db.query(sql)],
-            events=list(waiting_schedules(RunQueries(db, graphs))),
-            datasets=[
-                RestoredDataset(each.name, each.latest.version, _time(each.latest.at))
-                for each in list_datasets(RunQueries(db, graphs))
-            ],
-        )
-        _apply(ledger, MarkRestored(now, hold))
-        return found
-    finally:
-        ledger.close()
+    with closing(Ledger(path)) as ledger:
+        return mark_ledger(ledger, now, hold=hold)
+
+
+def mark_ledger(ledger: Ledger, now: int, *, hold: bool) -> RepeatedWork:
+    _apply(ledger, RaiseVersion(now, HELD_USER_VERSION))
+    db, graphs = ledger.database, GraphCache()
+    queries, schedules = RunQueries(db, graphs), read_schedules(db, graphs, _ALL, "", ALL_NAMES)
+    sql = "SELECT id, workflow, state FROM backfill WHERE ended IS NULL ORDER BY seq"
+    found = RepeatedWork(
+        runs=unfinished_runs(db),
+        ticks=[due for view in schedules if (due := _due_ticks(view, now))],
+        backfills=[UnfinishedBackfill(*row) for row in db.query(sql)],
+        events=list(waiting_schedules(queries)),
+        datasets=[
+            RestoredDataset(each.name, each.latest.version, _time(each.latest.at))
+            for each in list_datasets(queries)
+        ],
+        users=[RestoredUser(e.id, e.access) for e in describe_users(read_table(queries), now)],
+    )
+    _apply(ledger, MarkRestored(now, hold))
+    return found
 
 
 def _due_ticks(view: ScheduleView, now: int) -> DueTicks | None:

@@ -112,7 +112,7 @@ async def list_tokens(
         items=[
             ApiTokenAnswer.of(each, **_fields(table, each, now))
             for each in found
-            if all or table.state_of(each, now) in ("valid", "resting")
+            if all or table.state_of(each, now) in ("valid", "resting", "held")
         ]
     )
 

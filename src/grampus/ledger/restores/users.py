@@ -1,0 +1,40 @@
+"""Holds the users of a restored snapshot, because some may have left since, or lost a token."""
+
+from __future__ import annotations
+
+from grampus.domain.access.caller import NODE_USER
+from grampus.domain.access.people import TokenKind
+from grampus.ledger.access.changes import announce
+from grampus.ledger.access.people import raise_stamp
+from grampus.ledger.access.rows import has_users
+from grampus.ledger.access.tokens import end_tokens_of
+from grampus.ledger.apply_versions import HELD_USER_VERSION
+from grampus.ledger.restores.commands import DecideHeld, MarkRestored
+from grampus.ledger.runs.apply.rows.held_rows import RESTORE
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.subject import Handler, Subject, after, around
+
+
+def hold_users(tx: RunTransaction, command: MarkRestored, answer: object) -> None:
+    """Logins that were made with the node's token end, because nobody can tell whose they are."""
+    if not (command.hold and has_users(tx.db)):
+        return
+    tx.db.execute(
+        "INSERT OR IGNORE INTO held_user SELECT name FROM person WHERE NOT disabled"
+        " UNION SELECT who FROM access WHERE who GLOB 'group:*'"
+    )
+    end_tokens_of(tx, command.at, NODE_USER, tuple(TokenKind), RESTORE)
+    announce(tx, command.at, NODE_USER)
+
+
+def release_user(handler: Handler, tx: RunTransaction, command: DecideHeld) -> object:
+    sql = "DELETE FROM held_user WHERE name = ? RETURNING 1"
+    if not (command.release and tx.db.one(sql, (command.name,))):
+        return handler(tx, command)
+    raise_stamp(tx, command.at, command.name)
+    return True
+
+
+HELD_USERS = Subject(
+    HELD_USER_VERSION, wraps=[after(hold_users, MarkRestored), around(release_user, DecideHeld)]
+)
