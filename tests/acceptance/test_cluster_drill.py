@@ -48,7 +48,9 @@ def test_the_text_says_what_stood_still_and_how_to_go_back(ground: Site) -> None
 
 
 def test_a_service_answers_meanwhile(ground: Site) -> None:
-    page = ground.write("page.yaml", "service: page\nshell: python3 -m http.server $PORT\n")
+    page = ground.write(
+        "page.yaml", "service: page\nshell: python3 -m http.server $PORT -b 127.0.0.1\n"
+    )
     done = ground.cli("service", "apply", str(page), "--wait", "--timeout", "60s")
     assert done.returncode == 0, done.stderr
     done = ground.cli("cluster", "drill", "--yes", "--no-tasks", "-o", "json")

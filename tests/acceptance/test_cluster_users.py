@@ -46,7 +46,9 @@ def test_a_renewed_token_outlasts_a_restart_and_tasks_and_services_go_on(tmp_pat
         client.apply(ground.write("w.yaml", text.replace("PYTHON", ground.base_command[0])))
         run, old = client.start("waits"), file.read_text().strip()
         until((tmp_path / "began").exists)
-        service = f"service: shop\nshell: {ground.base_command[0]} -m http.server $PORT\n"
+        service = (
+            f"service: shop\nshell: {ground.base_command[0]} -m http.server $PORT -b 127.0.0.1\n"
+        )
         assert ground.cli("service", "apply", str(ground.write("s.yaml", service))).returncode == 0
         before = client.service("shop").token()
         until(lambda: visit(client, before) in (200, 404))

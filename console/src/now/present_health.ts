@@ -31,6 +31,7 @@ const TITLES: Record<string, string> = {
   no_isolation: "Worker * can't isolate teams",
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
+  exposed_service: "Service * can be reached without a login",
   bucket: "The bucket is unavailable",
   skipped_ticks: "* keeps skipping run dates",
 }

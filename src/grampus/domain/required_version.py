@@ -525,6 +525,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "the gate `disagreement`",
         partial(_has_setting, name="max_disagreement"),
     ),
+    Feature(15, "Service.exposed", "`exposed`", lambda w: bool(w.service and w.service.exposed)),
     Feature(10, "Workflow.tested_params", "type tests of params", lambda w: bool(w.tested_params)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     _schedule("Schedule.assets", "assets", lambda each: each.assets is not None, 11),

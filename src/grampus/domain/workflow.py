@@ -663,6 +663,8 @@ class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     compares: bool = True
     #: The share of rows on which they may disagree. None allows anything short of almost all.
     max_disagreement: float | None = None
+    #: Whether other machines may reach the ports of its replicas, which have no login.
+    exposed: bool = False
 
 
 class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -143,3 +143,4 @@ EXPORT_VERSION = 14  # A run can convert a result to a table file.
 LOOK_AHEAD_VERSION = 14  # A repair can list dates that it may outdate through partitions.
 PAUSE_END_VERSION = 14  # A pause can end by itself, and cover all schedules of a project.
 HELD_USER_VERSION = 15  # A restore holds users too.
+EXPOSURE_VERSION = 15  # A revision is rejected if the network can reach its port.

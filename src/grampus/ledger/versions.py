@@ -90,6 +90,7 @@ SUBJECTS: tuple[Subject, ...] = (
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
     services.REQUESTS, services.PREFLIGHTS, services.FINDINGS, services.REPEATED_STEPS,
+    services.EXPOSURE,
     backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS, OUTDATED,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,
@@ -251,7 +252,10 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.datasets", "schema_13_claims.sql"),
     ),
     14: (("grampus.ledger.datasets", "schema_14.sql"), ("grampus.ledger.pauses", "schema_14.sql")),
-    15: (("grampus.ledger.restores", "schema_15.sql"),),
+    15: (
+        ("grampus.ledger.restores", "schema_15.sql"),
+        ("grampus.ledger.services", "schema_15.sql"),
+    ),
 }
 
 

@@ -9,10 +9,12 @@ import socket
 import subprocess
 import sys
 import threading
+from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
 
+from grampus.domain.service import EXPOSED
 from grampus.worker.core.endpoint_health import HealthState
 from grampus.worker.core.inputs import EndpointChecked
 from grampus.worker.core.journal_state import EndpointRecord
@@ -154,13 +156,36 @@ def test_warns_of_a_program_that_the_network_reaches() -> None:
             checks.schedule(1, EndpointRecord(None, 1_000, None, None, "", port), 0)
             return await results.get()
 
-    for address, warning in (("127.0.0.1", ""), ("0.0.0.0", health_checks.EXPOSED)):
+    for address, warning in (("127.0.0.1", ""), ("0.0.0.0", EXPOSED)):
         with socket.create_server((address, 0)) as server:
             checked = asyncio.run(check(server.getsockname()[1]))
         assert checked == EndpointChecked(1, "", 7, warning=warning)
         state = HealthState(EndpointRecord(None, 1_000, None, None, ""))
         assert state.apply_check("", 7, warning=checked.warning)
         assert (state.ready, state.reason) == (True, warning)
+
+
+@pytest.mark.parametrize(
+    ("addresses", "is_exposed"),
+    [(["127.0.0.1", "::1"], False), (["127.0.0.1", "::"], True), (["::"], True)],
+)
+def test_every_socket_at_its_port_counts(addresses: list[str], is_exposed: bool) -> None:
+    port, listener = 0, Listener(os.getppid())
+    with ExitStack() as stack:
+        for address in addresses:
+            family = socket.AF_INET6 if ":" in address else socket.AF_INET
+            server = stack.enter_context(socket.create_server((address, port), family=family))
+            port = server.getsockname()[1]
+        asyncio.run(probe(EndpointRecord(None, 1_000, None, None, "", port), listener))
+    assert listener.is_exposed == is_exposed
+
+
+def test_an_open_port_is_reported_at_once_even_if_the_program_is_not_ready() -> None:
+    state = HealthState(EndpointRecord("/", 1_000, None, None, ""))
+    assert not state.apply_check("status 503", 50)
+    assert state.apply_check("status 503", 100, warning=EXPOSED)
+    assert (state.ready, state.reason) == (False, f"{EXPOSED}; status 503")
+    assert not state.apply_check("status 502", 150, warning=EXPOSED)
 
 
 def test_a_healthy_response_can_add_and_withdraw_a_warning() -> None:

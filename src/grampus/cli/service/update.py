@@ -269,6 +269,9 @@ def _tell_end(info: ServiceInfo, is_rejected: bool) -> bool:
     name = info.name
     if is_rejected:
         note(f"{name} {newest_text(info)} is rejected: {escape(info.rejected)}")
+        if info.stopped:
+            note(f"  {name} is stopped until you apply it again")
+            return False
         note(f"  {live_text(info)} serves all requests")
         note(f"  more: grampus service history {name}")
         note(f"  to try it again: grampus service rollout {name} retry")

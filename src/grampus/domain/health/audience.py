@@ -11,10 +11,13 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.health.condition import Condition
 from grampus.domain.schedules.schedule_names import workflow_of
 
+#: The kinds whose subject is a workflow, a service or a schedule.
+_OF_WORKFLOWS = ("skipped_ticks", "exposed_service")
+
 
 def named_workflow(condition: Condition) -> str:
     """Returns the workflow that a condition names, or ""."""
-    return workflow_of(condition.subject) if condition.kind == "skipped_ticks" else ""
+    return workflow_of(condition.subject) if condition.kind in _OF_WORKFLOWS else ""
 
 
 def visible_conditions(conditions: Iterable[Condition], visible: Visible) -> list[Condition]:

@@ -1,4 +1,4 @@
-"""Decides the conditions of workers, groups, schedules and the bucket."""
+"""Decides the conditions of workers, groups, schedules, services and the bucket."""
 
 from __future__ import annotations
 
@@ -148,6 +148,17 @@ def judge_schedules(schedules: Sequence[SkippingSchedule]) -> Iterator[Condition
                 "warning",
                 each.since,
             )
+
+
+def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:
+    for name in services:
+        yield Condition(
+            "exposed_service",
+            name,
+            f"other machines can reach the service {name} without a login",
+            "make it listen on 127.0.0.1 only, or set `exposed: true`, and deploy it again",
+            "warning",
+        )
 
 
 def judge_bucket(problems: Mapping[str, str]) -> Iterator[Condition]:

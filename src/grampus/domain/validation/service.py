@@ -183,6 +183,7 @@ def _check_without_port(task: Task, endpoint: Endpoint, service: Service) -> Ite
         "model": task.served is not None,
         "health.http": endpoint.health.http is not None,
         "strip_path": endpoint.strip_path,
+        "exposed": service.exposed,
         "repeat": endpoint.repeat,
         "replicas.max": service.scaling is not None,
         "update.steps": service.update is not None,

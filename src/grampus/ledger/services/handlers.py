@@ -12,6 +12,7 @@ from typing import Any
 from grampus.ledger.access.scopes import keep_scope
 from grampus.ledger.apply_versions import (
     ACCESS_VERSION,
+    EXPOSURE_VERSION,
     FINDINGS_VERSION,
     FLOW_VERSION,
     MODEL_VERSION,
@@ -57,6 +58,7 @@ from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, S
 from grampus.ledger.services import (
     apply,
     errors,
+    exposure,
     findings,
     guards,
     health,
@@ -196,6 +198,7 @@ REPEATED_STEPS = Subject(
     commands={RepeatSteps: repeat_steps},
     wraps=[after(reconcile_changed, RepeatSteps)],
 )
+EXPOSURE = Subject(EXPOSURE_VERSION, wraps=[around(exposure.judge_exposure, ReportHealth)])
 SCOPES = Subject(
     ACCESS_VERSION,
     wraps=[around(keep_scope, ApplyWorkflow, ApplyWorkflow2, ApplyService, SubmitTrial)],

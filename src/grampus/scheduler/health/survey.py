@@ -15,6 +15,7 @@ from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.health import queries
 from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
 from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.ledger.services.queries.exposure import list_exposed
 from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.unserved import find_unserved
@@ -54,6 +55,7 @@ class Survey:
             *self._find_unreported(scheduler, listed),
             *await self._find_unserved(scheduler, listed),
             *await self._find_skipping(),
+            *rules.judge_exposed(await self._query(list_exposed)),
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
         ]
 

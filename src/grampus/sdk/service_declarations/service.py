@@ -99,6 +99,7 @@ def service(
     update: Mapping[str, Any] | None = None,
     exclusive: bool | None = None,
     port: bool | None = None,
+    exposed: bool | None = None,
     strip_path: bool | None = None,
     repeat: bool | None = None,
     concurrency: int | None = None,
@@ -132,6 +133,7 @@ def service(
     update: Mapping[str, Any] | None = None,
     exclusive: bool | None = None,
     port: bool | None = None,
+    exposed: bool | None = None,
     strip_path: bool | None = None,
     repeat: bool | None = None,
     concurrency: int | None = None,
@@ -176,6 +178,7 @@ def service(
         {"answers": False} ignores refused requests and empty outputs.
     `exclusive`: never runs two replicas at once. An update stops the old one first.
     `port`: False for a program that serves no requests, such as a queue's consumer.
+    `exposed`: lets it listen on other addresses than 127.0.0.1, where its port has no login.
     `strip_path`: removes GRAMPUS_PATH from requests, for programs without a base path option.
     `repeat`: lets the gateway resend any request whose response was lost, not just a GET.
     `concurrency`: the most requests that a replica gets at once. The others wait at the gateway.

@@ -56,6 +56,7 @@ SERVICE: dict[str, Convert] = {
     "update": _KEEP,
     "exclusive": boolean,
     "port": _KEEP,
+    "exposed": boolean,
     "strip_path": boolean,
     "repeat": boolean,
     "concurrency": integer,
@@ -103,7 +104,7 @@ _ELSEWHERE = "is for services: declare one with `service: NAME` in a YAML docume
 #: Advice for fields that only services have.
 ONLY_FOR_SERVICES = {
     name: f"`{name}` {_ELSEWHERE}"
-    for name in ("endpoint", "port", "replicas", "health", "update", "exclusive")
+    for name in ("endpoint", "port", "replicas", "health", "update", "exclusive", "exposed")
 }
 
 
@@ -144,6 +145,7 @@ def make_service(
     service = Service(
         surge=update.get("surge", 1),
         exclusive=exclusive,
+        exposed=done.get("exposed", False),
         update=steps,
         concurrency=done.get("concurrency"),
         drain=done.get("drain"),
@@ -153,6 +155,8 @@ def make_service(
         max_disagreement=update.get("disagreement"),
         record=_read_recording(reader, done.get("record", False)),
     )
+    if service.exposed and is_model:
+        reader.add_problem("exposed", "is for your own programs: a model listens on 127.0.0.1")
     for gate in ("answers", "compare", "disagreement"):
         if gate in update and not (is_model or model):
             reader.add_problem(f"update.gates.{gate}", "is only for a service with a `model`")

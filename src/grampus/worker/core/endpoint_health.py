@@ -61,7 +61,8 @@ class HealthState:
     ) -> bool:
         """Adds the result of a check that ended at `ticks`, in ms since boot. `problem`: why the
         endpoint did not answer, or "". `is_foreign`: another process listens on its port.
-        `warning`: what is wrong although it answers. Returns True if its health has changed."""
+        `warning`: what else is wrong, which is reported at once. Returns True if its health has
+        changed."""
         gap = min(max(0, ticks - self.checked), MAX_COUNTED_GAP_MS)
         self.checked, self.problem = ticks, problem[:MAX_REASON_LENGTH]
         if not problem:
@@ -72,10 +73,11 @@ class HealthState:
         if self.failures > 1 or not self.has_answered:
             self.silence += gap
         if self.ready:
-            return (is_foreign or self.failures >= MAX_FAILURES) and self._change(False)
-        is_news = self.problem != self.reason
+            return (is_foreign or self.failures >= MAX_FAILURES) and self._change(False, warning)
+        is_news = _reason(warning, self.problem) != self.reason
         is_due = self.silence - self.silence_at_change >= REASON_INTERVAL_MS
-        return is_news and is_due and self._change(False)
+        is_urgent = not self.reason.startswith(warning)
+        return is_news and (is_due or is_urgent) and self._change(False, warning)
 
     def set_delay(self, reason: str) -> bool:
         """Records why it has not been started yet. Returns True if that is a change."""
@@ -89,7 +91,7 @@ class HealthState:
 
     def _change(self, ready: bool, warning: str = "") -> bool:
         self.change += 1
-        self.ready, self.reason = ready, self.problem or warning
+        self.ready, self.reason = ready, _reason(warning, self.problem)
         self.has_answered |= ready
         self.silence_at_change = self.silence
         return True
@@ -112,6 +114,10 @@ class HealthState:
         if self.record.http is None and self.problem.endswith("the port in PORT"):
             text += ". If it needs no port, add `port: false`"
         return text
+
+
+def _reason(warning: str, problem: str) -> str:
+    return "; ".join(filter(None, (warning, problem)))[:MAX_REASON_LENGTH]
 
 
 def last_change(n: int, state: HealthState) -> HealthChanged:

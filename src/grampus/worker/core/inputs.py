@@ -141,7 +141,7 @@ class EndpointChecked(Struct, frozen=True):
     ticks: int
     #: Another process listens on its port, so no request may be sent there any more.
     is_foreign: bool = False
-    #: A problem of an endpoint that has answered, or "".
+    #: What is wrong with it apart from `problem`, or "".
     warning: str = ""
 
 

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
+from grampus.domain.service import EXPOSED
 from grampus.system.side_work import log_failure
 from grampus.worker.core.inputs import EndpointChecked
 from grampus.worker.core.journal_state import EndpointRecord
@@ -23,10 +24,6 @@ log = logging.getLogger("grampus.worker")
 EXPLAIN_INTERVAL_S = 0.5
 #: A check for which this process lacks a resource is repeated after this time.
 RETRY_INTERVAL_S = 2.0
-#: Warning about an endpoint that answers.
-EXPOSED = (
-    "it listens on all addresses, so the network can reach it without a login: bind it to 127.0.0.1"
-)
 
 
 class HealthChecks:
@@ -76,8 +73,8 @@ class HealthChecks:
             except Exception as error:
                 problem = f"its health check failed: {log_failure('a health check', error)}"
         if self._tasks.get(n) is asyncio.current_task():
-            warnings = EXPOSED if listener.is_exposed else "", listener.warning
-            warning = "" if problem else "; ".join(filter(None, warnings))
+            warnings = EXPOSED if listener.is_exposed else "", "" if problem else listener.warning
+            warning = "; ".join(filter(None, warnings))
             self._on_checked(EndpointChecked(n, problem, self._ticks(), is_foreign, warning))
 
     def cancel(self, n: int) -> None:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Iterator
+from ipaddress import IPv6Address, ip_address
 
 from grampus.worker.endpoints.listening_sockets import listening_sockets
 from grampus.worker.process.process_tree import descendants
@@ -21,10 +22,6 @@ from grampus.worker.process.process_tree import descendants
 #: is none of IPv4.
 _IPV4 = {socket.inet_aton(text) for text in ("127.0.0.1", "0.0.0.0")}
 _IPV6 = {socket.inet_pton(socket.AF_INET6, text) for text in ("::ffff:127.0.0.1", "::")}
-
-
-#: All addresses of the machine, also those that its network reaches.
-_EVERYWHERE = {socket.inet_aton("0.0.0.0"), socket.inet_pton(socket.AF_INET6, "::")}
 
 
 class Listener:
@@ -37,7 +34,7 @@ class Listener:
         self._found: tuple[str, str] | None = None
         #: What the program has warned of in its last healthy response, or "".
         self.warning = ""
-        #: Whether it listens at all addresses of the machine, as far as `search` has found.
+        #: Whether its port is open at an address other than loopback, as `search` has found.
         self.is_exposed = False
 
     @property
@@ -50,16 +47,23 @@ class Listener:
         """Returns False if only processes outside of the attempt listen on the port. Returns True
         if that cannot be determined, for example because the process belongs to another user."""
         self._found, self.is_exposed = None, False
-        sockets = _receivers(port)
+        sockets = {each.name: each.address for each in listening_sockets() if each.port == port}
         if not sockets or not self._shim:
             return True
-        is_hidden = False
+        receivers = _receivers(sockets)
+        own, is_hidden = set[str](), False
         for path, link in self._open_files():
+            if link in receivers and self._found is None:
+                self._found = path, link
             if link in sockets:
-                self._found, self.is_exposed = (path, link), sockets[link] in _EVERYWHERE
-                return True
+                own.add(link)
+                if len(own) == len(sockets):
+                    break
             is_hidden |= not link
-        return is_hidden
+        if is_hidden and self._found is None:
+            own |= receivers
+        self.is_exposed = not all(_is_loopback(sockets[link]) for link in own)
+        return self._found is not None or is_hidden or not receivers
 
     def find_ports(self) -> list[int]:
         """Returns all ports on which the attempt listens. It may have ignored its PORT."""
@@ -83,12 +87,17 @@ class Listener:
                 yield path, _read_link(path) or "closed"
 
 
-def _receivers(port: int) -> dict[str, bytes]:
-    """Returns the sockets that receive connections to this port of 127.0.0.1, with their
-    addresses."""
-    sockets = [each for each in listening_sockets() if each.port == port]
-    found = {each.name: each.address for each in sockets if each.address in _IPV4}
-    return found or {each.name: each.address for each in sockets if each.address in _IPV6}
+def _receivers(sockets: dict[str, bytes]) -> set[str]:
+    """Returns those of one port's sockets, given with their addresses, that receive connections to
+    127.0.0.1."""
+    found = {name for name, address in sockets.items() if address in _IPV4}
+    return found or {name for name, address in sockets.items() if address in _IPV6}
+
+
+def _is_loopback(packed: bytes) -> bool:
+    address = ip_address(packed)
+    mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
+    return (mapped or address).is_loopback
 
 
 def _read_link(path: str) -> str:

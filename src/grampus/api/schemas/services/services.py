@@ -24,7 +24,10 @@ class ServiceRequest(Request):
                 "tasks": [
                     {
                         "name": "main",
-                        "action": {"type": "shell", "command": "python3 -m http.server $PORT"},
+                        "action": {
+                            "type": "shell",
+                            "command": "python3 -m http.server $PORT -b 127.0.0.1",
+                        },
                         "endpoint": {},
                         "slots": 0,
                         "lease": -1,

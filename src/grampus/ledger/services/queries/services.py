@@ -31,6 +31,7 @@ from grampus.ledger.models.followed import (
 )
 from grampus.ledger.models.rejections import Definitions, list_rejections, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.exposure import why_stopped
 from grampus.ledger.services.queries.preflights import (
     compares_answers,
     describe_preflight,
@@ -314,7 +315,9 @@ def _service(
     why = next((m.reason for m in members if m.state in _NOT_READY and m.reason), "")
     note = why or next((m.reason for m in ready if m.reason), "")
     update = _update(queries, name, version, step, since, bool(paused)) if updating else None
-    if stopped:
+    if stopped and (refusal := why_stopped(queries, name)):
+        note, rejected = f"stopped, because {newest} was rejected: {refusal}", refusal
+    elif stopped:
         note = "stopped"
     elif rejected is not None:
         note = f"{newest} was rejected: {rejected}"

@@ -123,8 +123,9 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
             "keep": format_duration(record.keep),
             "size": format_size(record.size),
         }
-    elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain", "checks_answers", "gate")
-    update = _changed(service, Service(), (*elsewhere, "record", "compares", "max_disagreement"))
+    elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain")
+    gates = ("checks_answers", "gate", "compares", "max_disagreement")
+    update = _changed(service, Service(), (*elsewhere, *gates, "record", "exposed"))
     if service.update is not None:
         update |= write_steps(service.update, _changed(service.update, StepwiseUpdate()))
     if not service.checks_answers:
@@ -141,7 +142,7 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
     health = _changed(endpoint.health, HealthCheck(MODEL_HEALTH if is_model else None))
     found = {"health": health, "resources": _resources(task.resources), "update": update}
     top |= {name: fields for name, fields in found.items() if fields}
-    flags = ("exclusive", service), ("strip_path", endpoint)
+    flags = ("exclusive", service), ("exposed", service), ("strip_path", endpoint)
     top |= {name: True for name, value in flags if getattr(value, name)}
     if not endpoint.port:
         top["port"] = False

@@ -1,0 +1,73 @@
+"""Rejects a revision whose port the network can reach, which gets past the gateway's login.
+
+A worker only reports what it sees, at the beginning of a replica's reason. The report is judged
+before it is recorded, so such a replica never gets a request.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from grampus.domain.service import EXPOSED, WORKBENCH
+from grampus.domain.spark import is_spark_server
+from grampus.domain.workflow import Serve, Workflow
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.services.commands import ReportHealth
+from grampus.ledger.services.history import record_change
+from grampus.ledger.services.reconcile import end_replica
+from grampus.ledger.services.steps import reject
+from grampus.ledger.subject import Handler
+
+REFUSAL = (
+    "other machines can reach its port without a login. Make it listen on 127.0.0.1 only, or set"
+    " `exposed: true` if you want that"
+)
+_REPLICA = """
+SELECT p.service, p.run, p.version, r.version
+FROM attempt a JOIN run r ON r.id = a.run JOIN replica p ON p.service = r.workflow AND p.run = r.id
+WHERE a.session = ? AND a.n = ? AND a.ended IS NULL
+"""
+#: A program is a definition without what can change while the same code listens, so that it stays
+#: the same after a rollback, with other numbers of replicas, and when it follows a model's alias.
+_WAS_PUBLISHED = """
+SELECT 1 FROM workflow_version v JOIN exposed_program e ON e.service = v.name
+WHERE v.name = ? AND v.version = ? AND e.program = json_remove(
+    CAST(v.content AS TEXT), '$.service', '$.description', '$.tasks[0].model.version'
+)
+"""
+
+
+def judge_exposure(handler: Handler, tx: RunTransaction, command: ReportHealth) -> object:
+    if not command.reason.startswith(EXPOSED):
+        return handler(tx, command)
+    row = tx.db.one(_REPLICA, (command.session, command.n))
+    if row is None or _may_be_exposed(tx.graph(row[0], row[3]).workflow):
+        rest = command.reason.removeprefix(EXPOSED).removeprefix("; ")
+        return handler(tx, replace(command, reason=rest))
+    name, run, version, _ = row
+    if tx.db.one(_WAS_PUBLISHED, (name, version)):
+        return handler(tx, command)  # The reason is what `list_exposed` looks for.
+    _refuse_revision(tx, command.at, name, version)
+    end_replica(tx, command.at, name, run, REFUSAL)
+    return handler(tx, replace(command, ready=False, reason=REFUSAL))
+
+
+def _may_be_exposed(workflow: Workflow) -> bool:
+    """Where a program of Grampus itself listens isn't the user's choice."""
+    task, service = workflow.tasks[0], workflow.service
+    is_own = workflow.name == WORKBENCH or isinstance(task.action, Serve) or is_spark_server(task)
+    return is_own or service is None or service.exposed
+
+
+def _refuse_revision(tx: RunTransaction, at: int, name: str, version: int) -> None:
+    """Returns to the live revision. If there is no other one, it stops the service, because each
+    replacement would open the port again."""
+    sql = "SELECT version, live, rejected FROM service WHERE name = ? AND NOT stopped"
+    if (row := tx.db.one(sql, (name,))) is None:
+        return
+    newest, live, rejected = row
+    if version == live or (version == newest and not live):
+        tx.db.execute("UPDATE service SET stopped = 1 WHERE name = ?", (name,))
+        record_change(tx, at, name, "rejected", reason=REFUSAL)
+    elif version == newest and rejected is None:
+        reject(tx, at, name, REFUSAL)
