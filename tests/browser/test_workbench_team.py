@@ -143,11 +143,8 @@ def test_two_users_share_a_notebook_and_nothing_else(tmp_path: Path, browser: Br
             client.wait(run)
             assert client.result(run, "notebook") == 19
             assert client.notes.info("home/anna/out.txt").author.endswith("for etl_*")
-        anna.cli("note", "schedule", "home/anna/b.ipynb", "0 6 1 1 *")
-        assert "is private, but its runs are not" in anna.notes
         # Ben's page has saved a file beside the notebook.
         anna.cli("note", "schedule", "shared/a.ipynb", "0 6 1 1 *")
-        assert "is private" not in anna.notes
         failed = admin.start("etl_note_a", wait=True)
         assert failed.state == "FAILED"
         assert "ben has saved" in ground.cli("run", "show", failed.id).stdout

@@ -69,10 +69,10 @@ def test_disabling_a_user_ends_what_is_personal_and_lists_what_is_shared(tmp_pat
     play(tmp_path, scenario)
 
 
-@pytest.mark.parametrize("path", ["home/anna/a.ipynb", "hr/a.ipynb"])
-def test_only_readers_of_a_notebook_repeat_a_run_that_is_not_published(tmp_path, path):
+def test_only_readers_of_a_notebook_repeat_a_run_that_is_not_published(tmp_path):
     async def scenario(node: Node) -> None:
         await upgrade(node)
+        path = "hr/a.ipynb"
         anna = await add_user(node, "anna", "author", "etl_*", "hr_*")
         others = [await add_user(node, role, role, "etl_*") for role in ("operator", "author")]
         await save(anna, path)
@@ -113,25 +113,5 @@ def test_a_notebook_counts_by_the_role_with_which_it_was_saved(tmp_path, change)
         problem_of(await task.send("GET", "/note-sync/changes"), 403, "forbidden")
         run = await root.start("etl_x")
         assert "not an author" in await node.reads.query(refuse_note, run, 0, "etl_x", path)
-
-    play(tmp_path, scenario)
-
-
-def test_a_team_can_change_a_workflow_around_a_notebook_in_the_home_of_a_leaver(tmp_path):
-    async def scenario(node: Node) -> None:
-        root, path = await upgrade(node), "home/anna/a.ipynb"
-        anna, ben = [await add_user(node, name, "author", "etl_*") for name in ("anna", "ben")]
-        await save(anna, path)
-        await anna.apply(running(path))
-        await root.do("POST", "/users/anna/disable")
-        await ben.apply(running(path) | {"schedule": {"cron": "0 3 * * *"}})
-        for changed in (
-            running("home/anna/b.ipynb"),
-            running(path, env={"PYTHONPATH": "/x"}),
-            running(path) | {"name": "etl_y"},
-            running(path) | {"bundle": "0" * 64},
-        ):
-            answer = await ben.send("POST", "/workflows", {"definition": changed})
-            assert "ask an admin to move" in problem_of(answer, 403, "forbidden")["detail"]
 
     play(tmp_path, scenario)

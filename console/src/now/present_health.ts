@@ -32,6 +32,7 @@ const TITLES: Record<string, string> = {
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
   exposed_service: "Service * can be reached without a login",
+  private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",
   skipped_ticks: "* keeps skipping run dates",
 }

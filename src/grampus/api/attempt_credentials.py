@@ -30,6 +30,7 @@ from grampus.auth.endpoints import read_attempt_credential
 from grampus.auth.node_token import NodeToken
 from grampus.auth.tickets import TICKET_HEADER
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
+from grampus.domain.access.notes import owner_of_note
 from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, Role
 from grampus.domain.service import WORKBENCH
 from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
@@ -109,7 +110,7 @@ class AttemptCredentials:
             return None
         return Caller(
             kind=kind, name=name, grants=grants, run=attempt.run, workflow=attempt.workflow,
-            note=attempt.note, barred=barred,
+            note=attempt.note, barred=barred, home=owner_of_note(attempt.note),
         )  # fmt: skip
 
 

@@ -26,8 +26,8 @@ class RoomAnswers:
         for worker in room.workers.values():
             runs.update(each.run for each in worker.reserved)
             runs.update(each.run for gpu in worker.gpus for each in gpu.holders)
-        found = await backend.reads.query(RunQueries.workflows_of, runs) if runs else {}
-        return cls(room, {run: name for run, name in found.items() if visible.has(name)})
+        found = await backend.reads.query(RunQueries.workflows_of, runs, visible) if runs else {}
+        return cls(room, found)
 
     def queue(self) -> list[QueuedAnswer]:
         return [QueuedAnswer.of(each, **self._names(each)) for each in self._room.queue]

@@ -125,7 +125,8 @@ async def check_rights(
     if any(isinstance(task.action, model.Approve) for task in workflow.tasks):
         if problems := await backend.reads.query(check_approvers, workflow):
             raise InvalidInput(problems)
-    await check_named_notes(backend, uploads.directory, uploads.rights.caller, workflow)
+    caller, is_shared = uploads.rights.caller, purpose == "publish"
+    await check_named_notes(backend, uploads.directory, caller, workflow, is_shared=is_shared)
 
 
 def _missing_bundle(hash: str) -> HttpProblem:

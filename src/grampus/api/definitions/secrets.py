@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from grampus.api.backend import Backend
+from grampus.domain.access.roles import EVERYTHING
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.workflow_pattern import FOR_NOTES, best_pattern
 from grampus.domain.graph import templated_fields
@@ -67,9 +68,8 @@ async def with_param_passwords(
     another one. Raises InvalidInput if a password is found in neither."""
     if not find_hidden(params):
         return params
-    recent = await backend.reads.query(
-        RunQueries.runs, RECENT_RUNS, None, RunFilter(workflow=workflow.name)
-    )
+    not_private = RunFilter(workflow=workflow.name, visible=Visible((EVERYTHING,)))
+    recent = await backend.reads.query(RunQueries.runs, RECENT_RUNS, None, not_private)
     defaults = {param.name: param.default for param in workflow.params}
     for known in (defaults, *(run.params for run in recent)):
         params = restore_passwords(params, known)

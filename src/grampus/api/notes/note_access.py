@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from shlex import quote
 from typing import Annotated
 
 from fastapi import Depends
@@ -18,12 +19,13 @@ from grampus.api.dependencies import TheCaller, TheState
 from grampus.api.directory import Directory
 from grampus.api.requests.recording import record
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
-from grampus.domain.access.notes import NoteRights, home_of, is_author_of, run_as_author
+from grampus.domain.access.notes import NoteRights, home_of, owner_of_note, run_as_author
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.domain.access.table import AccessTable
+from grampus.domain.access.visible import Visible
 from grampus.domain.note_path import HOME, SHARED, area_of
 from grampus.domain.workflow import Notebook, Task, Workflow
-from grampus.errors import Forbidden, NotFound
+from grampus.errors import Forbidden, NotFound, Refused
 from grampus.ledger.access.queries import has_users, read_table
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.notes.queries import NoteView, find_note, list_deleted, list_notes
@@ -41,18 +43,13 @@ def note_rights(table: AccessTable, caller: Caller) -> NoteRights:
     if not table.has_users:
         return NoteRights((ADMIN,))
     if caller.kind is not CallerKind.TASK:
-        token = table.tokens.get(caller.token)
-        # A token that is limited to some names does not open the home of its user.
-        is_narrow = token is not None and token.pattern not in (None, "*")
-        return NoteRights(
-            caller.grants, "" if is_narrow else caller.user or NODE_USER, barred=caller.barred
-        )
+        home = caller.home if caller.user else NODE_USER
+        return NoteRights(caller.grants, home, barred=caller.barred)
     if not caller.note:
         return NoteRights(())
     # Only the owner of a home, or an admin, can have applied a workflow that names a note in it.
-    area = area_of(caller.note)
     grants = tuple(Grant(Role.AUTHOR, each) for each in caller.patterns())
-    return NoteRights(grants, area.partition("/")[2], (area,), caller.barred)
+    return NoteRights(grants, caller.home, (area_of(caller.note),), caller.barred)
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,41 +158,31 @@ def _access(backend: Backend, table: AccessTable, caller: Caller) -> NoteAccess:
 
 
 async def check_named_notes(
-    backend: Backend, directory: Directory, caller: Caller, workflow: Workflow
+    backend: Backend, directory: Directory, caller: Caller, workflow: Workflow, *, is_shared: bool
 ) -> None:
-    """Raises Forbidden unless the caller may read all notes that a workflow runs. A
-    published task may stay as it is after the owner of its note has left."""
+    """Raises Forbidden unless the caller may read all notes that a workflow runs. If others see its
+    runs (`is_shared`), it raises Refused for a note in a home."""
     for task, path in _notes_of(workflow):
         notes = _access(backend, await directory.table(), caller)
-        if notes.rights.may_read(path):
-            await notes.record_reads([path])
-            continue
-        text = (
-            f"the task {task.name} of {workflow.name} runs the note {path}, which"
-            f" {caller.name} may not read"
-        )
-        if not _is_left_behind(notes.table, workflow.name, path):
-            raise Forbidden(text)
-        # With other options or files, the task could run the caller's code in that home.
-        known = await backend.reads.query(RunQueries.workflow, workflow.name)
-        published = None if known is None else known.definition
-        if published is None or task not in published.tasks or published.bundle != workflow.bundle:
-            raise Forbidden(
-                f"{text}. To change this task or the workflow's files, ask an admin to move the"
-                " notebook to a folder of your team"
+        text, owner = f"the task {task.name} of {workflow.name} runs {path}", owner_of_note(path)
+        if not notes.rights.may_read(path):
+            advice = f". Ask {owner} or an admin to move it to a folder of your team" * bool(owner)
+            raise Forbidden(f"{text}, which {caller.name} may not read{advice}")
+        if is_shared and owner and notes.table.has_users:
+            shared = f"{SHARED}/{path.rpartition('/')[2]}"
+            raise Refused(
+                f"{text}, which is private, but every viewer of the workflow would see its code and"
+                " output. Move it to your team's folder or to shared/, and use the new path:"
+                f" grampus notebook move {quote(path)} {quote(shared)}"
             )
-
-
-def _is_left_behind(table: AccessTable, workflow: str, path: str) -> bool:
-    """Returns True if a note is in the home of someone who is no longer an author of a workflow."""
-    owner = area_of(path).partition("/")[2]
-    return bool(owner) and not is_author_of(workflow, owner, table.grants_of(owner))
+        await notes.record_reads([path])
 
 
 async def check_repeated_notes(backend: Backend, caller: Caller, name: str, version: int) -> None:
     """Raises Forbidden if running this version would open a folder that the caller may not read.
     Only the newest published version opens its notes to all operators."""
-    if paths := await backend.reads.query(_find_unpublished_notes, name, version):
+    visible = Visible.to(caller)
+    if paths := await backend.reads.query(_find_unpublished_notes, name, version, visible):
         notes = _access(backend, await backend.reads.query(read_table), caller)
         for path in paths:
             if not notes.rights.may_read(path):
@@ -206,13 +193,17 @@ async def check_repeated_notes(backend: Backend, caller: Caller, name: str, vers
         await notes.record_reads(paths)
 
 
-def _find_unpublished_notes(queries: RunQueries, name: str, version: int) -> list[str]:
+def _find_unpublished_notes(
+    queries: RunQueries, name: str, version: int, visible: Visible
+) -> list[str]:
     """Returns the notes outside `shared/` that a version runs, unless the newest one runs them in
-    the same way."""
-    chosen = queries.graph(name, version) if has_users(queries) else None
+    the same way. A trial that is private to others has none, because nobody can start it."""
+    chosen = queries.workflow(name, version, visible) if has_users(queries) else None
     if chosen is None:
         return []
-    notes = [(t.action, path) for t, path in _notes_of(chosen.workflow) if area_of(path) != SHARED]
+    notes = [
+        (t.action, path) for t, path in _notes_of(chosen.definition) if area_of(path) != SHARED
+    ]
     newest = queries.workflow(name) if notes else None
     published = [] if newest is None else [task.action for task, _ in _notes_of(newest.definition)]
     return sorted({path for action, path in notes if action not in published})

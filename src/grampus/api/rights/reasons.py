@@ -25,8 +25,7 @@ async def hide_other_runs(backend: Backend, found: Explanation, visible: Visible
         return found
     reasons = [*found.reasons, *(reason for task in found.tasks for reason in task.reasons)]
     ids = {id for each in reasons for id in _RUN.findall(" ".join((each.text, *each.names)))}
-    workflows = await backend.reads.query(RunQueries.workflows_of, ids)
-    hidden = {id for id, workflow in workflows.items() if not visible.has(workflow)}
+    hidden = await backend.reads.query(RunQueries.hidden_runs, ids, visible)
 
     def clean(reason: Reason) -> Reason:
         text = _RUN.sub(lambda run: _HIDDEN if run[1] in hidden else run[0], reason.text)

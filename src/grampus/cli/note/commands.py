@@ -15,7 +15,7 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.note.dependents import warn_of_dependents
-from grampus.cli.note.schedule import read_note_params, schedule, warn_if_private
+from grampus.cli.note.schedule import read_note_params, schedule
 from grampus.cli.note.transfers import open_source, write_target
 from grampus.cli.options import (
     Connect,
@@ -255,7 +255,6 @@ def run(
         params = read_note_params(content, param)
         for unused in client.notes.check_params(path, params, version):
             note(f"note: {escape(unused)}")
-        warn_if_private(client, path)
         started = client.notes.run(path, params, version=version, group=group, name=name)
         if wait:
             from grampus.cli.run.wait import follow_run, print_summary

@@ -9,7 +9,6 @@ import typer
 
 from grampus.cli.options import Connect
 from grampus.cli.output import escape, note, print_data, print_json
-from grampus.domain.note_path import HOME
 from grampus.errors import NotFound, Refused
 
 if TYPE_CHECKING:
@@ -98,7 +97,6 @@ def schedule(
                 f" another name with --name. If you moved its notebook here, pass --name {name}"
             )
         (applied,) = publish(client, [loaded])
-        warn_if_private(client, found.path)
     for each in (before or {}).get("params", ()):
         if each["name"] not in params:
             note(f"note: {escape(each['name'])} is no longer set. To keep it, repeat its -p")
@@ -109,15 +107,6 @@ def schedule(
     note(f"  run it now:  grampus run start {escape(name)}")
     note(f"  its report:  {connect.addresses()[0].url}/#/reports/{escape(name)}")
     note(f"  pause it:    grampus schedule pause {escape(name)}")
-
-
-def warn_if_private(client: Client, path: str) -> None:
-    """Says who can see the runs of a notebook that is in a user's home."""
-    if path.lstrip("/").startswith(f"{HOME}/") and client.notes.whose().has_users:
-        note(
-            f"note: {escape(path)} is private, but its runs are not: viewers of their workflow can"
-            " read the executed notebook"
-        )
 
 
 def read_note_params(content: bytes, pairs: list[str] | None) -> dict[str, Any]:

@@ -55,6 +55,8 @@ class Caller(Struct, frozen=True, kw_only=True):
     note: str = ""
     #: For the credential of an attempt: the reserved patterns that its group cannot reach.
     barred: tuple[str, ...] = ()
+    #: The user whose private notes, and the runs of those, the caller may see; "" for none.
+    home: str = ""
 
     @property
     def is_admin(self) -> bool:

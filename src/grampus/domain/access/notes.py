@@ -1,7 +1,8 @@
 """Who may read and write which notes.
 
-`home/NAME/` is private to its user. All viewers read `shared/`, and all authors write there. Any
-other top folder counts as a name, like that of a workflow.
+`home/NAME/` is private to its user, and so are the runs of its notebooks (`Visible.version_sql`).
+All viewers read `shared/`, and all authors write there. Any other top folder counts as a name, like
+that of a workflow.
 """
 
 from __future__ import annotations
@@ -82,6 +83,11 @@ class NoteRights(Struct, frozen=True):
 
 def home_of(user: str) -> str:
     return f"{HOME}/{user}"
+
+
+def owner_of_note(path: str) -> str:
+    """Returns the user in whose home a note is, or ""."""
+    return area_of(path).partition("/")[2]
 
 
 def run_as_author(run: str, scope: str) -> str:

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
 from grampus.domain.access.people import GROUP, PROVIDER_GRACE_MS, ApiToken, Person
-from grampus.domain.access.roles import ADMIN, Grant, narrow
+from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, narrow
 
 
 class AccessTable(Struct, frozen=True, kw_only=True):
@@ -40,7 +40,7 @@ class AccessTable(Struct, frozen=True, kw_only=True):
         """Returns a caller with all rights of a user, for credentials that are not in the table."""
         person = self.people.get(name)
         return Caller(
-            kind=kind, name=name, user=name, grants=self.grants_of(name),
+            kind=kind, name=name, user=name, home=name, grants=self.grants_of(name),
             groups=person.groups if person else (), stamp=person.stamp if person else 0,
         )  # fmt: skip
 
@@ -52,6 +52,8 @@ class AccessTable(Struct, frozen=True, kw_only=True):
             grants=narrow(self.grants_of(token.person), token.role, token.pattern),
             groups=person.groups if person else (), stamp=person.stamp if person else 0,
             operations=frozenset(token.operations), expires=self.end_of(token),
+            # A token that is limited to some names does not open the home of its user.
+            home=token.person if token.pattern in (None, EVERYTHING) else "",
         )  # fmt: skip
 
     def end_of(self, token: ApiToken) -> int:

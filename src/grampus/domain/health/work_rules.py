@@ -161,6 +161,18 @@ def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:
         )
 
 
+def judge_private_notebooks(workflows: Sequence[str]) -> Iterator[Condition]:
+    for name in workflows:
+        yield Condition(
+            "private_notebook",
+            name,
+            f"every viewer of {name} sees the code and output of a notebook in a user's home",
+            "move the notebook to a shared folder, and schedule or deploy it again. Or delete the"
+            f" workflow: grampus workflow delete {name}",
+            "warning",
+        )
+
+
 def judge_bucket(problems: Mapping[str, str]) -> Iterator[Condition]:
     """`problems` is by server. An outage affects all of them, and is one condition."""
     if problems:

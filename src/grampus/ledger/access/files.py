@@ -14,8 +14,9 @@ def find_own_files(queries: RunQueries, hashes: Sequence[str], names: Visible) -
     """Returns those of `hashes` that are the bundle of a definition, or part of a model, with one
     of these names. Call it only if there are users."""
     rows = queries.database.query(
-        "SELECT value FROM json_each(?) WHERE EXISTS"
-        f" (SELECT 1 FROM workflow_version WHERE bundle = value AND {names.sql('+name')})"
+        "SELECT value FROM json_each(?) AS asked WHERE EXISTS"
+        f" (SELECT 1 FROM workflow_version v WHERE bundle = asked.value"
+        f" AND {names.sql('+name')} AND {names.version_sql('v')})"
         f" OR EXISTS (SELECT 1 FROM model_blob WHERE hash = value AND {names.sql('+model')})",
         (msgspec.json.encode(hashes).decode(),),
     )

@@ -8,6 +8,7 @@ from msgspec import Struct
 from grampus.domain.access.approvers import refuse_answer, refuse_approval
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
+from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Approve
@@ -57,7 +58,8 @@ def list_questions(
         return []
     db, found = queries.database, list[QuestionView]()
     is_one = run and not with_sub_runs
-    sql, values = (_OPEN.format("AND w.run = ?"), (run,)) if is_one else (_OPEN.format(""), ())
+    only, values = ("AND w.run = ?", (run,)) if is_one else ("", ())
+    sql = _OPEN.format(f"{only} AND {Visible.to(caller).run_sql('r')}")
     for id, name, version, due, data in db.query(sql, (b'"question":', after, *values)):
         if workflow not in ("", name) or not caller.may(Role.VIEWER, name):
             continue

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.records import owner_of
-from grampus.domain.lineage import SourceRun
+from grampus.domain.lineage import SourceInput, SourceRun
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.handlers import MAX_READS
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -71,9 +71,11 @@ def read_lineage(queries: RunQueries, model: str, version: int, visible: Visible
     with db.transaction():
         rows = db.query(f"SELECT data FROM lineage_run WHERE {of_version} ORDER BY n", key)
         shown: dict[str, SourceRun] = {}
-        for (data,) in rows:
-            each = msgspec.json.decode(data, type=SourceRun)
-            if visible.has(each.workflow) and (not each.feeds or each.feeds in shown):
+        sources = [msgspec.json.decode(data, type=SourceRun) for (data,) in rows]
+        hidden = queries.hidden_runs([each.run for each in sources], visible)
+        for each in sources:
+            is_visible = visible.has(each.workflow) and each.run not in hidden
+            if is_visible and (not each.feeds or each.feeds in shown):
                 shown[each.run] = _visible_part(each, visible)
         existing = [run for run in shown if db.one("SELECT 1 FROM run WHERE id = ?", (run,))]
         sql = f"SELECT alias, at, author FROM promotion WHERE {of_version} ORDER BY at DESC"
@@ -91,7 +93,12 @@ def _visible_part(run: SourceRun, visible: Visible) -> SourceRun:
     def seen(versions: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(each for each in versions if visible.has(owner_of(each.partition("@")[0])))
 
-    inputs = tuple(i for i in run.inputs if i.kind != "artifact" or visible.has(i.experiment))
+    def is_seen(source: SourceInput) -> bool:
+        if source.kind == "folder":
+            return visible.has_home_of(source.name)
+        return source.kind != "artifact" or visible.has(source.experiment)
+
+    inputs = tuple(filter(is_seen, run.inputs))
     return msgspec.structs.replace(
         run, models=seen(run.models), datasets=seen(run.datasets), wrote=seen(run.wrote),
         inputs=inputs,

@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from shlex import quote
 
+import msgspec
+
 from grampus.domain.access.notes import is_author_of
+from grampus.domain.access.visible import runs_private_note
 from grampus.domain.note_path import area_of, folder_of
 from grampus.ledger.access.former_authors import saved_as_author
+from grampus.ledger.access.queries import has_users
 from grampus.ledger.access.rows import held_grants
 from grampus.ledger.notes.queries import find_note
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -67,3 +71,17 @@ def refuse_note(queries: RunQueries, run: str, index: int, workflow: str, path: 
         f" author can review it, adopt it with `grampus note restore {quote(path)} {version}`, and"
         " start a new run"
     )
+
+
+def list_published_in_homes(queries: RunQueries, among: Sequence[str] | None) -> list[str] | None:
+    """Returns the published workflows that run a private notebook; None while there are no users.
+    No more of them appear once there are, so `among` can be the last result."""
+    if not has_users(queries):
+        return None
+    only = "1" if among is None else "w.name IN (SELECT value FROM json_each(?))"
+    rows = queries.database.query(
+        "SELECT w.name FROM workflow w JOIN workflow_version v USING (name, version)"
+        f" WHERE NOT w.deleted AND {only} AND {runs_private_note('v')} ORDER BY w.name",
+        () if among is None else (msgspec.json.encode(among).decode(),),
+    )
+    return [name for (name,) in rows]

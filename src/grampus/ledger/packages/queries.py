@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.definition.pins import Pins, decode_pins, public_versions
 from grampus.ledger.apply_versions import GROUP_PINS_VERSION
 from grampus.ledger.runs.graph import Graph
@@ -140,11 +141,12 @@ def _groups(queries: RunQueries, key: ListKey, version: int) -> set[str]:
     return {graph.task(i).group for i, each in graph.package_lists.items() if each == key.list}
 
 
-def newest_version(queries: RunQueries, workflow: str) -> int | None:
+def newest_version(queries: RunQueries, workflow: str, visible: Visible = ALL_NAMES) -> int | None:
     """Returns the published version, or else the newest one, such as that of a job."""
     version: int | None = queries.database.value(
         "SELECT coalesce((SELECT version FROM workflow WHERE name = ?1 AND deleted = 0),"
-        " (SELECT max(version) FROM workflow_version WHERE name = ?1))",
+        " (SELECT max(version) FROM workflow_version v"
+        f" WHERE name = ?1 AND {visible.version_sql('v')}))",
         (workflow,),
     )
     return version

@@ -21,6 +21,7 @@ SELECT a.run, r.workflow, r.version, a.task, a.attempt, s.name, a.started
 FROM attempt a INDEXED BY attempt_live JOIN run r ON r.id = a.run JOIN session s ON s.id = a.session
 WHERE a.ended IS NULL
     AND EXISTS (SELECT 1 FROM pool_version WHERE workflow = r.workflow AND version = r.version)
+    AND {only}
 ORDER BY a.started, a.token
 """
 #: Tasks, and elements of tasks with `map`, of runs whose definition names a pool.
@@ -101,9 +102,8 @@ def list_pools(queries: RunQueries, now: int, visible: Visible = ALL_NAMES) -> l
 
 
 def _read_holders(queries: RunQueries, visible: Visible) -> Iterator[tuple[str, HolderView]]:
-    for run, workflow, version, index, attempt, worker, started in queries.database.query(_LIVE):
-        if not visible.has(workflow):
-            continue
+    sql = _LIVE.format(only=f"{visible.sql('r.workflow')} AND {visible.run_sql('r')}")
+    for run, workflow, version, index, attempt, worker, started in queries.database.query(sql):
         graph = queries.graph(workflow, version)
         assert graph is not None
         for claim in pool_claims(queries.database, graph, run, index):

@@ -13,6 +13,7 @@ from grampus.domain.health.condition import Condition, Unknown
 from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.health import queries
+from grampus.ledger.notes.rights_queries import list_published_in_homes
 from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.exposure import list_exposed
@@ -30,6 +31,8 @@ class Survey:
         self._may_have_silent = True
         #: The schedules that may be skipping ticks. None stands for all.
         self._schedules: set[str] | None = None
+        #: The published workflows that run a private notebook. None stands for any.
+        self._in_homes: list[str] | None = None
         #: Since when each group has been without a worker for its work, in ms since boot.
         self._unserved: dict[str, int] = {}
         #: The workers that had a condition at the last call of `find`, by name.
@@ -55,6 +58,7 @@ class Survey:
             *self._find_unreported(scheduler, listed),
             *await self._find_unserved(scheduler, listed),
             *await self._find_skipping(),
+            *await self._find_private_notebooks(),
             *rules.judge_exposed(await self._query(list_exposed)),
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
         ]
@@ -129,6 +133,11 @@ class Survey:
             waited = rules.PLANNED_MS if group.name in known else ticks - self._unserved[group.name]
             found += rules.judge_group(group, waited, unserved[group.name])
         return found
+
+    async def _find_private_notebooks(self) -> list[Condition]:
+        if self._in_homes != []:
+            self._in_homes = await self._query(list_published_in_homes, self._in_homes)
+        return list(rules.judge_private_notebooks(self._in_homes or ()))
 
     async def _find_skipping(self) -> list[Condition]:
         names = None if self._schedules is None else sorted(self._schedules)

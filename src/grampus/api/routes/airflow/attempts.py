@@ -94,7 +94,8 @@ async def _answer(
     elif isinstance(asked, requests.ReadXComs | requests.ReadStates) and asked.run != attempt.run:
         found = await backend.reads.query(RunQueries.workflows_of, [asked.run])
         workflow = found.get(asked.run) or accepted_workflow(asked.run)
-        if not workflow or not rights.visible.has(workflow):
+        hidden = await backend.reads.query(RunQueries.hidden_runs, [asked.run], rights.visible)
+        if hidden or not workflow or not rights.visible.has(workflow):
             raise Refused(f"there is no run {asked.run[:64]} that this task may read")
     match asked:
         case requests.Declare():

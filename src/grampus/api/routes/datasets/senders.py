@@ -19,6 +19,7 @@ from grampus.ledger.datasets.queries import (
     read_trial,
 )
 from grampus.ledger.runs.dataset_flow.drafts import ROUND_SIGN
+from grampus.ledger.runs.queries.queries import RunQueries
 
 
 async def get_sender(request: Request, rights: TheRights) -> str:
@@ -50,7 +51,8 @@ async def get_viewpoint(
             workflow := await backend.reads.query(find_private_owner, sender)
         ):
             # Anybody can send the header.
-            if not rights.visible.has(workflow):
+            hidden = await backend.reads.query(RunQueries.hidden_runs, [sender], rights.visible)
+            if hidden or not rights.visible.has(workflow):
                 raise Forbidden(
                     f"run {sender} uses a trial's private datasets, and this token may not see its"
                     " workflow. Use the task's own credential, or a viewer's token"

@@ -104,8 +104,9 @@ async def chosen_id(
 
 async def find_taken(backend: Backend, visible: Visible, ids: list[str]) -> set[str]:
     """Returns those of the IDs that belong to runs which the caller may not see."""
-    found = {} if visible.is_all else await backend.reads.query(RunQueries.workflows_of, ids)
-    return {id for id, workflow in found.items() if not visible.has(workflow)}
+    if visible.is_all:
+        return set()
+    return await backend.reads.query(RunQueries.hidden_runs, ids, visible)
 
 
 def taken(id: str) -> Refused:

@@ -17,6 +17,7 @@ from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.workflows import Name
 from grampus.api.schemas.workflows.grid import GridAnswer, SkippedColumn
+from grampus.domain.access.visible import Visible
 from grampus.errors import NotFound
 from grampus.ledger.runs.queries.overview.grid import LETTERS, MAX_CELLS, MAX_RUNS
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -53,9 +54,9 @@ async def get_grid(
     ] = "run",
 ) -> Response:
     if by == "tick":
-        view, more = await _read_by_tick(backend, name, runs)
+        view, more = await _read_by_tick(backend, name, runs, rights.visible)
     else:
-        view, more = await backend.reads.query(RunQueries.grid, name, runs), {}
+        view, more = await backend.reads.query(RunQueries.grid, name, runs, rights.visible), {}
     if view is None:
         raise NotFound(f"there is no workflow {name}")
     ids = [run.id for run in view.runs]
@@ -66,13 +67,13 @@ async def get_grid(
 
 
 async def _read_by_tick(
-    backend: Backend, name: str, limit: int
+    backend: Backend, name: str, limit: int, visible: Visible
 ) -> tuple[GridView | None, dict[str, object]]:
     """Also returns the fields that only this form of the response has."""
     from grampus.ledger.runs.queries.tick_grid import read_tick_grid
 
     extend_allowance(_DETAILS_ALLOWANCE)
-    if (found := await backend.reads.query(read_tick_grid, name, limit)) is None:
+    if (found := await backend.reads.query(read_tick_grid, name, limit, visible)) is None:
         return None, {}
     return found.grid, {
         "details": await run_answers(backend, found.details),

@@ -7,6 +7,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.version_support import require_version
+from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TheRun, no_workflow
 from grampus.api.routes.workflows.workflows import Name
@@ -33,9 +34,9 @@ router = new_router("/api/v1", wait_until_current, tags=["workflows"])
     responses=responses("not-found", "version-mismatch"),
 )
 @may_be_heavy
-async def get_packages(backend: TheBackend, name: Name) -> PackagesAnswer:
+async def get_packages(backend: TheBackend, rights: TheRights, name: Name) -> PackagesAnswer:
     await require_version(backend, PACKAGE_VERSION, "pinning packages")
-    version = await backend.reads.query(newest_version, name)
+    version = await backend.reads.query(newest_version, name, rights.visible)
     if version is None:
         raise no_workflow(name, None)
     return await _answer(backend, name, version, None)

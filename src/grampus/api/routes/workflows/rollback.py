@@ -14,6 +14,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
+from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.source_code import find_version
@@ -51,7 +52,7 @@ async def roll_back(
     name: Name,
     asked: Annotated[WorkflowRollbackRequest, json_body()],
 ) -> WorkflowRollbackAnswer:
-    view = await find_version(backend, name, asked.version)
+    view = await find_version(backend, uploads.rights, name, asked.version)
     workflow, rights = view.definition, uploads.rights
     if workflow.service is not None:
         raise Refused(f"{name} is a service: use grampus service rollback {name}")
@@ -91,11 +92,12 @@ async def roll_back(
 )
 async def record_origin(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     version: Annotated[int, Path(ge=1, le=2**31, description="Number of the version.")],
     asked: Annotated[OriginRequest, json_body()],
 ) -> None:
-    await find_version(backend, name, version)
+    await find_version(backend, rights, name, version)
     checkout = Checkout(**asked.checkout.model_dump())
     command = RecordOrigin(backend.clock.now(), name, version, asked.file, checkout)
     await propose_newer(backend, command, lambda _: "origins need a newer version")

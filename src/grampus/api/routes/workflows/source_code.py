@@ -16,7 +16,7 @@ from grampus.api.definitions.code import TEXT_LIMIT, Code, read_code
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.differences import CodeComparison, definition_diff, definition_text
 from grampus.api.problems import responses
-from grampus.api.rights.rights import TheRights
+from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
 from grampus.api.routes.workflows.workflows import Name, Version
@@ -38,9 +38,11 @@ from grampus.ledger.runs.views import WorkflowView
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
 
-async def find_version(backend: Backend, name: str, version: int | None) -> WorkflowView:
-    """Raises NotFound."""
-    view = await backend.reads.query(RunQueries.workflow, name, version)
+async def find_version(
+    backend: Backend, rights: Rights, name: str, version: int | None
+) -> WorkflowView:
+    """Raises NotFound, also for a version that is private to others."""
+    view = await backend.reads.query(RunQueries.workflow, name, version, rights.visible)
     if view is None:
         raise no_workflow(name, version)
     return view
@@ -54,9 +56,9 @@ async def find_version(backend: Backend, name: str, version: int | None) -> Work
 )
 @may_be_heavy
 async def get_definition(
-    backend: TheBackend, name: Name, version: Version = None
+    backend: TheBackend, rights: TheRights, name: Name, version: Version = None
 ) -> DefinitionText:
-    view = await find_version(backend, name, version)
+    view = await find_version(backend, rights, name, version)
     return DefinitionText.of(view, yaml=await asyncio.to_thread(definition_text, view.definition))
 
 
@@ -67,8 +69,10 @@ async def get_definition(
     responses=responses("not-found"),
 )
 @may_be_heavy
-async def list_files(backend: TheBackend, name: Name, version: Version = None) -> SourceFileList:
-    view = await find_version(backend, name, version)
+async def list_files(
+    backend: TheBackend, rights: TheRights, name: Name, version: Version = None
+) -> SourceFileList:
+    view = await find_version(backend, rights, name, version)
     code = await read_code(backend, view.definition.bundle)
     if code is None:
         return SourceFileList.of(view, stored=False, main=None, files=[])
@@ -101,11 +105,12 @@ def _main_file(code: Code, workflow: Workflow, declared_in: str) -> str | None:
 @may_be_heavy
 async def get_file(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     path: Annotated[str, Query(max_length=4096, description="As in the list of files.")],
     version: Version = None,
 ) -> SourceFileAnswer:
-    view = await find_version(backend, name, version)
+    view = await find_version(backend, rights, name, version)
     code = await read_code(backend, view.definition.bundle)
     if code is None:
         raise NotFound(f"the files of version {view.version} of {name} were deleted")
@@ -132,9 +137,9 @@ async def get_diff(
     ] = None,
     to: Version = None,
 ) -> DiffAnswer:
-    view = await find_version(backend, name, to)
+    view = await find_version(backend, rights, name, to)
     first = first or await backend.reads.query(version_before, name, view.version)
-    old = None if first is None else (await find_version(backend, name, first)).definition
+    old = None if first is None else (await find_version(backend, rights, name, first)).definition
     bundles = None if old is None else old.bundle, view.definition.bundle
     code: Literal["shown", "forbidden", "deleted"] = "forbidden"
     files: list[FileDiff] | None = None

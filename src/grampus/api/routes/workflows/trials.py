@@ -16,6 +16,7 @@ from grampus.api.backend import Backend
 from grampus.api.definitions.admission import Purpose, admit
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.notes.note_access import check_named_notes
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import propose_newer
@@ -157,6 +158,10 @@ async def _submit_with_callees(
             why = f'the trial would run your copy of {name}, which start("{name}") avoids'
             uploads.rights.require(name, Role.AUTHOR, why=why)
         workflow, packed = await admit(backend, uploads, definition, purpose)
+        # Its result reaches the run of its caller, which others may see.
+        await check_named_notes(
+            backend, uploads.directory, uploads.rights.caller, workflow, is_shared=True
+        )
         needs = max(required_apply_version(workflow), 2)
         workflows.append(workflow)
         callees.append(

@@ -12,6 +12,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.responses import origin_answer, respond
+from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
 from grampus.api.routes.workflows.workflows import Name, Version
@@ -44,8 +45,10 @@ router = new_router("/api/v1", wait_until_current, tags=["workflows"])
     responses=responses("not-found"),
 )
 @may_be_heavy
-async def get_graph(backend: TheBackend, name: Name, version: Version = None) -> Response:
-    view = await backend.reads.query(RunQueries.workflow, name, version)
+async def get_graph(
+    backend: TheBackend, rights: TheRights, name: Name, version: Version = None
+) -> Response:
+    view = await backend.reads.query(RunQueries.workflow, name, version, rights.visible)
     if view is None:
         raise no_workflow(name, version)
     # On a thread, because a workflow can have thousands of tasks.
@@ -83,6 +86,7 @@ def graph_answer(view: WorkflowView) -> GraphAnswer:
 @may_be_heavy
 async def list_versions(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     limit: Annotated[int, Query(ge=1, le=PAGE_LIMIT, description="Items on a page.")] = PAGE,
     cursor: paging.Cursor = None,
@@ -91,7 +95,7 @@ async def list_versions(
     ] = None,
 ) -> VersionPage:
     before = before if cursor is None else paging.read_seq(cursor)
-    views = await backend.reads.query(RunQueries.versions, name, limit + 1, before)
+    views = await backend.reads.query(RunQueries.versions, name, limit + 1, before, rights.visible)
     if not views and cursor is None:
         raise no_workflow(name)
     span = (views[-1].version, views[0].version) if views else (0, 0)

@@ -152,9 +152,10 @@ async def get_workflow(
     version: Version = None,
     passwords: Passwords = False,
 ) -> WorkflowAnswer:
+    rights = rights_of(request)
     if passwords:
-        rights_of(request).require(name, Role.AUTHOR)
-    view = await backend.reads.query(RunQueries.workflow, name, version)
+        rights.require(name, Role.AUTHOR)
+    view = await backend.reads.query(RunQueries.workflow, name, version, rights.visible)
     if view is None:
         raise no_workflow(name, version)
     if make_readable := _FOR_EARLIER_CLIENTS.get(request.headers.get("user-agent")):

@@ -30,8 +30,8 @@ FROM workflow WHERE numbered > 0 AND instr(name, '.') = 0 AND {only}
 """
 _TRIALS = f"""
 SELECT seq, id, workflow, version, {_SUBMITTER.format(run="candidate.id")}
-FROM (SELECT seq, id, workflow, version FROM run WHERE workflow = ? ORDER BY seq DESC LIMIT ?)
-    candidate
+FROM (SELECT seq, id, workflow, version FROM run WHERE workflow = ? AND {{only}}
+    ORDER BY seq DESC LIMIT ?) candidate
 WHERE (SELECT trial FROM workflow_version v
     WHERE v.name = candidate.workflow AND v.version = candidate.version)
 """
@@ -55,7 +55,7 @@ def newest_jobs(db: Database, graphs: GraphCache, visible: Visible) -> list[str]
     trials = [
         row
         for _, name in sorted(names, reverse=True)[:MAX_NAMES]
-        for row in db.query(_TRIALS, (name, MAX_RUNS_OF_NAME))
+        for row in db.query(_TRIALS.format(only=visible.run_sql()), (name, MAX_RUNS_OF_NAME))
     ]
     found, listed, examined = [], Counter[str](), 0
     for _, run, workflow, version, user in sorted(trials, reverse=True):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 import msgspec
 
@@ -138,10 +138,12 @@ class RunQueries:
         """Returns the SQL expression that is true if a workflow version `v` is a trial."""
         return "v.trial" if self.has_version(TRIAL_VERSION) else "0"
 
-    def workflow(self, name: str, version: int | None = None) -> WorkflowView | None:
+    def workflow(
+        self, name: str, version: int | None = None, visible: Visible = ALL_NAMES
+    ) -> WorkflowView | None:
         """Returns the given version of a workflow, or the newest one. Returns None for a deleted
-        workflow, unless `version` is given."""
-        return read_workflow(self._db, self._graphs, self._trial(), name, version)
+        workflow, unless `version` is given, and for a version that is private to others."""
+        return read_workflow(self._db, self._graphs, self._trial(), name, version, visible)
 
     def workflows(
         self, limit: int, after: str = "", visible: Visible = ALL_NAMES, labels: Labels = NO_LABELS
@@ -155,10 +157,12 @@ class RunQueries:
             self._db, self._graphs, self._trial(), services, limit, after, visible, labels
         )
 
-    def versions(self, name: str, limit: int, before: int | None = None) -> list[VersionView]:
+    def versions(
+        self, name: str, limit: int, before: int | None = None, visible: Visible = ALL_NAMES
+    ) -> list[VersionView]:
         """Returns the versions of a workflow below `before`, the newest first. Includes versions of
         a deleted workflow."""
-        return read_versions(self._db, self._trial(), name, limit, before)
+        return read_versions(self._db, self._trial(), name, limit, before, visible)
 
     def run(self, run: str) -> RunView | None:
         """Returns the run, or None."""
@@ -176,7 +180,7 @@ class RunQueries:
         else:
             rows = self._db.query(
                 f"SELECT id FROM run WHERE id >= ? AND id < ? AND {visible.sql('+workflow')}"
-                " ORDER BY id LIMIT 2",
+                f" AND {visible.run_sql()} ORDER BY id LIMIT 2",
                 (text, text + "\x7f"),
             )
         return [row[0] for row in rows]
@@ -196,6 +200,8 @@ class RunQueries:
             only += only_visible(wanted.visible)
         elif not wanted.visible.has(wanted.workflow):
             return []
+        elif not wanted.visible.is_all:
+            only = wanted.visible.run_sql()
         if wanted.labels:
             if not self.has_version(LABEL_VERSION):
                 return []
@@ -224,12 +230,13 @@ class RunQueries:
     def failing_workflows(self) -> set[str]:
         return set(read_failing(self._db))
 
-    def grid(self, workflow: str, limit: int) -> GridView | None:
+    def grid(self, workflow: str, limit: int, visible: Visible = ALL_NAMES) -> GridView | None:
         """Returns the states of the tasks of the newest runs, at most `limit`. Returns None if the
         workflow is not published and has no runs."""
         with self._db.transaction():
             has_trials = self.has_version(TRIAL_VERSION)
-            return read_grid(self._db, self._graphs, workflow, limit, has_trials, self._current())
+            only = f"{self._current()} AND {visible.run_sql()}"
+            return read_grid(self._db, self._graphs, workflow, limit, has_trials, only)
 
     def tasks(self, run: str) -> list[TaskView]:
         """Returns all tasks of the run with their attempts, in the order of declaration."""
@@ -341,10 +348,19 @@ class RunQueries:
         """Returns those of `runs` that are in the ledger."""
         return set(self.workflows_of(runs))
 
-    def workflows_of(self, runs: Iterable[str]) -> dict[str, str]:
-        """Returns the workflow of each of `runs` that is in the ledger."""
-        sql = "SELECT id, workflow FROM run WHERE id IN (SELECT value FROM json_each(?))"
+    def workflows_of(self, runs: Iterable[str], visible: Visible = ALL_NAMES) -> dict[str, str]:
+        """Returns the workflow of each of `runs` that is in the ledger, and visible."""
+        sql = (
+            "SELECT id, workflow FROM run WHERE id IN (SELECT value FROM json_each(?))"
+            f" AND {visible.sql('+workflow')} AND {visible.run_sql()}"
+        )
         return dict(self._db.query(sql, (msgspec.json.encode(list(runs)).decode(),)))
+
+    def hidden_runs(self, runs: Collection[str], visible: Visible) -> set[str]:
+        """Returns those of `runs` that are in the ledger, but aren't visible."""
+        if visible.is_all:
+            return set()
+        return self.existing_runs(runs).difference(self.workflows_of(runs, visible))
 
     def counts(self) -> tuple[dict[str, int], dict[str, int]]:
         """Returns the number of runs by state, and the number of tasks of unfinished runs by

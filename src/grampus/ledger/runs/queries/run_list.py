@@ -44,7 +44,7 @@ class RunFilter(Struct, frozen=True, kw_only=True):
     params: tuple[tuple[str, str], ...] = ()
     #: Only runs that belong to the backfill with this id.
     backfill: str | None = None
-    #: Only runs of workflows with these names.
+    #: Only runs that this caller may see.
     visible: Visible = ALL_NAMES
     #: Only runs of workflows that have these tags and owners at present.
     labels: Labels = NO_LABELS
@@ -67,7 +67,7 @@ def only_visible(visible: Visible) -> str:
     """Returns what to append to an SQL condition for runs, so that it fits only visible ones. It
     names the workflows, so that SQLite need not read the runs of others."""
     names = f"SELECT name FROM workflow WHERE {visible.sql('name')}"
-    return "" if visible.is_all else f" AND workflow IN ({names})"
+    return "" if visible.is_all else f" AND workflow IN ({names}) AND {visible.run_sql()}"
 
 
 def find_runs(

@@ -6,6 +6,7 @@ from collections import defaultdict
 from itertools import groupby
 from typing import NamedTuple
 
+from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.run import RunState
 from grampus.domain.schedules.schedule_names import is_named, schedules_of, time_zone_of
 from grampus.ledger.apply_versions import RERUN_VERSION
@@ -25,14 +26,14 @@ _OF_TICKS = f"""
 SELECT tick, schedule, version, {brief_columns(True)} FROM (
     SELECT run AS id, schedule FROM run_tick WHERE workflow = ?1 AND tick IN (
         SELECT DISTINCT tick FROM run_tick WHERE workflow = ?1 ORDER BY tick DESC LIMIT ?2)
-) CROSS JOIN run USING (id)
+) CROSS JOIN run USING (id) WHERE {{only}}
 """
 _WITHOUT_TICK = f"""
 SELECT tick, '', version, {brief_columns(True)} FROM run
 WHERE workflow = ?1 AND seq > coalesce((
     SELECT seq FROM run WHERE workflow = ?1 ORDER BY seq DESC LIMIT 1 OFFSET {MAX_SEARCHED}), -1)
 AND NOT EXISTS (SELECT 1 FROM run_tick t WHERE t.run = run.id) AND NOT {IS_REPLACED}
-ORDER BY seq DESC LIMIT ?2
+AND {{only}} ORDER BY seq DESC LIMIT ?2
 """
 _SKIPPED = f"""
 SELECT tick, reason, count - (
@@ -68,14 +69,16 @@ class TickGrid(NamedTuple):
     skipped: list[Skipped]
 
 
-def read_tick_grid(queries: RunQueries, workflow: str, limit: int) -> TickGrid | None:
+def read_tick_grid(
+    queries: RunQueries, workflow: str, limit: int, visible: Visible = ALL_NAMES
+) -> TickGrid | None:
     """Returns None if the workflow isn't published and has no runs."""
     db = queries.database
     if not queries.has_version(RERUN_VERSION):
-        grid = queries.grid(workflow, limit)
+        grid = queries.grid(workflow, limit, visible)
         return None if grid is None else TickGrid(grid, _read_details(queries, grid), {}, [])
     with db.transaction():
-        columns = _read_columns(db, workflow, limit + 1)
+        columns = _read_columns(db, workflow, limit + 1, visible)
         current = [(runs[0].brief, runs[0].version) for runs in columns[:limit]]
         if (grid := draw_grid(db, queries.graphs, workflow, current)) is None:
             return None
@@ -94,11 +97,11 @@ def _read_details(queries: RunQueries, grid: GridView) -> list[RunView]:
     return [view for run in grid.runs if (view := queries.run(run.id))]
 
 
-def _read_columns(db: Database, workflow: str, limit: int) -> list[list[_Run]]:
+def _read_columns(db: Database, workflow: str, limit: int, visible: Visible) -> list[list[_Run]]:
     """Returns the runs of each column. The newest tick comes first, and so does its current run."""
 
     def read(sql: str) -> list[_Run]:
-        rows = db.query(sql, (workflow, limit))
+        rows = db.query(sql.format(only=visible.run_sql()), (workflow, limit))
         return [_Run(tick, name, version, RunBriefView(*run)) for tick, name, version, *run in rows]
 
     of_tick = defaultdict[tuple[int, str], list[_Run]](list)

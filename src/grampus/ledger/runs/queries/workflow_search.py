@@ -94,7 +94,7 @@ def search_workflows(
         FoundWorkflow(
             name=name, paused=paused, description=found.description, tags=found.tags,
             owners=found.owners, tasks=tasks, schedules=queries.schedules_of(name),
-            history=read_history(db, name, queries.has_version(TRIAL_VERSION)),
+            history=read_history(db, name, queries.has_version(TRIAL_VERSION), visible),
             paused_until=read_pause_end(db, "workflow", name) if paused else None,
         )
         for _, name, paused, found, tasks in matches[offset : offset + limit]

@@ -25,7 +25,7 @@ FROM workflow w JOIN workflow_version v ON v.name = w.name
 
 
 def read_workflow(
-    db: Database, graphs: GraphCache, trial: str, name: str, version: int | None
+    db: Database, graphs: GraphCache, trial: str, name: str, version: int | None, visible: Visible
 ) -> WorkflowView | None:
     """Returns the given version of a workflow, or the newest one. Returns None for a deleted
     workflow, unless `version` is given."""
@@ -33,7 +33,7 @@ def read_workflow(
         where, args = "WHERE w.name = ? AND w.deleted = 0 AND v.version = w.version", (name,)
     else:
         where, args = "WHERE w.name = ? AND v.version = ?", (name, version)  # type: ignore[assignment]
-    row = db.one(_WORKFLOW.format(trial=trial) + where, args)
+    row = db.one(f"{_WORKFLOW.format(trial=trial)}{where} AND {visible.version_sql('v')}", args)
     return None if row is None else _views(db, graphs, [row])[0]
 
 
@@ -61,13 +61,14 @@ def read_workflows(
 
 
 def read_versions(
-    db: Database, trial: str, name: str, limit: int, before: int | None
+    db: Database, trial: str, name: str, limit: int, before: int | None, visible: Visible
 ) -> list[VersionView]:
     """Returns the versions of a workflow below `before`, the newest first. Includes versions of a
     deleted workflow."""
     rows = db.query(
         f"SELECT version, applied_at, {trial} FROM workflow_version v"
-        " WHERE name = ? AND version < ? ORDER BY version DESC LIMIT ?",
+        f" WHERE name = ? AND version < ? AND {visible.version_sql('v')}"
+        " ORDER BY version DESC LIMIT ?",
         (name, 2**62 if before is None else before, limit),
     )
     return [VersionView(version, at, bool(trial)) for version, at, trial in rows]

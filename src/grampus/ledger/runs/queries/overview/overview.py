@@ -64,7 +64,7 @@ def read_overview(
     """Returns the overview, without services. `read_run` returns the view of the run with an id.
     The flags are true if the ledger has the schema for these features."""
     listed = f"{'has_endpoint = 0' if has_endpoints else 1} AND {visible.sql('name')}"
-    workflows, more = _workflows(db, read_run, listed, has_trials)
+    workflows, more = _workflows(db, read_run, listed, has_trials, visible)
     if has_labels:
         workflows = tuple(replace(each, **asdict(read_labels(db, each.name))) for each in workflows)
     only = (NO_ENDPOINT if has_endpoints else "1") + only_visible(visible)
@@ -91,7 +91,11 @@ def _briefs(
 
 
 def _workflows(
-    db: Database, read_run: Callable[[str], RunView], listed: str, has_trials: bool
+    db: Database,
+    read_run: Callable[[str], RunView],
+    listed: str,
+    has_trials: bool,
+    visible: Visible,
 ) -> tuple[tuple[WorkflowSummary, ...], int]:
     """Returns the workflows, and the number of those that are left out. Failing workflows come
     first, ordered from the newest to the oldest failure; the others follow by name. `listed` is
@@ -108,23 +112,31 @@ def _workflows(
     found = []
     for _, name, paused in failing[:MAX_WORKFLOWS]:
         failures = _failures(db, name, dates[name], read_run(dates[name].run))
-        found.append(_summary(db, has_trials, name, paused, failures))
+        found.append(_summary(db, has_trials, visible, name, paused, failures))
     found += [
-        _summary(db, has_trials, *each, None) for each in others[: MAX_WORKFLOWS - len(found)]
+        _summary(db, has_trials, visible, *each, None)
+        for each in others[: MAX_WORKFLOWS - len(found)]
     ]
     return tuple(found), len(failing) + len(others) - len(found)
 
 
 def _summary(
-    db: Database, has_trials: bool, name: str, paused: bool, failing: FailingView | None
+    db: Database,
+    has_trials: bool,
+    visible: Visible,
+    name: str,
+    paused: bool,
+    failing: FailingView | None,
 ) -> WorkflowSummary:
-    history = read_history(db, name, has_trials)
+    history = read_history(db, name, has_trials, visible)
     return WorkflowSummary(name=name, paused=paused, failing=failing, history=history)
 
 
-def read_history(db: Database, name: str, has_trials: bool) -> tuple[RunBriefView, ...]:
+def read_history(
+    db: Database, name: str, has_trials: bool, visible: Visible
+) -> tuple[RunBriefView, ...]:
     """Returns the last runs of a workflow, the newest first."""
-    return _briefs(db, has_trials, "workflow = ?", name, MAX_HISTORY)
+    return _briefs(db, has_trials, f"workflow = ? AND {visible.run_sql()}", name, MAX_HISTORY)
 
 
 def _failures(db: Database, name: str, date: NewestDate, run: RunView) -> FailingView:

@@ -61,7 +61,8 @@ def read_live_attempts(
     db: Database, graphs: GraphCache, visible: Visible
 ) -> list[WorkerAttemptsView]:
     """Returns the workers that have live attempts, each with its oldest live attempts."""
-    only = f"AND (SELECT {visible.sql('workflow')} FROM run WHERE id = attempt.run)"
+    is_visible = f"{visible.sql('workflow')} AND {visible.run_sql()}"
+    only = f"AND (SELECT {is_visible} FROM run WHERE id = attempt.run)"
     rows = db.query(_LIVE.format(only="" if visible.is_all else only), (MAX_PER_WORKER,))
     found = []
     for (session, worker, total), group in groupby(rows, lambda row: row[:3]):
