@@ -82,7 +82,7 @@ def test_every_route_refuses_every_forbidden_definition(tmp_path: Path) -> None:
     query = {"type": "sql", "url": "{{ connections.db.url }}", "statement": "SELECT 1"}
     for action, status, text in (
         ({"type": "notebook", "path": "hr/pay.ipynb"}, 403, "anna may not read"),
-        ({"type": "notebook", "path": "home/hugo/a.ipynb"}, 403, "anna may not read"),
+        ({"type": "notebook", "path": "hr/a.ipynb"}, 403, "anna may not read"),
         ({"type": "approve", "text": "Go?", "who": ["hugo"]}, 422, "no active user hugo"),
         (query, 422, "is not a database"),
     ):
