@@ -144,3 +144,4 @@ LOOK_AHEAD_VERSION = 14  # A repair can list dates that it may outdate through p
 PAUSE_END_VERSION = 14  # A pause can end by itself, and cover all schedules of a project.
 HELD_USER_VERSION = 15  # A restore holds users too.
 EXPOSURE_VERSION = 15  # A revision is rejected if the network can reach its port.
+PRIVATE_RUN_VERSION = 15  # The metrics of a private run don't become a row of an experiment.

@@ -5,6 +5,8 @@ import pytest
 from grampus.domain.model import ModelOrigin
 from grampus.domain.run import AttemptState
 from grampus.domain.training.outcome import Summary
+from grampus.domain.workflow import Notebook, Task, Workflow
+from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.experiments.commands import (
     Change,
     ChangeExperiments,
@@ -24,7 +26,7 @@ from grampus.ledger.experiments.queries import (
     read_registry,
 )
 from grampus.ledger.models.commands import AddModelVersion, DeleteModel, SetModelAlias
-from grampus.ledger.runs.commands import DeleteRun
+from grampus.ledger.runs.commands import DeleteRun, SubmitTrial, pack_definition
 from tests.support.worlds.runs_book import refused
 from tests.unit.ledger.test_ledger_bookings import Jobs
 
@@ -124,3 +126,16 @@ def test_the_journal_is_measured_as_its_first_entry_and_the_rest():
     for n, size in enumerate((100, 3, 4), 1):
         book.do(ChangeExperiments(0, Change(n, f"id{n}", size, (), b"")))
     assert measure_journal(book.queries) == (100, 7)
+
+
+@pytest.mark.parametrize(("folder", "is_listed"), [("shared", True), ("home/anna", False)])
+def test_the_metrics_of_a_private_run_are_kept_but_stay_out_of_experiments(folder, is_listed):
+    jobs, task = Jobs(), Task("train", Notebook(f"{folder}/a.ipynb"), checkpoints=True)
+    packed = pack_definition(Workflow("note", (task,)).content())
+    jobs.do(AddPerson(0, "anna"), SubmitTrial(5, "t", "note", 8, packed, b'{"a":1}', "t", 0, 5))
+    jobs.book(run="t")
+    jobs.finish(0, AttemptState.SUCCEEDED, summary=Summary({}, {"lr": "0.1"}))
+    (found,) = list_curves(jobs.queries, Stage.REPORTED)
+    jobs.do(KeepCurves(0, (((found.session, found.n), A),)))
+    (kept,) = list_curves(jobs.queries, Stage.KEPT)
+    assert (kept.hash, bool(kept.summary), kept.params != b"{}") == (A, is_listed, is_listed)

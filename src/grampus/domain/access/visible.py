@@ -89,7 +89,7 @@ class Visible(Struct, frozen=True):
 
 def runs_private_note(row: str, reader: str = "") -> str:
     """Returns an SQL condition for a row of `workflow_version` that runs a notebook in a home other
-    than that of `reader`. Its first part saves parsing most definitions."""
+    than that of `reader`. Its first part saves parsing most definitions. `apply` uses it too."""
     path = "json_extract(its_task.value, '$.action.path')"
     own = _literal(f"{HOME}/{reader}/")
     return (

@@ -10,8 +10,14 @@ from pathlib import PurePosixPath
 
 import msgspec
 
+from grampus.domain.access.visible import runs_private_note
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import EXPERIMENT_VERSION, SWEEP_PARAMS_VERSION
+from grampus.ledger.access.rows import has_users
+from grampus.ledger.apply_versions import (
+    EXPERIMENT_VERSION,
+    PRIVATE_RUN_VERSION,
+    SWEEP_PARAMS_VERSION,
+)
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.commands import Refusal
 from grampus.ledger.experiments.commands import (
@@ -31,6 +37,14 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import AttemptFinished
 from grampus.ledger.subject import Handlers, Subject, after, on_events
 from grampus.storage.sqlite import Database
+
+#: An attempt without a summary doesn't become a row of its workflow's experiment.
+_KEEP_PRIVATE = f"""
+UPDATE experiment_curve SET summary = x'', params = CAST('{{}}' AS BLOB)
+WHERE session = ? AND n = ? AND EXISTS (
+    SELECT 1 FROM run r JOIN workflow_version v ON v.name = r.workflow AND v.version = r.version
+    WHERE r.id = experiment_curve.run AND v.trial AND {runs_private_note("v")})
+"""
 
 
 def change_experiments(
@@ -172,6 +186,8 @@ def keep_curves(tx: RunTransaction, command: KeepCurves) -> None:
         )
         if tx.db.changes():
             _set_blobs(tx.db, f"curve:{session}:{n}", [hash])
+            if tx.version >= PRIVATE_RUN_VERSION and has_users(tx.db):
+                tx.db.execute(_KEEP_PRIVATE, (session, n))
 
 
 def drop_curves(tx: RunTransaction, command: DropCurves) -> None:
