@@ -49,3 +49,19 @@ def test_members_says_where_a_grampus_service_is(ground, caplog):
         assert "nothing has registered" not in caplog.text
         client.kv.members("rent")
         assert 'members("/grampus/services/rent/")' in caplog.text
+
+
+def test_a_service_that_listens_on_all_addresses_is_rejected(ground):
+    def apply(options="", more=""):
+        text = f"service: wide\nshell: exec python -m http.server $PORT {options}\n{more}"
+        done = ground.cli("service", "apply", str(ground.write("wide.yaml", text)), "--wait")
+        return done.returncode, done.stderr
+
+    code, said = apply()
+    assert (code, "`exposed: true`" in said, "wide is stopped" in said) == (1, True, True), said
+    assert apply("--bind 127.0.0.1")[0] == 0
+    code, said = apply()
+    assert (code, "revision 2 serves all requests" in said) == (1, True), said
+    code, said = apply(more="exposed: true\n")
+    assert (code, "note:" in said) == (0, False), said
+    assert ground.cli("service", "delete", "wide", "--yes").returncode == 0

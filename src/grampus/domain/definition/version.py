@@ -7,4 +7,4 @@ a module of its own because a warden must import as little as possible.
 
 from __future__ import annotations
 
-DEFINITIONS_VERSION = 14
+DEFINITIONS_VERSION = 15

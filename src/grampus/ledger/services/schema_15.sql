@@ -1,9 +1,9 @@
 -- Services, apply version 15. The programs that were published when any port could be open to the
 -- network. They count as `exposed`. program: see `exposure.py`.
 CREATE TABLE exposed_program (
-    service TEXT NOT NULL REFERENCES service (name) ON DELETE CASCADE, program TEXT NOT NULL
+    service TEXT NOT NULL REFERENCES service (name) ON DELETE CASCADE, program TEXT NOT NULL,
+    PRIMARY KEY (service, program)
 );
-CREATE INDEX exposed_program_by_service ON exposed_program (service);
 INSERT INTO exposed_program (service, program)
 SELECT DISTINCT s.name, json_remove(
     CAST(v.content AS TEXT), '$.service', '$.description', '$.tasks[0].model.version'
