@@ -139,7 +139,7 @@ def test_every_loop_of_a_cluster_completes_a_turn(site, request):
     site.start_worker()
     site.env |= site.variables()
     with site.client(PATIENCE) as client, receiving() as webhook:
-        client.connections.put("team", webhook.url, kind="webhook")
+        client.connections.put("team", webhook.url, kind="webhook", workflows="*")
         with_quorum(lambda: client.alerts.add("succeeded", to="team"))
         add_bucket(site, client)
         parent = use_features(site, client)

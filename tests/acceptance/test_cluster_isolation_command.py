@@ -60,7 +60,7 @@ def test_it_also_hides_the_secret_files_of_work_without_a_team(tmp_path):
             return client.start(ground.write(f"{name}.yaml", text))
 
         client.users.add("anna", "author", "etl_*")
-        client.secrets.put("key", "only-for-admins")
+        client.secrets.put("key", "only-for-admins", workflows="*")
         env = {"KEY": "{{ secrets.key | file }}"}
         holder = start("holder", shell="grep -q admins $KEY && echo $KEY && sleep 99", env=env)
         path = until(lambda: "".join(each.text for each in client.logs(holder))).strip()

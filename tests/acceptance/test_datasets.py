@@ -148,7 +148,7 @@ def test_other_options_work_with_datasets(ground):
         "hidden": {"shell": f"test ! -e {ground.data}/token", **shop},
     }  # fmt: skip
     with ground.up(slots=2), ground.client(60) as client:
-        client.secrets.put("token", TOKEN)
+        client.secrets.put("token", TOKEN, workflows="*")
         client.users.add("anna", "author")
         deploy(ground, client, "all", tasks, {"sub/note": "note\n"})
         run = succeed(client, "all")
@@ -217,7 +217,7 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
         tasks[name] = {"shell": damage + command, "retry": 2, **writes}
     ground.write("tmp/precious", "")
     with ground.up(), ground.client(60) as client:
-        client.secrets.put("token", TOKEN)
+        client.secrets.put("token", TOKEN, workflows="*")
         deploy(ground, client, "bad", tasks)
         run = client.start("bad", wait=True)
         for name, (_, cause) in REFUSED.items():

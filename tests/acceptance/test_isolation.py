@@ -240,7 +240,7 @@ def teams(request, tmp_path_factory):
             pytest.skip(worker.isolation_gap)
         client.users.add("anna", "author", "etl_*")
         client.users.add("hugo", "author", "hr_*")
-        client.secrets.put("hr_key", "the-key-of-hr")
+        client.secrets.put("hr_key", "the-key-of-hr", workflows="*")
         assert "isolation is on" in ground.cli("cluster", "isolation").stdout
         (ground.data / "bucket.toml").write_text(f'shared_folder = "{top}/bucket"')
         done = ground.cli("cluster", "storage", "set", f"file://{top}/bucket")
@@ -274,7 +274,7 @@ def test_cold_warm_and_reused_python_tasks(teams):
 
 
 def test_steps_that_share_a_process(teams):
-    teams.client.secrets.put("etl_steps_key", "the-key-of-etl")
+    teams.client.secrets.put("etl_steps_key", "the-key-of-etl", workflows="*")
     options = '@task(env={"KEY": "{{ secrets.etl_steps_key | file }}"}, resources={"memory": "1G"})'
     source = KINDS.replace("(reuse=True)", "").replace("@task", options)
     source = source.replace("@workflow(", '@workflow(reuse="run", ')

@@ -831,7 +831,7 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
     laptop.log_text(hidden, "salaries", "a.txt")
     laptop.create_registered_model("hr_model")
     with ground.client() as client:
-        client.secrets.put("password", "correct-horse-battery")
+        client.secrets.put("password", "correct-horse-battery", workflows="*")
         for role in ("author", "viewer"):
             client.users.add(f"etl-{role}", role, "etl_*", login=False)
         author, viewer = (

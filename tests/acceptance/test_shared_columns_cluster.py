@@ -49,7 +49,7 @@ def test_three_servers_store_a_column_once_for_isolated_tasks(tmp_path):
             three.worker(name, "--group", name)
         with three.client(timeout=60) as client:
             client.users.add("anna", "author", "etl_*")
-            client.secrets.put("token", "correct-horse-battery")
+            client.secrets.put("token", "correct-horse-battery", workflows="*")
             client.apply(three.write("frame.py", FLOW % ("one", "etl_frame")))
             check(client, run := client.submit("etl_frame", {"rows": ROWS}), ROWS)
             size = client.result_info(run, "last").size
@@ -68,7 +68,7 @@ def test_an_earlier_worker_that_joins_later_reads_them(tmp_path):
         for name in ("one", "two"):
             one.worker(name, "--group", name)
         with one.client(timeout=60) as client:
-            client.secrets.put("token", "correct-horse-battery")
+            client.secrets.put("token", "correct-horse-battery", workflows="*")
             client.apply(one.write("frame.py", FLOW % ("old", "frame")))
             run = client.submit("frame", {"rows": ROWS})
             until(lambda: client.task(run, "add").state == "SUCCEEDED", 200)

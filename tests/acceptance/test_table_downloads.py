@@ -82,7 +82,7 @@ def node(tmp_path_factory):
             add = "user", "add", name, "--role", role, "--for", "etl_*", "--no-login", "--yes"
             assert ground.cli(*add).returncode == 0
         with ground.client(PATIENCE) as client:
-            client.secrets.put("key", "a-long-secret")
+            client.secrets.put("key", "a-long-secret", workflows="*")
             client.apply(ground.write("sales.py", SOURCE))
         yield node
 

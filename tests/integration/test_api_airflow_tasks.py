@@ -30,7 +30,7 @@ def test_a_task_stays_within_its_scope(tmp_path):
         await root.apply(dag("hr_pay"))
         for name, pattern in (("a/b.c", "*"), ("a/b.c", "etl_*"), ("pay", "hr_*"), ("all", "*")):
             await root.do("PUT", f"/variables/{name}?workflows={pattern}", {"value": pattern})
-        await root.do("PUT", "/secrets/plain", {"value": "not for Airflow"})
+        await root.do("PUT", "/secrets/plain?workflows=*", {"value": "not for Airflow"})
         task = await begin_task(node, await ada.start("etl_a"))
         plain = await begin_task(node, await ada.start("etl_plain"))
 
@@ -45,8 +45,10 @@ def test_a_task_stays_within_its_scope(tmp_path):
             body = {"kind": "sql", "fields": {"url": "postgresql://me:a%2Flong-word@host/shop"}}
             await root.do("PUT", f"/connections/{name}?workflows={pattern}", body)
         slack = {"kind": "slack", "fields": {"url": "https://chat.invalid/secret"}}
-        await root.do("PUT", "/connections/chat", slack)
-        await root.do("PUT", "/variables/both?kind=connection", {"value": "ftp://files"})
+        await root.do("PUT", "/connections/chat?workflows=*", slack)
+        await root.do(
+            "PUT", "/variables/both?kind=connection&workflows=*", {"value": "ftp://files"}
+        )
         found = await ask(r.ReadItem("connection", "db"))
         assert '"password": "a/long-word"' in found["value"]
         assert "a/long-word" in found["secrets"]

@@ -103,7 +103,7 @@ def test_every_write_is_recorded_with_its_operation_and_target(tmp_path):
         run, _ = await node.start("w"), await node.start("w")
         await node.client.post(f"/api/v1/runs/{run[:8]}/cancel")
         assert (await node.client.put(KEY, content=b"x" * VALUE_LIMIT)).is_success
-        await node.client.put("/api/v1/secrets/key", json={"value": "a long password"})
+        await node.client.put("/api/v1/secrets/key?workflows=*", json={"value": "a long password"})
         assert [row[2:] for row in await audit(node, who="anna", tokens=(token_id(anna),))] == [
             ("w", 1), ("w", 2), (run, 1), ("keys", 1), ("key", 1), ("secrets.key", 1),
         ]  # fmt: skip

@@ -130,7 +130,7 @@ EXPECTED = {
     "GET /api/v1/model-files/{hash}",
     *(f"{method} /api/v1/{items}/{{name}}"
       for method in ("GET", "PUT", "DELETE") for items in ("secrets", "connections", "variables")),
-    "GET /api/v1/variables", "POST /api/v1/airflow",
+    "POST /api/v1/secrets:allow", "GET /api/v1/variables", "POST /api/v1/airflow",
     "GET /api/v1/secrets", "GET /api/v1/connections", "GET /api/v1/cluster/backup-key",
     "POST /api/v1/cluster/backup-key/stored", "POST /api/v1/cluster/backup-key/unlock",
     "GET /api/v1/users", "POST /api/v1/users", "GET /api/v1/users/{name}", "GET /api/v1/me",

@@ -96,7 +96,9 @@ def test_every_route_refuses_every_forbidden_definition(tmp_path: Path) -> None:
         versions = [(await root.apply(each))["version"] for each, _, _ in forbidden]
         newest = (await root.apply(shell("etl_x")))["version"]
         await root.do("POST", "/users/hugo/disable")
-        await root.do("PUT", "/connections/db", {"kind": "sql", "fields": {"url": "ftp://x/y"}})
+        await root.do(
+            "PUT", "/connections/db?workflows=*", {"kind": "sql", "fields": {"url": "ftp://x/y"}}
+        )
 
         for version, (definition, status, text) in zip(versions, forbidden, strict=True):
             body = {"definition": definition}

@@ -276,3 +276,27 @@ def test_the_client_changes_only_what_it_has_seen(node: Node) -> None:
             client.secrets.put("crm", TOKEN.encode())  # type: ignore[arg-type]
         with pytest.raises(Refused, match="opens none"):
             client.secrets.unlock("0" * 64)
+
+
+def test_with_users_credentials_get_a_choice(
+    node: Node, typed: Type, grampus: Call, tmp_path: Path
+) -> None:
+    puts = {"secret": ("crm",), "connection": ("dw", DATABASE), "variable": ("api_key",)}
+    for noun, arguments in puts.items():
+        assert typed(b"tiger7-of-the-crm", noun, "put", *arguments)[0] == 0
+    assert grampus("user", "add", "anna", "--role", "author", "--for", "etl_*", "--yes")[0] == 0
+    for noun, (name, *rest) in puts.items():
+        code, _, errors = typed(b"tiger8-of-the-crm", noun, "put", f"{name}2", *rest)
+        assert (code != 0, f"grampus {noun} put {name}2 " in errors) == (True, True), errors
+        assert "same workflows" in typed(b"tiger8-of-the-crm", noun, "put", name, *rest)[2]
+        _, listed, advice = grampus(noun, "list")
+        assert "earlier names" in listed
+        assert f"grampus {noun} allow NAME --for" in advice
+        assert json.loads(grampus(noun, "list", "-o", "json")[1])[0]["limited"]
+        assert grampus(noun, "allow", name, "--for", "etl_*")[0] == 0
+        (item,) = json.loads(grampus(noun, "list", "-o", "json")[1])
+        assert (item["workflows"], item["limited"]) == ("etl_*", False)
+    (export := tmp_path / "variables.json").write_text('{"region": "eu", "token": "tiger7"}')
+    assert "with --for PATTERN" in grampus("import", "airflow", str(export))[2]
+    assert "region" not in grampus("variable", "list")[1]
+    assert grampus("import", "airflow", str(export), "--for", "*")[0] == 0

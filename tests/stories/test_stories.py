@@ -81,7 +81,7 @@ def alerted(node):
     last reads the alert, so that the others run in the meantime.
     """
     with receiving() as webhook, node.ground.client(PATIENCE) as client:
-        client.connections.put("team", webhook.url, kind="webhook")
+        client.connections.put("team", webhook.url, kind="webhook", workflows="*")
         client.alerts.add("failed", to="team", workflows="invoices")
         run = client.start(Path(shutil.copy(FILES / "invoices.yaml", node.ground.folder)))
         assert client.wait(run, PATIENCE).state == "FAILED"
@@ -128,7 +128,7 @@ def test_a_yaml_workflow_runs_shell_http_and_sql_tasks(grampus, here):
 
 
 def test_rendered_inputs_show_what_ran_but_no_secret(grampus, client, here):
-    client.secrets.put("greeting", "good morning")
+    client.secrets.put("greeting", "good morning", workflows="*")
     (here / "greet.yaml").write_text("""
 workflow: greet
 params: {name: Ada}
@@ -288,7 +288,7 @@ def test_a_result_is_cached_until_its_input_changes(client, here, tmp_path):
 
 def test_a_secret_reaches_its_task_and_is_masked_in_the_log(grampus, client, here):
     secret = "k3v7-x2m4-q7ab-9zp1"
-    grampus("secret", "put", "crm_token", input=secret + "\n")
+    grampus("secret", "put", "crm_token", "--for", "*", input=secret + "\n")
     run = succeeds(client, client.start(here / "crm.yaml"))
     assert client.result(run, "pull") == {"digest": hashlib.sha256(secret.encode()).hexdigest()}
     assert log(client, run, "pull") == f"using {'*' * len(secret)}\n"
@@ -298,7 +298,7 @@ def test_logs_are_searched_across_runs_without_secrets_or_other_teams(grampus, c
     def find(text, client=client):
         return [(m.task, m.text) for page in client.search_logs(text) for m in page.items]
 
-    client.secrets.put("till", "j8w2-r5t9-c4hx")
+    client.secrets.put("till", "j8w2-r5t9-c4hx", workflows="*")
     (here / "tills.yaml").write_text(f"""
 workflow: tills
 params: {{shops: [Oslo, Bern]}}

@@ -373,18 +373,24 @@ class Cluster(Protocol):
 
 
 class Vault(Protocol):
-    """Secrets and connections. `scope` is the pattern of the workflows that may read one, and
-    `if_stamp` the revision of its last change (see `ledger.vault.commands`)."""
+    """Secrets and connections. `scope` is the pattern of the workflows that may read one, or
+    None if nobody has chosen any, and `if_stamp` the revision of its last change (see
+    `ledger.vault.commands`)."""
 
     def read(
-        self, workflow: str, names: Iterable[str], defaulted: tuple[str, ...] = ()
+        self,
+        workflow: str,
+        names: Iterable[str],
+        defaulted: tuple[str, ...] = (),
+        *,
+        is_earlier: bool = False,
     ) -> dict[str, str]:
         """Returns the values that `workflow` may read, by names such as `secrets.NAME`. Raises
         SecretMissing and VaultLocked."""
         ...
 
     async def put_secret(
-        self, name: str, value: str, *, scope: str, if_stamp: int | None, by: str
+        self, name: str, value: str, *, scope: str | None, if_stamp: int | None, by: str
     ) -> bool | Refusal:
         """Encrypts and stores a secret. Returns True if it was created. Raises InvalidInput and
         VaultLocked."""
@@ -396,11 +402,15 @@ class Vault(Protocol):
         kind: ConnectionKind,
         fields: Mapping[str, str],
         *,
-        scope: str,
+        scope: str | None,
         if_stamp: int | None,
         by: str,
     ) -> bool | Refusal:
         """Encrypts and stores a connection. See `put_secret`."""
+        ...
+
+    async def copy(self, name: str, source: str, scope: str, by: str) -> bool | Refusal:
+        """Stores the value that an item has for the pattern `source` for a chosen pattern."""
         ...
 
     def read_variable(self, name: str, scope: str) -> str | None:
@@ -408,7 +418,13 @@ class Vault(Protocol):
         ...
 
     async def put_variable(
-        self, name: str, scope: str, kind: str, value: str, by: str, if_stamp: int | None = None
+        self,
+        name: str,
+        scope: str | None,
+        kind: str,
+        value: str,
+        by: str,
+        if_stamp: int | None = None,
     ) -> bool | Refusal:
         """Encrypts and stores an Airflow variable or connection. See `put_secret`."""
         ...

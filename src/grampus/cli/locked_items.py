@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from grampus.cli.options import Connect, confirm
 from grampus.cli.output import escape, note
 from grampus.config import read_listen
-from grampus.domain.secrets.connection import ConnectionKind
+from grampus.domain.secrets.connection import ConnectionKind, put_arguments
 from grampus.errors import GrampusError, NotFound, Refused, VersionMismatch
 
 if TYPE_CHECKING:
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
 #: Timeout in seconds for the answers of one other server.
 TIMEOUT_S = 5.0
-_HIDDEN = "***"
 
 
 def delete_locked(connect: Connect, yes: bool) -> None:
@@ -51,16 +50,17 @@ def delete_locked(connect: Connect, yes: bool) -> None:
             " them.",
             yes,
         )
+        how_to_put = partial(_how_to_put, client.me().has_users)
         commands = [
-            *(_how_to_put("secret", [each.name], each.workflows) for each in secrets),
-            *(_how_to_put("connection", _arguments(each), each.workflows) for each in connections),
+            *(how_to_put("secret", [each.name], each) for each in secrets),
+            *(how_to_put("connection", _arguments(each), each) for each in connections),
         ]
         deleted = _delete(client.secrets.delete, secrets)
         deleted += _delete(client.connections.delete, connections)
         for variable in variables:
             deleted += _delete(partial(client.variables.delete, kind=variable.kind), [variable])
             flags = ["--connection"] if variable.kind == "connection" else []
-            commands.append(_how_to_put("variable", [variable.name, *flags], variable.workflows))
+            commands.append(how_to_put("variable", [variable.name, *flags], variable))
     note(f"{deleted} deleted; to store them again:")
     for command in commands:
         print(command)
@@ -126,15 +126,12 @@ def _arguments(connection: ConnectionInfo) -> list[str]:
             if field != "secret"
         ]
         return [connection.name, connection.kind, *(each for pair in pairs for each in pair)]
-    url = connection.fields.get("url", "").replace(f":{_HIDDEN}@", "@")
-    target = connection.kind if _HIDDEN in url else url
-    arguments = [connection.name, target]
-    if connection.kind == ConnectionKind.MAIL:
-        for option, field in (("--from", "from"), ("--to", "to")):
-            arguments += [option, connection.fields.get(field, "")]
-    return arguments
+    return [connection.name, *put_arguments(connection.kind, connection.fields)]
 
 
-def _how_to_put(noun: str, arguments: Sequence[str], workflows: str) -> str:
-    scope = [] if workflows == "*" else ["--for", workflows]
-    return escape(shlex.join(["grampus", noun, "put", *arguments, *scope]))
+def _how_to_put(
+    has_users: bool, noun: str, arguments: Sequence[str], item: SecretInfo | ConnectionInfo
+) -> str:
+    scope = ["--for", "PATTERN" if item.limited else item.workflows]
+    is_needed = has_users or item.workflows != "*"
+    return escape(shlex.join(["grampus", noun, "put", *arguments, *(scope if is_needed else ())]))

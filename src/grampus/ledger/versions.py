@@ -121,6 +121,7 @@ SUBJECTS: tuple[Subject, ...] = (
     access.ACCESS,
     logins.LOGINS,
     access.OWNERS, ISOLATION,
+    vault.CHOICES,
     # These contain the commands above, and apply them by their complete handlers.
     topics.DELIVERIES, topics.KEPT_EVENTS,
     windows.WINDOWS,
@@ -255,6 +256,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     15: (
         ("grampus.ledger.restores", "schema_15.sql"),
         ("grampus.ledger.services", "schema_15.sql"),
+        ("grampus.ledger.vault", "schema_15.sql"),
     ),
 }
 

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import builtins
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -43,6 +43,12 @@ def _check_text(what: str, value: object) -> None:
         raise TypeError(f"{what} is a str, not {type(value).__name__}")
 
 
+def allow_item(transport: Transport, kind: str, name: str, workflows: str | Sequence[str]) -> None:
+    patterns = [workflows] if isinstance(workflows, str) else list(workflows)
+    body = {"kind": kind, "name": name, "workflows": patterns}
+    transport.request("POST", f"{API}/secrets:allow", body=body, idempotent=False)
+
+
 class _Items:
     """Requests that secrets and connections have in common."""
 
@@ -51,12 +57,16 @@ class _Items:
         self._api = Documents(transport)
         self._path = path
 
-    def _put(self, name: str, workflows: str, body: Mapping[str, Any]) -> bool:
+    def _put(self, name: str, workflows: str | None, body: Mapping[str, Any]) -> bool:
         response = self._transport.request(
             "PUT", f"{API}{self._path}/{segment(name)}", query={"workflows": workflows}, body=body,
             idempotent=body["if_revision"] is None,
         )  # fmt: skip
         return msgspec.json.decode(response.content, type=_Saved).created
+
+    def allow(self, name: str, workflows: str | Sequence[str]) -> None:
+        """Stores its value for `*`, or its only value, for these patterns instead. Admins only."""
+        allow_item(self._transport, self._path[1:].removesuffix("s"), name, workflows)
 
     def delete(
         self,
@@ -82,7 +92,7 @@ class _Items:
 class Secrets(_Items):
     """Manages secrets. Only tasks that declare a secret can read its value.
 
-        client.secrets.put("crm_token", token)
+        client.secrets.put("crm_token", token, workflows="*")
         client.secrets.put("crm_token", test_token, workflows="dev_*")
 
     `workflows` is a pattern: a name, `dev_*`, or `*`. If several secrets have the same name, a
@@ -93,10 +103,12 @@ class Secrets(_Items):
         super().__init__(transport, SECRETS)
 
     def put(
-        self, name: str, value: str, *, workflows: str = "*", if_revision: int | None = None
+        self, name: str, value: str, *, workflows: str | None = None, if_revision: int | None = None
     ) -> bool:
         """Stores a secret of 8 bytes to 32 KiB. Returns False if it replaced an earlier one.
 
+        `workflows`: once there are users, a new secret needs it. Without it, you replace the value
+            for `*`, which reaches the same names as before.
         `if_revision`: only if its last change has this revision; 0: only if it does not exist."""
         _check_text("a secret", value)
         check_value(value)
@@ -142,7 +154,7 @@ class Connections(_Items):
         sender: str = "",
         to: str = "",
         routing_key: str = "",
-        workflows: str = "*",
+        workflows: str | None = None,
         if_revision: int | None = None,
     ) -> bool:
         """Stores a connection. Returns False if it replaced an earlier one.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+from collections.abc import Sequence
 from urllib.parse import quote
 
 import msgspec
@@ -10,6 +11,7 @@ import msgspec
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers.secrets import VariableInfo
 from grampus.sdk.http.documents import API, Documents
+from grampus.sdk.secrets import allow_item
 
 
 class Variables:
@@ -28,17 +30,23 @@ class Variables:
         name: str,
         value: str,
         *,
-        workflows: str = "*",
+        workflows: str | None = None,
         kind: str = "variable",
         secret: bool = False,
     ) -> bool:
         """Stores a value, and returns True if it is new. A connection is Airflow's URI or JSON.
 
+        `workflows`: once there are users, a new connection or secret variable needs it.
         `secret`: hide the variable, even if its name doesn't suggest a secret.
         """
         query, body = {"workflows": workflows, "kind": kind}, {"value": value, "secret": secret}
         response = self._transport.request("PUT", _path(name), query=query, body=body)
         return bool(msgspec.json.decode(response.content)["created"])
+
+    def allow(self, name: str, workflows: str | Sequence[str], *, kind: str = "variable") -> None:
+        """Stores its value for `*`, or its only value, for these patterns instead. Admins only."""
+        kind = "airflow-connection" if kind == "connection" else kind
+        allow_item(self._transport, kind, name, workflows)
 
     def get(self, name: str, *, workflows: str = "*") -> str:
         """Returns a variable's value. Raises NotFound, or Refused if it contains a secret."""

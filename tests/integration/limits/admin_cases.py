@@ -58,6 +58,7 @@ async def alerts(api):
 
 async def secrets(api):
     await api.check("putSecret", {"value": "y" * 32_768}, name="s")
+    await api.check("allowSecret", {"name": "s", "workflows": ["*"]})
     await api.check("putVariable", {"value": "y" * 131_000}, name="v")
     webhook = {"kind": "webhook", "fields": {"url": "http://127.0.0.1:22999/"}}
     await api.call("putConnection", webhook, name="new")

@@ -19,6 +19,7 @@ TESTS = Path(__file__).parents[2]
 UNRELEASED = [
     "unit/ledger/test_ledger_exposure.py",
     "unit/ledger/test_ledger_held_users.py",
+    "unit/ledger/test_ledger_vault_choices.py",
 ]
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable
 
 import msgspec
@@ -19,6 +20,7 @@ from grampus.scheduler.core.decisions import SendAssign
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.sdk.http.task_addresses import SCOPED
+from tests.support.worlds.vault_book import VaultBook
 from tests.unit.ledger.test_ledger_models import Models, manifest
 
 
@@ -109,6 +111,21 @@ def test_a_missing_secret_is_the_reason_why_the_attempt_fails() -> None:
     task = Task("", Shell("x"), env={"A": "{{ secrets.a }}", "B": "{{ secrets.b }}"})
     (made,) = invocations(Models(), task, vault=Vault(secrets__a="aaaaaaaa"))
     assert (made.secrets, made.refusal) == ({}, "there is no secrets.b: grampus secret put x")
+
+
+def test_a_secret_without_a_choice_reaches_only_earlier_workflows(tmp_path) -> None:
+    task = Task("", Shell("x"), env={"A": "{{ secrets.a }}"})
+    for is_earlier in (True, False):
+        book = VaultBook()
+        vault = book.vault(tmp_path / str(is_earlier))
+        asyncio.run(vault.put_secret("a", "aaaaaaaa", by="ann"))
+        if is_earlier:
+            earlier = Workflow("s", (Task("a", Shell("x")),))
+            book.do(ApplyWorkflow2(0, "s", 3, pack_definition(earlier.content())))
+        book.do(AddPerson(1, "anna"))
+        (made,) = invocations(book, task, vault=vault)
+        assert made.secrets == ({"secrets.a": "aaaaaaaa"} if is_earlier else {})
+        assert ("grampus secret allow a --for" in made.refusal) != is_earlier
 
 
 def test_nothing_is_assigned_while_the_secrets_are_locked() -> None:

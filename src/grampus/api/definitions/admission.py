@@ -22,7 +22,7 @@ from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.followed_workflows import with_followed_zones
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.definitions.notebook_folders import with_notebook_folders
-from grampus.api.definitions.secrets import hidden_problems, with_passwords
+from grampus.api.definitions.secrets import check_channels, hidden_problems, with_passwords
 from grampus.api.definitions.served_models import check_served_model
 from grampus.api.definitions.started_workflows import without_unknown_calls, without_unknown_returns
 from grampus.api.notes.note_access import check_named_notes
@@ -162,6 +162,7 @@ async def packed_for_log(
     """Returns the packed definition for a command. Raises HttpProblem if it is too large or if its
     bundle is not stored, and InvalidInput if the bundle lacks a file or a database URL is wrong."""
     await check_databases(backend, workflow)
+    await check_channels(backend, workflow)
     await check_served_model(backend, workflow)
     packed = pack_definition(workflow.content())
     if len(packed) > DEFINITION_LIMIT:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.workflow_pattern import matches_workflow
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
+from grampus.domain.secrets.secret import CONNECTIONS, SECRETS
 from grampus.domain.workflow import StartWorkflow, Wait, Workflow
 from grampus.errors import Problem
 from grampus.ledger.alerts.commands import RUN_CHANNEL
@@ -15,7 +16,7 @@ from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.story import listed
-from grampus.ledger.vault.queries import list_items
+from grampus.ledger.vault.queries import is_earlier, list_items
 
 _MAX_NAMES = 20
 _MENTIONING = """
@@ -84,6 +85,11 @@ def describe_uses(
     users[f"stored for {old}, so {new} doesn't get them"] = {
         each.name for each in items if loses(each.scope) and each.name not in copied
     }
+    if not is_earlier(queries, new):
+        own = {x.name for x in items if matches_workflow(x.scope, new) and not x.is_limited}
+        users[f"stored without --for, so {new} doesn't get them"] = {
+            x.name for x in items if x.is_limited and x.name.startswith((SECRETS, CONNECTIONS))
+        } - own
     return [f"{use}: {listed(sorted(who), _MAX_NAMES)}" for use, who in users.items() if who]
 
 

@@ -15,6 +15,7 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.definition.workflow_pattern import FOR_NOTES, best_pattern
 from grampus.domain.graph import templated_fields
 from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
+from grampus.domain.secrets.choice import explain_limit
 from grampus.domain.secrets.connection import (
     CHANNEL_KINDS,
     READ_FIELDS,
@@ -36,7 +37,7 @@ from grampus.errors import InvalidInput, Problem
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.run_list import RunFilter
-from grampus.ledger.vault.queries import ItemView, list_items
+from grampus.ledger.vault.queries import ItemView, is_earlier, list_items
 
 #: Maximum number of remarks in a note.
 MAX_REMARKS = 5
@@ -112,10 +113,11 @@ async def describe_secrets(
         is_team = await backend.reads.query(has_users)
         if is_team:
             for_notes &= {each.name for each in items if each.scope == FOR_NOTES}
+        earlier = await backend.reads.query(is_earlier, workflow.name)
         with few_suggestions():
             of_notes = {name for name in names if ".".join(name.split(".")[:2]) in for_notes}
-            remarks += _missing(workflow.name, sorted(names - of_notes), items)
-            remarks += _missing(FOR_NOTES, sorted(of_notes), items)
+            remarks += _missing(workflow.name, sorted(names - of_notes), items, earlier, is_team)
+            remarks += _missing(FOR_NOTES, sorted(of_notes), items, earlier, needs_for=True)
         remarks += _wrong_kinds(workflow, items)
         remarks += _missing_channels(workflow, stored)
     if created:
@@ -124,7 +126,9 @@ async def describe_secrets(
     return "\n".join([*remarks[:MAX_REMARKS], *([f"and {more} more such remarks"] * (more > 0))])
 
 
-def _missing(workflow: str, names: list[str], items: list[ItemView]) -> Iterator[str]:
+def _missing(
+    workflow: str, names: list[str], items: list[ItemView], earlier: bool, needs_for: bool
+) -> Iterator[str]:
     told = set[str]()
     for name in names:
         root, short, *fields = name.split(".")
@@ -135,7 +139,7 @@ def _missing(workflow: str, names: list[str], items: list[ItemView]) -> Iterator
             told.add(item)
             there, scope = f"is only for {', '.join(scopes)}", f" --for {workflow}"
             if not scopes:
-                scope = scope if workflow == FOR_NOTES else ""
+                scope = scope if needs_for else ""
                 others = (each.name.partition(".")[2] for each in items if each.name[0] == root[0])
                 there = f"does not exist yet{did_you_mean(short, others)}"
             url = " URL" if kind == "connection" else ""
@@ -143,6 +147,10 @@ def _missing(workflow: str, names: list[str], items: list[ItemView]) -> Iterator
                 f"the {kind} {short} {there}, and tasks that use it fail: grampus {kind} put"
                 f" {short}{url}{scope}"
             )
+        elif best is not None and scopes[best].is_limited and not earlier:
+            if item not in told:
+                told.add(item)
+                yield explain_limit(kind, [short], workflow)
         elif best is not None and fields:
             found = read_kind(scopes[best].kind)
             known = READ_FIELDS.get(found, ()) if found else ()
@@ -174,6 +182,30 @@ def _wrong_kinds(workflow: Workflow, items: list[ItemView]) -> Iterator[str]:
 def _channels(workflow: Workflow) -> list[str]:
     asked = (task.action.to for task in workflow.tasks if isinstance(task.action, Approve))
     return list(dict.fromkeys([*(rule.to for rule in workflow.notify), *filter(None, asked)]))
+
+
+async def check_channels(backend: Backend, workflow: Workflow) -> None:
+    """Raises InvalidInput if there are users, and a workflow sends alerts to a connection that is
+    not for it. Servers send them by the name of the connection alone."""
+    names = _channels(workflow)
+    if not names or not await backend.reads.query(has_users):
+        return
+    items = await backend.reads.query(list_items, "connections.")
+    earlier = await backend.reads.query(is_earlier, workflow.name)
+    problems = []
+    for name in names:
+        scopes = {each.scope: each for each in items if each.name == f"connections.{name}"}
+        best = best_pattern(scopes, workflow.name)
+        if best is None and scopes:
+            text = (
+                f"alerts go to the connection {name}, which is not for {workflow.name}. An admin"
+                f" can choose all who get it: grampus connection allow {name} --for PATTERN"
+            )
+            problems.append(Problem(text))
+        elif best is not None and scopes[best].is_limited and not earlier:
+            problems.append(Problem(explain_limit("connection", [name], workflow.name)))
+    if problems:
+        raise InvalidInput(problems)
 
 
 def _missing_channels(workflow: Workflow, items: list[ItemView]) -> Iterator[str]:

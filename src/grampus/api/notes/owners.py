@@ -21,11 +21,12 @@ from grampus.domain.access.people import FOR_EDITORS
 from grampus.domain.access.roles import Role
 from grampus.domain.definition.workflow_pattern import FOR_NOTES
 from grampus.domain.note_path import folder_of, read_note_path
+from grampus.domain.secrets.choice import explain_limit
 from grampus.domain.secrets.secret import CONNECTIONS, SECRETS, describe_item
 from grampus.domain.workbench import InterpreterSetup
 from grampus.errors import Forbidden, InvalidInput, Refused
 from grampus.ledger.notes.queries import find_note
-from grampus.ledger.vault.queries import ItemView, list_items
+from grampus.ledger.vault.queries import ItemView, is_earlier_note, list_items
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +79,8 @@ class Owner:
         names = [SECRETS + name for name in setup.secrets]
         names += [CONNECTIONS + name for name in setup.connections]
         items = await self.backend.reads.query(list_items) if names else []
-        scopes = {name: self._scope(name, note, items) for name in names}
+        is_earlier = bool(names) and await self._is_earlier(note)
+        scopes = {name: self._scope(name, note, items, is_earlier) for name in names}
         if self.is_editor and self.name != NODE_USER:
             setup = replace(setup, note=await self._place_for_editor(note))
         return replace(setup, person=self.name, in_team=True, scopes=scopes)
@@ -96,9 +98,19 @@ class Owner:
             return path
         return f"{home}/{path.rpartition('/')[2]}"
 
-    def _scope(self, name: str, note: str, items: list[ItemView]) -> str:
-        stored = [each.scope for each in items if each.name == name]
+    async def _is_earlier(self, note: str) -> bool:
+        """A caller can name any path, so it counts only if they may change that notebook."""
+        path, rights = note.strip("/"), NoteRights(self.caller.grants, self.name)
+        own = path if rights.may_write(path) else ""
+        return await self.backend.reads.query(is_earlier_note, own)
+
+    def _scope(self, name: str, note: str, items: list[ItemView], is_earlier: bool) -> str:
+        named = [each for each in items if each.name == name]
+        stored = [each.scope for each in named if is_earlier or not each.is_limited]
         found, what = usable_scopes(self.caller.grants, note, stored), describe_item(name)
+        if not found and len(stored) < len(named):
+            noun, short = what.split()
+            raise Forbidden(explain_limit(noun, [short], note or "this kernel"))
         if not found:
             raise Forbidden(
                 f"there is no {what} for {FOR_NOTES} or for a name of which {self.name} is an"

@@ -151,6 +151,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.LIST, "listSecrets", "getSecret", "listConnections", "getConnection"),
     **_rows(AUTHOR, On.PATTERN, "putSecret", "deleteSecret", "putConnection", "deleteConnection"),
     **_rows(ADMIN, On.ALL, "getBackupKey", "recordBackupKey", "unlockSecrets"),
+    **_rows(ADMIN, On.ALL, "allowSecret"),
     **_rows(VIEWER, On.LIST, "listVariables"),
     **_rows(AUTHOR, On.PATTERN, "getVariable", "putVariable", "deleteVariable"),
     # This also requires the credential of a running Airflow task.

@@ -35,6 +35,7 @@ from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.labels import check_labels
 from grampus.domain.definition.workflow_pattern import PATTERN_FORMAT, is_workflow_pattern
+from grampus.domain.secrets.choice import explain_limit
 from grampus.domain.secrets.connection import CHANNEL_KINDS
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem
@@ -90,6 +91,16 @@ async def _check_channel(
         raise InvalidInput([Problem(text, field="to", allowed=", ".join(CHANNEL_KINDS))])
 
 
+async def _check_limit(backend: Backend, name: str, workflows: str) -> None:
+    """Raises InvalidInput if a rule would send a limited connection the alerts of further names."""
+    found = await backend.reads.query(list_items, "", f"connections.{name}")
+    if any(item.is_limited for item in found):
+        rules = await backend.reads.query(list_rules)
+        if not any((rule.channel, rule.scope) == (name, workflows) for rule in rules):
+            text = explain_limit("connection", [name], "a new rule")
+            raise InvalidInput([Problem(text, field="to")])
+
+
 async def _check_workflow(backend: Backend, name: str, declared: Mapping[str, Workflow]) -> None:
     """Raises NotFound if there is no such workflow, and InvalidInput if it cannot start with alerts
     alone."""
@@ -133,6 +144,7 @@ async def rule_command(
     to = body.to if body.run is None else f"{RUN_CHANNEL}{body.run}"
     assert to is not None
     await _check_channel(backend, to, declared)
+    await _check_limit(backend, to, body.workflows)
     at = backend.clock.now()
     command = AddAlertRule(at, tuple(body.on), body.workflows, to, author)
     labeled = AddLabeledAlertRule(command, tuple(body.tags), tuple(body.owners))

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Sequence
 from typing import Annotated, Any
 
 from fastapi import Path, Query, Response
+from pydantic.json_schema import SkipJsonSchema
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
@@ -17,13 +18,14 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
-from grampus.api.requests.version_support import explain_mismatch
+from grampus.api.requests.version_support import explain_mismatch, require_version
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.secrets import (
     IF_LOCKED,
     IF_REVISION,
+    AllowRequest,
     BackupKeyAnswer,
     BackupKeyRequest,
     ConnectionAnswer,
@@ -38,16 +40,30 @@ from grampus.api.schemas.secrets import (
 )
 from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import Visible
+from grampus.domain.airflow.variables import SECTIONS
 from grampus.domain.definition.workflow_pattern import (
     FOR_NOTES,
     PATTERN_FORMAT,
     is_workflow_pattern,
 )
 from grampus.domain.scalars.suggestions import did_you_mean
-from grampus.domain.secrets.connection import TASK_KINDS, ConnectionKind, read_kind
+from grampus.domain.secrets.connection import (
+    CHANNEL_KINDS,
+    CLUSTER_KINDS,
+    TASK_KINDS,
+    ConnectionKind,
+    read_kind,
+)
 from grampus.domain.secrets.secret import CONNECTIONS, NAME_FORMAT, SECRETS, is_secret_name
-from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, VersionMismatch
-from grampus.ledger.apply_versions import VAULT_VERSION
+from grampus.errors import (
+    ConditionFailed,
+    InvalidInput,
+    NotFound,
+    Problem,
+    Refused,
+    VersionMismatch,
+)
+from grampus.ledger.apply_versions import CHOICE_VERSION, VAULT_VERSION
 from grampus.ledger.vault.commands import DeleteItem, RecordKeyBackup, VaultCommand
 from grampus.ledger.vault.queries import ItemView, list_items
 
@@ -63,31 +79,49 @@ Workflows = Annotated[
         examples=["etl_*"],
     ),
 ]
+Choice = Annotated[
+    str | SkipJsonSchema[None],
+    Query(
+        description="Pattern of the workflows that may read it: a name, `etl_*`, or `*` for all."
+        " Without it, the value for `*` is replaced, and reaches the same names as before. With"
+        " users, a new credential needs it.",
+        max_length=202,
+        examples=["etl_*"],
+    ),
+]
 IfLocked = Annotated[bool, Query(description=IF_LOCKED)]
 _NO_STORE = {"Cache-Control": "no-store"}
+_SECTIONS = {
+    "secret": SECRETS, "connection": CONNECTIONS,
+    "variable": SECTIONS["variable"], "airflow-connection": SECTIONS["connection"],
+}  # fmt: skip
 _PUT_PROBLEMS = (*WRITES, "conflict", "precondition-failed")
 
 
-def _check(name: str, workflows: str) -> None:
+def _check(name: str, workflows: str | None) -> None:
     """Raises InvalidInput if no item can have this name and pattern."""
     problems = []
     if not is_secret_name(name):
         problems.append(
             Problem("this cannot be a name", field="name", found=name, allowed=NAME_FORMAT)
         )
-    if workflows != FOR_NOTES and not is_workflow_pattern(workflows):
-        problems.append(
-            Problem("this is not a pattern for workflows", field="workflows", found=workflows,
-                    allowed=f"{PATTERN_FORMAT}; {FOR_NOTES} for the cells of notes")
-        )  # fmt: skip
-    if problems:
+    if problems := problems + _check_pattern(workflows):
         raise InvalidInput(problems)
+
+
+def _check_pattern(workflows: str | None) -> list[Problem]:
+    if workflows is None or workflows == FOR_NOTES or is_workflow_pattern(workflows):
+        return []
+    allowed = f"{PATTERN_FORMAT}; {FOR_NOTES} for the cells of notes"
+    text = "this is not a pattern for workflows"
+    return [Problem(text, field="workflows", found=workflows, allowed=allowed)]
 
 
 def item_fields(view: ItemView, locked: Sequence[str]) -> dict[str, Any]:
     return {
         "name": view.name.partition(".")[2], "workflows": view.scope, "revision": view.stamp,
         "changed": time_text(view.changed), "author": view.author, "locked": view.key in locked,
+        "limited": view.is_limited,
     }  # fmt: skip
 
 
@@ -180,14 +214,14 @@ async def put_secret(
     name: Name,
     author: TheAuthor,
     asked: Annotated[SecretRequest, json_body()],
-    workflows: Workflows = "*",
+    workflows: Choice = None,
 ) -> SecretSaved:
     _check(name, workflows)
     stored = backend.vault.put_secret(
         name, asked.value, scope=workflows, if_stamp=asked.if_revision, by=author
     )
     created = await _unwrap(backend, stored)
-    return SecretSaved(name=name, workflows=workflows, created=created)
+    return SecretSaved(name=name, workflows=workflows or "*", created=created)
 
 
 @router.delete(
@@ -263,7 +297,7 @@ async def put_connection(
     name: Name,
     author: TheAuthor,
     asked: Annotated[ConnectionRequest, json_body()],
-    workflows: Workflows = "*",
+    workflows: Choice = None,
 ) -> SecretSaved:
     _check(name, workflows)
     kind = read_kind(asked.kind)
@@ -276,7 +310,7 @@ async def put_connection(
         name, kind, asked.fields, scope=workflows, if_stamp=asked.if_revision, by=author
     )
     created = await _unwrap(backend, stored)
-    return SecretSaved(name=name, workflows=workflows, created=created)
+    return SecretSaved(name=name, workflows=workflows or "*", created=created)
 
 
 @router.delete(
@@ -298,6 +332,50 @@ async def delete_connection(
 ) -> Response:
     await _check_kind(backend, rights, name)
     return await delete_item(backend, CONNECTIONS + name, workflows, if_revision, if_locked, author)
+
+
+@router.post(
+    "/secrets:allow",
+    operation_id="allowSecret",
+    summary="Choose the workflows of a secret, connection or variable, without sending its value",
+    description="Its value for `*`, or its only value, is stored for each of the patterns instead.",
+    responses=responses(*_PUT_PROBLEMS, "not-found", "version-mismatch"),
+)
+async def allow_secret(
+    backend: TheBackend, author: TheAuthor, asked: Annotated[AllowRequest, json_body()]
+) -> None:
+    name, patterns = _SECTIONS[asked.kind] + asked.name, list(dict.fromkeys(asked.workflows))
+    await require_version(backend, CHOICE_VERSION, "choosing the workflows of a stored value")
+    stored = {each.scope: each for each in await backend.reads.query(list_items, "", name)}
+    source = _choose_source(asked, stored)
+    # The source is changed last, so after a failure, everybody still has the value.
+    for pattern in sorted(patterns, key=lambda each: each == source.scope):
+        await _unwrap(backend, backend.vault.copy(name, source.scope, pattern, author))
+    if source.scope not in patterns:
+        await delete_item(backend, name, source.scope, source.stamp, False, author)
+
+
+def _choose_source(asked: AllowRequest, stored: dict[str, ItemView]) -> ItemView:
+    """Returns the item whose value gets the patterns. Raises unless it can get all of them."""
+    if problems := [each for pattern in asked.workflows for each in _check_pattern(pattern)]:
+        raise InvalidInput(problems)
+    what = f"{asked.kind} {asked.name}"
+    if not stored:
+        raise NotFound(f"there is no {what}")
+    if "*" not in stored and len(stored) > 1:
+        raise Refused(
+            f"the {what} has a value for each of {', '.join(stored)}: use `put` with --for to add"
+            " another"
+        )
+    source = stored.get("*") or next(iter(stored.values()))
+    if taken := [each for each in asked.workflows if each in stored and each != source.scope]:
+        raise Refused(f"the {what} has its own value for {taken[0]}: leave that out, or delete it")
+    if source.kind in CLUSTER_KINDS:
+        raise Refused(f"the {what} serves the whole cluster, so there are no workflows to choose")
+    after = (stored.keys() - {source.scope}) | set(asked.workflows)
+    if source.kind in CHANNEL_KINDS and len(after) > 1 and "*" not in after:
+        raise Refused(f"the {what} receives alerts, so it can have only one pattern, or `*`")
+    return source
 
 
 @router.get(

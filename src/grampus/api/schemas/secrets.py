@@ -6,13 +6,15 @@ repeat what was sent.
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
 from grampus.api.schemas.base import Answer, Request, Time
 from grampus.domain.airflow.requests import ItemKind
+from grampus.domain.airflow.variables import MAX_NAME
 from grampus.domain.secrets.backup_key import KEY_DIGITS
+from grampus.domain.secrets.choice import EARLIER_NAMES
 
 KeyText = Annotated[str, Field(pattern=f"^[0-9a-f]{{{KEY_DIGITS}}}$")]
 IfRevision = Annotated[int | None, Field(ge=0, le=2**62)]
@@ -38,6 +40,11 @@ class SecretAnswer(Answer):
     locked: bool = Field(
         description="True if this cluster lacks the key that opens it. The request"
         " `unlockSecrets` repairs that."
+    )
+    limited: bool = Field(
+        default=False,
+        description="True if nobody has chosen its workflows, and there are users. It then reaches"
+        f" only {EARLIER_NAMES}. The request `allowSecret` changes that.",
     )
 
 
@@ -81,6 +88,14 @@ class SecretSaved(Answer):
     name: str
     workflows: str
     created: bool = Field(description="False if it has replaced an earlier one.")
+
+
+class AllowRequest(Request):
+    kind: Literal["secret", "connection", "variable", "airflow-connection"] = "secret"
+    name: str = Field(max_length=MAX_NAME, examples=["crm_token"])
+    workflows: list[Annotated[str, Field(max_length=202)]] = Field(
+        min_length=1, max_length=20, description="Patterns.", examples=[["etl_*"]]
+    )
 
 
 class BackupKeyAnswer(Answer):

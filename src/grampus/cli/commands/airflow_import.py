@@ -9,6 +9,7 @@ from pathlib import Path
 from grampus.cli.commands.variable import warn_if_short
 from grampus.cli.options import Connect
 from grampus.cli.output import escape, note
+from grampus.domain.airflow.variables import secrets_in
 from grampus.errors import GrampusError, UsageError
 from grampus.importers.airflow.capture import keep_private, read_capture, script, take_capture
 from grampus.importers.airflow.project import plan_project
@@ -33,7 +34,9 @@ def capture(command: str, path: Path) -> None:
     note(f"captured Airflow {escape(found.airflow)}: {counts}")
 
 
-def import_capture(connect: Connect, path: Path, to: str, workflows: str, force: bool) -> None:
+def import_capture(
+    connect: Connect, path: Path, to: str, workflows: str | None, force: bool
+) -> None:
     root = Path(to).resolve()
     keep_private(path, root)
     plan = plan_project(read_capture(path), root)
@@ -47,7 +50,9 @@ def import_capture(connect: Connect, path: Path, to: str, workflows: str, force:
     note(f"delete {path}, which has passwords, and then run: grampus deploy{folder}")
 
 
-def import_exports(connect: Connect, files: Sequence[str], workflows: str, force: bool) -> None:
+def import_exports(
+    connect: Connect, files: Sequence[str], workflows: str | None, force: bool
+) -> None:
     found = read_exports(files)
     with connect() as client:
         _store(client, found, workflows, force)
@@ -58,9 +63,19 @@ def import_exports(connect: Connect, files: Sequence[str], workflows: str, force
 
 
 def _store(
-    client: Client, found: Exports, workflows: str, force: bool, conflicts: Sequence[str] = ()
+    client: Client,
+    found: Exports,
+    workflows: str | None,
+    force: bool,
+    conflicts: Sequence[str] = (),
 ) -> None:
-    if both := _existing(client, found, workflows):
+    if workflows is None and _has_new_credentials(client, found) and client.me().has_users:
+        raise UsageError(
+            "nothing was stored: this cluster has users, so say which DAGs get the credentials. Run"
+            " the same `grampus import airflow` with --for PATTERN: a name, a prefix such as"
+            " 'etl_*', or '*' for all"
+        )
+    if both := _existing(client, found, workflows or "*"):
         conflicts = [*conflicts, f"{len(both)} of them already exist, such as the {both[0]}"]
     if conflicts and not force:
         advice = "To replace them, add --force"
@@ -83,6 +98,17 @@ def _store(
     except GrampusError:
         note("the import is incomplete: fix the error below, and run it again with --force")
         raise
+
+
+def _has_new_credentials(client: Client, found: Exports) -> bool:
+    items = {
+        (kind, name)
+        for (kind, name), value in found.items.items()
+        if kind == "connection" or secrets_in(kind, name, value)
+    }
+    known = {(x.kind, x.name) for x in client.variables.list() if x.workflows == "*"}
+    secrets = {x.name for x in client.secrets.list() if x.workflows == "*"}
+    return bool(items - known or found.secrets.keys() - secrets)
 
 
 def _existing(client: Client, found: Exports, workflows: str) -> list[str]:

@@ -9,9 +9,11 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.commands.secret import (
+    Patterns,
     WhichWorkflows,
     Workflows,
     choose,
+    describe_scope,
     note_unsearched,
     print_items,
     report,
@@ -63,7 +65,7 @@ def put(
             " webhook or heartbeat, to be asked for the URL or key; or oidc for single sign-on.",
         ),
     ],
-    workflows: Workflows = "*",
+    workflows: Workflows = None,
     sender: Annotated[
         str,
         typer.Option(
@@ -115,7 +117,7 @@ def put(
     if kind is ConnectionKind.OIDC:
         if sender or to:
             raise UsageError("--from and --to are only for mail")
-        created = provider.put(connect, name, workflows, sso, no_password)
+        created = provider.put(connect, name, workflows or "*", sso, no_password)
         if output is Format.json:
             report("connection", name, workflows, created, output)
         return
@@ -137,7 +139,7 @@ def put(
             f"{scheme}:// is not a database, so no task can use it as its `connection`. Pass it to"
             f' a task with `env: {{URL: "{{{{ connections.{name}.url }}}}"}}`'
         )
-    if kind in CHANNEL_KINDS and workflows != "*":
+    if kind in CHANNEL_KINDS and workflows not in (None, "*"):
         note(
             "--for does not select its alerts: all alerts to this name go to one receiver, that for"
             " `*` if there are several. Give each receiver a name of its own, and a rule: grampus"
@@ -208,6 +210,22 @@ def _ask_for_pagerduty() -> tuple[str, str]:
     return (key.strip(), url.strip()) if "://" in key else (url.strip(), key.strip())
 
 
+@app.command()
+def allow(connect: Connect, name: Name, workflows: Patterns) -> None:
+    """Choose which workflows get a connection, without entering it again.
+
+    The connection for `*`, or the only one with this name, is stored for each pattern instead.
+    Other workflows no longer get it.
+
+    \b
+    Example:
+      grampus connection allow warehouse --for 'etl_*' --for sales_report
+    """
+    with connect() as client:
+        client.connections.allow(name, workflows)
+    note(f"connection {name} is now for {', '.join(workflows)}")
+
+
 @app.command("list")
 def list_(connect: Connect, output: Output = Format.text) -> None:
     """List connections, without their credentials."""
@@ -261,5 +279,5 @@ def _print(found: Sequence[ConnectionInfo]) -> None:
         others = [f"{name} {text}" for name, text in each.fields.items() if name != "url"]
         fields = ", ".join([each.fields.get("url", ""), *others])
         changed = f"{ago(each.changed, now)} by {escape(each.author)}"
-        rows.append((each.name, each.kind, each.workflows, changed, fields))
-    print_items(("NAME", "KIND", "FOR", "CHANGED", "TARGET"), rows, found)
+        rows.append((each.name, each.kind, describe_scope(each), changed, fields))
+    print_items("connection", ("NAME", "KIND", "FOR", "CHANGED", "TARGET"), rows, found)

@@ -83,7 +83,7 @@ def airflow(
     to: Annotated[
         str, typer.Option("--to", metavar="DIR", help="The repository of the captured DAGs.")
     ] = ".",
-    workflows: Workflows = "*",
+    workflows: Workflows = None,
     force: Annotated[bool, typer.Option("--force", help="Replace those that exist.")] = False,
 ) -> None:
     """Turn an Airflow installation into a project.
@@ -106,7 +106,7 @@ def airflow(
     has_capture = not is_writing and any(map(is_capture, paths))
     if (is_writing or has_capture) and len(paths) > 1:
         raise UsageError("name only one file for a capture, and put the command in quotes")
-    if (script and capture is not None) or (is_writing and workflows != "*"):
+    if (script and capture is not None) or (is_writing and workflows is not None):
         raise UsageError("--capture, --script and --for can't be combined")
     if to != "." and not has_capture:
         raise UsageError("--to only applies when you import a capture")

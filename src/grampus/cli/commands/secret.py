@@ -12,6 +12,7 @@ from grampus.cli.command_group import CommandGroup
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, escape, note, print_json, print_table
 from grampus.cli.secret_input import AS_ARGUMENT, read_secret
+from grampus.domain.secrets.choice import EARLIER_NAMES
 from grampus.domain.secrets.secret import is_searched_in_results
 from grampus.errors import UsageError
 
@@ -21,11 +22,21 @@ if TYPE_CHECKING:
 app = CommandGroup("secret")
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the secret.")]
 Workflows = Annotated[
-    str,
+    str | None,
     typer.Option(
         "--for",
         metavar="PATTERN",
-        help="Only for these workflows: a name, or a pattern such as `etl_*`.",
+        help="The workflows that get it: a name, a pattern such as `etl_*`, or `*` for all. Once"
+        " there are users, new credentials need it.",
+    ),
+]
+Patterns = Annotated[
+    list[str],
+    typer.Option(
+        "--for",
+        metavar="PATTERN",
+        help="The workflows that get it: a name, a pattern such as `etl_*`, or `*` for all. You can"
+        " repeat it.",
     ),
 ]
 WhichWorkflows = Annotated[
@@ -41,7 +52,7 @@ def put(
     ctx: typer.Context,
     connect: Connect,
     name: Name,
-    workflows: Workflows = "*",
+    workflows: Workflows = None,
     output: Output = Format.text,
 ) -> None:
     """Create or replace a secret.
@@ -61,6 +72,22 @@ def put(
         created = client.secrets.put(name, value, workflows=workflows)
     report("secret", name, workflows, created, output)
     note_unsearched([value])
+
+
+@app.command()
+def allow(connect: Connect, name: Name, workflows: Patterns) -> None:
+    """Choose which workflows get a secret, without entering it again.
+
+    Its value for `*`, or its only value, is stored for each pattern instead. Other workflows no
+    longer get it.
+
+    \b
+    Example:
+      grampus secret allow crm_token --for 'etl_*' --for sales_report
+    """
+    with connect() as client:
+        client.secrets.allow(name, workflows)
+    note(f"secret {name} is now for {', '.join(workflows)}")
 
 
 @app.command("list")
@@ -150,12 +177,15 @@ def unlock(
     note("tasks can read the secrets and connections again")
 
 
-def report(what: str, name: str, workflows: str, created: bool, output: Format) -> None:
+def report(what: str, name: str, workflows: str | None, created: bool, output: Format) -> None:
     """Prints that a secret or connection is stored."""
     if output is Format.json:
-        print_json({"name": name, "workflows": workflows, "created": created})
+        print_json({"name": name, "workflows": workflows or "*", "created": created})
         return
-    scope = "all workflows" if workflows == "*" else workflows
+    if workflows is None and not created:
+        note(f"{what} {name} is replaced, and reaches the same workflows as before")
+        return
+    scope = "all workflows" if workflows in (None, "*") else workflows
     note(f"{what} {name} for {scope} is {'stored' if created else 'replaced'}")
 
 
@@ -180,7 +210,12 @@ def choose(found: Sequence[SecretInfo | ConnectionInfo], workflows: str | None) 
     return patterns[0]
 
 
+def describe_scope(item: SecretInfo | ConnectionInfo) -> str:
+    return "earlier names" if item.limited else item.workflows
+
+
 def print_items(
+    noun: str,
     head: Sequence[str],
     rows: Sequence[tuple[str, ...]],
     found: Sequence[SecretInfo | ConnectionInfo],
@@ -200,11 +235,16 @@ def print_items(
             f"{locked} of {len(found)} cannot be read, because this cluster lacks their key:"
             " grampus secret unlock FILE.key; if that file is lost: grampus secret delete --locked"
         )
+    if any(each.limited for each in found):
+        note(
+            f"earlier names: it was stored without --for, so it only reaches {EARLIER_NAMES}. To"
+            f" choose who gets it: grampus {noun} allow NAME --for PATTERN"
+        )
 
 
 def _print(found: Sequence[SecretInfo]) -> None:
     from grampus.clock import SystemClock
 
     now = SystemClock().now()
-    rows = [(s.name, s.workflows, ago(s.changed, now), escape(s.author)) for s in found]
-    print_items(("NAME", "FOR", "CHANGED", "BY"), rows, found)
+    rows = [(s.name, describe_scope(s), ago(s.changed, now), escape(s.author)) for s in found]
+    print_items("secret", ("NAME", "FOR", "CHANGED", "BY"), rows, found)

@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
-from grampus.cli.commands.secret import WhichWorkflows, Workflows, choose, print_items, report
+from grampus.cli.commands.secret import (
+    Patterns,
+    WhichWorkflows,
+    Workflows,
+    choose,
+    describe_scope,
+    print_items,
+    report,
+)
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, escape, note, print_json
 from grampus.cli.secret_input import AS_ARGUMENT, read_secret
@@ -33,7 +41,7 @@ def put(
         str | None,
         typer.Argument(metavar="VALUE", help="Without it, the command prompts or reads stdin."),
     ] = None,
-    workflows: Workflows = "*",
+    workflows: Workflows = None,
     secret: Annotated[
         bool, typer.Option("--secret", help="Hide the value, whatever its name is.")
     ] = False,
@@ -66,6 +74,20 @@ def put(
 
 
 @app.command()
+def allow(
+    connect: Connect, name: Name, workflows: Patterns, connection: IsConnection = False
+) -> None:
+    """Choose which DAGs get a variable or an Airflow connection, without entering it again.
+
+    Its value for `*`, or its only value, is stored for each pattern instead. Other DAGs no longer
+    get it."""
+    kind = "connection" if connection else "variable"
+    with connect() as client:
+        client.variables.allow(name, workflows, kind=kind)
+    note(f"{kind} {escape(name)} is now for {', '.join(workflows)}")
+
+
+@app.command()
 def get(connect: Connect, name: Name, workflows: WhichWorkflows = None) -> None:
     """Print a variable, unless it contains a secret."""
     with connect() as client:
@@ -85,13 +107,13 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
             (
                 escape(each.name),
                 each.kind,
-                each.workflows,
+                describe_scope(each),
                 ago(each.changed, now),
                 escape(each.author),
             )
             for each in found
         ]
-        print_items(("NAME", "KIND", "FOR", "CHANGED", "BY"), rows, found)
+        print_items("variable", ("NAME", "KIND", "FOR", "CHANGED", "BY"), rows, found)
     else:
         note("there are no variables: store one with grampus variable put NAME VALUE")
 

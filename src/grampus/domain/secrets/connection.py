@@ -44,6 +44,8 @@ class ConnectionKind(StrEnum):
 
 #: Kinds that tasks can read.
 TASK_KINDS = (ConnectionKind.SQL, ConnectionKind.HTTP)
+#: Kinds that serve the whole cluster, so that there are no names to choose.
+CLUSTER_KINDS = (ConnectionKind.OIDC, ConnectionKind.HEARTBEAT)
 #: Kinds that can receive alerts.
 CHANNEL_KINDS = (
     ConnectionKind.MAIL, ConnectionKind.SLACK, ConnectionKind.TEAMS, ConnectionKind.DISCORD,
@@ -349,3 +351,13 @@ def mask_field(field: str, value: str) -> tuple[str, ...]:
     for found in _PARAMETER.finditer(value):
         secret += _secrets_of(found[2], found[3])
     return tuple(dict.fromkeys(secret))
+
+
+def put_arguments(kind: str, shown: Mapping[str, str]) -> list[str]:
+    """Returns what follows the name in `connection put`, without the secret parts, for which that
+    command asks. `shown` is the result of `shown_fields`."""
+    url = shown.get("url", "").replace(f":{_HIDDEN}@", "@")
+    arguments = [url if _HIDDEN not in url and kind_of_url(url) == kind else str(kind)]
+    if kind == ConnectionKind.MAIL:
+        arguments += ["--from", shown.get("from", ""), "--to", shown.get("to", "")]
+    return arguments

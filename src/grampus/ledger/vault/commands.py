@@ -57,6 +57,10 @@ class PutItem(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     by: str
 
 
+class PutForAll(PutItem, frozen=True, tag="put-for-all"):
+    """Like `PutItem`, for the scope `*` if a user has chosen it. See `choices.py`."""
+
+
 class DeleteItem(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-item"
 ):
@@ -69,4 +73,4 @@ class DeleteItem(
     by: str
 
 
-VaultCommand = AddVaultKey | RecordKeyBackup | PutItem | DeleteItem
+VaultCommand = AddVaultKey | RecordKeyBackup | PutItem | PutForAll | DeleteItem

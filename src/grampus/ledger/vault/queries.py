@@ -6,10 +6,15 @@ from __future__ import annotations
 import msgspec
 from msgspec import Struct
 
-from grampus.ledger.apply_versions import ACCESS_VERSION, VAULT_VERSION
+from grampus.ledger.access.queries import has_users
+from grampus.ledger.apply_versions import ACCESS_VERSION, CHOICE_VERSION, VAULT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _FIELDS = msgspec.json.Decoder(dict[str, str])
+#: The identity provider and heartbeats serve the cluster, and no names.
+_IS_LIMITED = """
+scope = '*' AND kind NOT IN ('oidc', 'heartbeat') AND name NOT IN (SELECT name FROM vault_for_all)
+"""
 
 
 class ItemView(Struct, frozen=True):
@@ -27,6 +32,8 @@ class ItemView(Struct, frozen=True):
     stamp: int
     changed: int
     author: str
+    #: True if it reaches only earlier names: see `choices.py`.
+    is_limited: bool = False
 
 
 class SealedItem(Struct, frozen=True):
@@ -37,6 +44,7 @@ class SealedItem(Struct, frozen=True):
     fields: dict[str, str]
     key: str
     sealed: bytes
+    is_limited: bool = False
 
 
 class KeyView(Struct, frozen=True):
@@ -58,13 +66,16 @@ def list_items(queries: RunQueries, prefix: str = "", name: str = "") -> list[It
     if not queries.has_version(VAULT_VERSION):
         return []
     rows = queries.database.query(
-        "SELECT name, scope, kind, fields, key, stamp, changed, author FROM vault_item"
-        " WHERE substr(name, 1, length(?1)) = ?1 AND ?2 IN ('', name) ORDER BY name, scope",
+        f"SELECT name, scope, kind, fields, key, stamp, changed, author, {_is_limited(queries)}"
+        " FROM vault_item WHERE substr(name, 1, length(?1)) = ?1 AND ?2 IN ('', name)"
+        " ORDER BY name, scope",
         (prefix, name),
     )
     return [
-        ItemView(name, scope, kind, _FIELDS.decode(fields), key, stamp, changed, author)
-        for name, scope, kind, fields, key, stamp, changed, author in rows
+        ItemView(
+            name, scope, kind, _FIELDS.decode(fields), key, stamp, changed, author, bool(limited)
+        )
+        for name, scope, kind, fields, key, stamp, changed, author, limited in rows
     ]
 
 
@@ -73,13 +84,38 @@ def sealed_items(queries: RunQueries, name: str) -> list[SealedItem]:
     if not queries.has_version(VAULT_VERSION):
         return []
     rows = queries.database.query(
-        "SELECT scope, kind, fields, key, sealed FROM vault_item WHERE name = ? ORDER BY scope",
+        f"SELECT scope, kind, fields, key, sealed, {_is_limited(queries)} FROM vault_item"
+        " WHERE name = ? ORDER BY scope",
         (name,),
     )
     return [
-        SealedItem(scope, kind, _FIELDS.decode(fields), key, sealed)
-        for scope, kind, fields, key, sealed in rows
+        SealedItem(scope, kind, _FIELDS.decode(fields), key, sealed, bool(limited))
+        for scope, kind, fields, key, sealed, limited in rows
     ]
+
+
+def _has_limits(queries: RunQueries) -> bool:
+    return queries.has_version(CHOICE_VERSION) and has_users(queries)
+
+
+def _is_limited(queries: RunQueries) -> str:
+    return _IS_LIMITED if _has_limits(queries) else "0"
+
+
+def is_earlier(queries: RunQueries, workflow: str, run: str = "") -> bool:
+    """Returns True if limited items reach a workflow or service, or this run of it. As long as no
+    item can be limited, every name is earlier."""
+    sql = (
+        "SELECT 1 FROM workflow WHERE name = ? AND is_earlier"
+        " UNION ALL SELECT 1 FROM run WHERE id = ? AND is_earlier LIMIT 1"
+    )
+    return not _has_limits(queries) or queries.database.one(sql, (workflow, run)) is not None
+
+
+def is_earlier_note(queries: RunQueries, path: str) -> bool:
+    """Like `is_earlier`, for a notebook."""
+    sql = "SELECT 1 FROM note WHERE path = ? AND deleted IS NULL AND is_earlier"
+    return not _has_limits(queries) or queries.database.one(sql, (path,)) is not None
 
 
 def list_keys(queries: RunQueries) -> list[KeyView]:

@@ -79,6 +79,7 @@ from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_before_resume
+from grampus.ledger.vault.queries import is_earlier
 from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles, Register
 from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
@@ -194,7 +195,7 @@ class AssignmentBuilder:
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
         self._read: dict[tuple[str, int], tuple[frozenset[str], frozenset[str]]] = {}
         #: Values that were read since the last change of the vault, by workflow and names.
-        self._secrets: dict[tuple[str, SecretNames], dict[str, str]] = {}
+        self._secrets: dict[tuple[str, SecretNames, bool], dict[str, str]] = {}
 
     def find_long_query(self, order: SendAssign) -> Callable[[RunQueries], AssignedDatasets] | None:
         """Returns the query for an attempt's datasets, if it has to run on another thread."""
@@ -224,7 +225,7 @@ class AssignmentBuilder:
                 chosen = setup_in(run.params).scopes if is_interpreter(run.workflow) else {}
                 used = replace(used, scopes=tuple(sorted(chosen.items())))
             try:
-                secrets = self._secrets_for(run.workflow, used)
+                secrets = self._secrets_for(run.workflow, order.run, used)
             except VaultLocked:
                 return None
             except (SecretMissing, TooLarge) as error:
@@ -442,26 +443,29 @@ class AssignmentBuilder:
         """Call it after each change of the vault, before the next assignment is built."""
         self._secrets.clear()
 
-    def _secrets_for(self, workflow: str, used: SecretNames) -> dict[str, str]:
+    def _secrets_for(self, workflow: str, run: str, used: SecretNames) -> dict[str, str]:
         """Returns the values of the secrets that a task uses, and no others. They are kept for the
         next attempt, because reading and decrypting takes longer than all the rest of `build`."""
-        values = self._secrets.get((workflow, used))
+        key = workflow, used, is_earlier(self._queries, workflow, run)
+        values = self._secrets.get(key)
         if values is None:
             if len(self._secrets) >= _MAX_CACHED_SECRETS:
                 del self._secrets[next(iter(self._secrets))]
-            values = self._secrets[workflow, used] = self._read_secrets(workflow, used)
+            values = self._secrets[key] = self._read_secrets(*key)
         return values
 
-    def _read_secrets(self, workflow: str, used: SecretNames) -> dict[str, str]:
+    def _read_secrets(self, workflow: str, used: SecretNames, earlier: bool) -> dict[str, str]:
         if self._vault is None:
             raise SecretMissing(used.names[0])
         names = [*used.names]
         for name in used.optional:
             with suppress(SecretMissing):
-                self._vault.read(workflow, [name], (), used.for_notes, used.scopes)
+                self._vault.read(workflow, [name], (), used.for_notes, used.scopes, earlier)
                 names.append(name)
         # All values are read together, because their total size is limited.
-        return self._vault.read(workflow, names, used.defaulted, used.for_notes, used.scopes)
+        return self._vault.read(
+            workflow, names, used.defaulted, used.for_notes, used.scopes, earlier
+        )
 
     def _model(self, run: str, index: int, task: Task) -> ModelFiles | None:
         """Returns the version of a model that a task uses, or None."""

@@ -13,6 +13,8 @@ class SecretInfo(Struct, frozen=True, kw_only=True):
     `workflows`: pattern of the workflows that may read it.
     `revision`: that of the last change. `author`: who has made it.
     `locked`: True if the cluster lacks the key that opens it.
+    `limited`: True if nobody has chosen its workflows, so that it reaches only those that existed
+        at the upgrade or the first user.
     """
 
     name: str
@@ -21,6 +23,7 @@ class SecretInfo(Struct, frozen=True, kw_only=True):
     author: str
     revision: int = 0
     locked: bool = False
+    limited: bool = False
 
 
 class ConnectionInfo(Struct, frozen=True, kw_only=True):
@@ -36,6 +39,7 @@ class ConnectionInfo(Struct, frozen=True, kw_only=True):
     fields: dict[str, str]
     revision: int = 0
     locked: bool = False
+    limited: bool = False
 
 
 class VariableInfo(SecretInfo, frozen=True, kw_only=True):

@@ -16,7 +16,9 @@ import msgspec
 
 from grampus.clock import Clock
 from grampus.domain.definition.workflow_pattern import FOR_NOTES, best_pattern
+from grampus.domain.secrets.choice import explain_limit, missing_choice
 from grampus.domain.secrets.connection import (
+    CLUSTER_KINDS,
     NEWER_VERSION,
     TASK_KINDS,
     Connection,
@@ -27,6 +29,7 @@ from grampus.domain.secrets.connection import (
     describe_newer,
     mask_field,
     pick_field,
+    put_arguments,
     shown_fields,
 )
 from grampus.domain.secrets.provider import PROVIDER_NAME
@@ -47,10 +50,12 @@ from grampus.errors import (
     VaultLocked,
     VersionMismatch,
 )
+from grampus.ledger.access.queries import has_users
+from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.vault.commands import PutItem
+from grampus.ledger.vault.commands import PutForAll, PutItem
 from grampus.ledger.vault.queries import SealedItem, list_items, sealed_items
 from grampus.server.vault.vault_keys import VaultKeys
 
@@ -93,32 +98,35 @@ class Vault:
         defaulted: Collection[str] = (),
         for_notes: Collection[str] = (),
         scopes: Iterable[tuple[str, str]] | None = None,
+        is_earlier: bool = False,
     ) -> dict[str, str]:
         """Returns values by the names that templates use: `secrets.NAME`, `connections.NAME.FIELD`.
         If several items have the same name, the one with the longest pattern that covers the
         workflow is used. The fields in `defaulted` are left out if their connection lacks them.
         The items in `for_notes` have to be stored for FOR_NOTES, unless there are `scopes`: see
-        `SecretNames`.
+        `SecretNames`. Limited items need `is_earlier`: see `ledger.vault.choices`.
 
         Raises SecretMissing, VaultLocked, and TooLarge if all values together exceed
         MAX_ATTEMPT_BYTES."""
         found: dict[str, str] = {}
         chosen = dict(scopes or ())
 
-        def user_of(item: str) -> str:
+        def find(item: str) -> SealedItem:
             if item not in for_notes:
-                return workflow
+                return self._find(workflow, item, is_earlier)
             stored = (each.scope for each in sealed_items(self._queries, item))
-            return (
+            user = (
                 FOR_NOTES if scopes is None or FOR_NOTES in stored else chosen.get(item, workflow)
             )
+            # A kernel has got `*` only if that reaches its notebook.
+            return self._find(user, item, is_earlier or user == "*")
 
         for name in names:
             if name.startswith(SECRETS):
-                found[name] = self._read_secret(user_of(name), name)
+                found[name] = self._open(name, find(name))["value"]
             else:
                 item, _, field = name.rpartition(".")
-                found |= self._read_field(user_of(item), item, field, name in defaulted)
+                found |= self._read_field(find(item), item, field, name in defaulted)
         size = sum(len(value.encode()) for value in found.values())
         if size > MAX_ATTEMPT_BYTES:
             raise TooLarge(
@@ -127,13 +135,9 @@ class Vault:
             )
         return found
 
-    def _read_secret(self, workflow: str, name: str) -> str:
-        return self._open(name, self._find(workflow, name))["value"]
-
     def _read_field(
-        self, workflow: str, name: str, field: str, has_default: bool
+        self, item: SealedItem, name: str, field: str, has_default: bool
     ) -> dict[str, str]:
-        item = self._find(workflow, name)
         kind = ConnectionKind(item.kind)
         if kind not in TASK_KINDS:
             what = describe_item(name)
@@ -146,20 +150,23 @@ class Vault:
             raise SecretMissing(f"{name}.{field}", text)
         return {f"{name}.{each}": value for each, value in fields.items()}
 
-    def _find(self, workflow: str, name: str) -> SealedItem:
+    def _find(self, workflow: str, name: str, is_earlier: bool) -> SealedItem:
         items = {item.scope: item for item in sealed_items(self._queries, name)}
         scope = best_pattern(items, workflow)
-        if scope is not None:
+        if scope is not None and (is_earlier or not items[scope].is_limited):
             return items[scope]
         what = describe_item(name)
         section, _, short = what.partition(" ")
+        if scope is not None:
+            raise SecretMissing(name, explain_limit(section, [short], workflow))
         advice = f"grampus {section} put {short}{' URL' if section == 'connection' else ''}"
         if items:
             scopes = ", ".join(items)
             text = f"the {what} is only for {scopes}, not for {workflow}: {advice} --for {workflow}"
             raise SecretMissing(name, text)
-        notes = f" --for {FOR_NOTES}" if workflow == FOR_NOTES else ""
-        raise SecretMissing(name, f"there is no {what}: {advice}{notes}")
+        if workflow == FOR_NOTES or has_users(self._queries):
+            advice += f" --for {workflow}"
+        raise SecretMissing(name, f"there is no {what}: {advice}")
 
     def connection(self, name: str) -> Connection:
         """Returns a connection that the server itself uses: the one for the pattern `*`, or the
@@ -214,13 +221,22 @@ class Vault:
         return self.keys.open(key, sealed, ("password", user)).decode()
 
     async def put_secret(
-        self, name: str, value: str, *, scope: str = "*", if_stamp: int | None = None, by: str
+        self,
+        name: str,
+        value: str,
+        *,
+        scope: str | None = None,
+        if_stamp: int | None = None,
+        by: str,
     ) -> bool | Refusal:
         """Stores a secret. Returns True if it was created. `scope` is the pattern of the workflows
-        that may read it, and `if_stamp` the revision of the last change, see PutItem.
+        that may read it, and `if_stamp` the revision of the last change, see PutItem. Without a
+        scope it is stored for `*`, but that is no choice, so with users it has to exist already.
 
         Raises InvalidInput, VaultLocked, and what `Proposer.propose` raises."""
         check_value(value)
+        if scope is None and self._needs_choice(SECRETS + name):
+            raise missing_choice("secret", [name])
         return await self._put(
             SECRETS + name, scope, SECRET_KIND, {}, {"value": value}, if_stamp, by
         )
@@ -231,7 +247,7 @@ class Vault:
         kind: ConnectionKind,
         fields: Mapping[str, str],
         *,
-        scope: str = "*",
+        scope: str | None = None,
         if_stamp: int | None = None,
         by: str,
     ) -> bool | Refusal:
@@ -239,7 +255,7 @@ class Vault:
         Otherwise like `put_secret`."""
         fields = complete_fields(kind, fields)
         check_fields(kind, fields)
-        if kind is ConnectionKind.OIDC and (name, scope) != (PROVIDER_NAME, "*"):
+        if kind is ConnectionKind.OIDC and (name, scope or "*") != (PROVIDER_NAME, "*"):
             text = f"a cluster has one identity provider: name it {PROVIDER_NAME}, without --for"
             raise InvalidInput([Problem(text, field="name")])
         newer = describe_newer(kind, fields)
@@ -255,7 +271,24 @@ class Vault:
             text = f"the fields have {size} bytes, and at most {MAX_VALUE_BYTES} are allowed"
             raise InvalidInput([Problem(text, field="fields")])
         shown = shown_fields(kind, fields)
+        if scope is None and kind not in CLUSTER_KINDS and self._needs_choice(CONNECTIONS + name):
+            raise missing_choice("connection", [name, *put_arguments(kind, shown)])
         return await self._put(CONNECTIONS + name, scope, kind, shown, dict(fields), if_stamp, by)
+
+    def _needs_choice(self, name: str) -> bool:
+        stored = sealed_items(self._queries, name)
+        return has_users(self._queries) and not any(each.scope == "*" for each in stored)
+
+    async def copy(self, name: str, source: str, scope: str, by: str) -> bool | Refusal:
+        """Stores the value that an item has for the pattern `source` for a chosen pattern. It
+        replaces no other value. Raises SecretMissing and VaultLocked."""
+        views = {each.scope: each for each in list_items(self._queries, "", name)}
+        item = next((x for x in sealed_items(self._queries, name) if x.scope == source), None)
+        if item is None or source not in views:
+            raise SecretMissing(name)
+        stamp = views[source].stamp if scope == source else 0
+        secret = self._open(name, item)
+        return await self._put(name, scope, item.kind, item.fields, secret, stamp, by)
 
     def read_variable(self, name: str, scope: str) -> str | None:
         """Returns an item of `domain.airflow.variables` by its full name. Raises VaultLocked."""
@@ -265,27 +298,35 @@ class Vault:
         return None
 
     async def put_variable(
-        self, name: str, scope: str, kind: str, value: str, by: str, if_stamp: int | None = None
+        self,
+        name: str,
+        scope: str | None,
+        kind: str,
+        value: str,
+        by: str,
+        if_stamp: int | None = None,
     ) -> bool | Refusal:
-        """Stores an item of `domain.airflow.variables`. Otherwise like `put_secret`."""
+        """Stores an item of `domain.airflow.variables`. The caller checks if it needs a scope."""
         return await self._put(name, scope, kind, {}, {"value": value}, if_stamp, by)
 
     async def _put(
         self,
         name: str,
-        scope: str,
+        scope: str | None,
         kind: str,
         shown: dict[str, str],
         secret: dict[str, str],
         if_stamp: int | None,
         by: str,
     ) -> bool | Refusal:
-        text = msgspec.json.encode(secret)
+        is_for_all = scope == "*" and self._queries.has_version(CHOICE_VERSION)
+        command = PutForAll if is_for_all else PutItem
+        text, scope = msgspec.json.encode(secret), scope or "*"
         for _ in range(MAX_TRIES):
             key = await self.keys.newest()
             sealed = self.keys.seal(key, text, (name, scope, kind))
             (answer,) = await self._proposer.propose(
-                PutItem(self._clock.now(), name, scope, kind, shown, key, sealed, if_stamp, by)
+                command(self._clock.now(), name, scope, kind, shown, key, sealed, if_stamp, by)
             )
             if not (isinstance(answer, Refusal) and answer.code == "no-key"):
                 return answer  # type: ignore[return-value]

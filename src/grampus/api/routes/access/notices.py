@@ -65,8 +65,9 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
     items = await backend.reads.query(list_items)
     if shared := [item.name for item in items if item.scope == "*"]:
         notices.append(
-            f"Every author can use the secrets and connections that are stored for `*`"
-            f" ({len(shared)}: {listed(shared)}). To limit one, store it again with --for PATTERN."
+            f"New secrets and connections need --for. Of those for `*` ({listed(shared)}), any that"
+            " was stored without --for will only reach the workflows, services, alerts and"
+            " notebooks that exist now."
         )
     if not has_tls:
         notices.append(

@@ -15,18 +15,25 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.bodies import read_body
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.airflow.starts import trigger
-from grampus.api.routes.airflow.variables import find_scopes, read_item, store_item
+from grampus.api.routes.airflow.variables import (
+    find_scopes,
+    is_limited,
+    needs_choice,
+    read_item,
+    store_item,
+)
 from grampus.api.routes.airflow.waits import open_hand_over, store_hand_over
 from grampus.api.routes.runs.runs import RAW
 from grampus.domain.access.roles import Role
 from grampus.domain.airflow import requests
 from grampus.domain.airflow.connections import as_airflow_connection
-from grampus.domain.airflow.variables import SECTIONS
+from grampus.domain.airflow.variables import SECTIONS, secrets_in
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.domain.run import IN_MEMORY_LIMIT
+from grampus.domain.secrets.choice import explain_limit
 from grampus.domain.secrets.connection import GIVEN_FIELDS, TASK_KINDS, ConnectionKind
 from grampus.domain.secrets.secret import CONNECTIONS
-from grampus.errors import Refused, TooLarge
+from grampus.errors import Refused, SecretMissing, TooLarge
 from grampus.ledger.airflow.accepted_runs import accepted_workflow
 from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.airflow.deployed_dags import find_dags
@@ -37,7 +44,7 @@ from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import LiveAttemptView
 from grampus.ledger.vault.commands import DeleteItem
-from grampus.ledger.vault.queries import sealed_items
+from grampus.ledger.vault.queries import is_earlier, sealed_items
 
 router = new_router("/api/v1", tags=["runs"])
 
@@ -128,12 +135,7 @@ async def _answer(
         case requests.StartRun():
             return await trigger(backend, attempt, asked)
         case requests.ReadItem(kind, name):
-            scope = best_pattern(await find_scopes(backend, kind, name), attempt.workflow)
-            if scope is not None:
-                return await read_item(backend, kind, name, scope)
-            if kind == "connection":
-                return await _read_connection(backend, name, attempt.workflow)
-            return None
+            return await _read_item(backend, attempt, kind, name)
         case requests.ReadConsoleUrl():
             return backend.url
         case requests.SetVariable():
@@ -141,7 +143,27 @@ async def _answer(
             return None
 
 
-async def _read_connection(backend: Backend, name: str, workflow: str) -> requests.Item | None:
+async def _read_item(
+    backend: Backend, attempt: LiveAttemptView, kind: requests.ItemKind, name: str
+) -> requests.Item | None:
+    workflow = attempt.workflow
+    earlier = await backend.reads.query(is_earlier, workflow, attempt.run)
+    scope = best_pattern(await find_scopes(backend, kind, name), workflow)
+    is_refused = scope == "*" and not earlier and await is_limited(backend, kind, name)
+    if scope is not None and not is_refused:
+        return await read_item(backend, kind, name, scope)
+    found = None
+    if kind == "connection":
+        found = await _read_connection(backend, name, workflow, earlier)
+    if found is None and is_refused:
+        flags = ["--connection"] if kind == "connection" else []
+        raise Refused(explain_limit("variable", [name, *flags], workflow))
+    return found
+
+
+async def _read_connection(
+    backend: Backend, name: str, workflow: str, earlier: bool
+) -> requests.Item | None:
     """Returns what `grampus connection put` has stored for the workflow, if tasks may read it."""
     item = CONNECTIONS + name
     kinds = {each.scope: each.kind for each in await backend.reads.query(sealed_items, item)}
@@ -150,7 +172,12 @@ async def _read_connection(backend: Backend, name: str, workflow: str) -> reques
         return None
     kind = ConnectionKind(kinds[scope])
     names = {field: f"{item}.{field}" for field in GIVEN_FIELDS[kind]}
-    found = backend.vault.read(workflow, names.values(), defaulted=(f"{item}.header",))
+    try:
+        found = backend.vault.read(
+            workflow, names.values(), (f"{item}.header",), is_earlier=earlier
+        )
+    except SecretMissing as error:
+        raise Refused(str(error)) from None
     given = {field: found[full] for field, full in names.items() if full in found}
     return as_airflow_connection(name, kind, given)
 
@@ -173,13 +200,24 @@ async def _read_xcoms(backend: Backend, asked: requests.ReadXComs) -> dict[int, 
 async def _set_variable(
     backend: Backend, rights: Rights, attempt: LiveAttemptView, asked: requests.SetVariable
 ) -> None:
-    """Changes the variable that the task would read. A new one gets the task's whole scope."""
+    """Changes the variable that the task would read. A new one gets the task's whole scope, but a
+    task never chooses `*`: a secret that would reach all names is stored for its own workflow."""
     name, by = asked.name, f"run {attempt.run}"
-    known = best_pattern(await find_scopes(backend, "variable", name), attempt.workflow)
+    earlier = await backend.reads.query(is_earlier, attempt.workflow, attempt.run)
+    scopes = await find_scopes(backend, "variable", name)
+    if is_hidden := not earlier and await is_limited(backend, "variable", name):
+        scopes.pop("*", None)
+    known = best_pattern(scopes, attempt.workflow)
     scope = known or rights.caller.patterns(Role.OPERATOR)[0]
+    if scope == "*" and not earlier and asked.value is not None:
+        is_secret = secrets_in("variable", name, asked.value)
+        if is_hidden or (is_secret and await needs_choice(backend, "variable", name)):
+            scope = attempt.workflow
     rights.require(scope, why=f"the variable {name[:64]} is shared with other workflows")
     if asked.value is not None:
-        await store_item(backend, "variable", name, scope, asked.value, by)
+        await store_item(
+            backend, "variable", name, None if scope == "*" else scope, asked.value, by
+        )
     elif known is not None:
         await backend.propose(
             DeleteItem(backend.clock.now(), SECTIONS["variable"] + name, scope, None, by)

@@ -12,7 +12,7 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.rights import TheRights
-from grampus.api.routes.secrets import IfLocked, Workflows, delete_item, item_fields
+from grampus.api.routes.secrets import Choice, IfLocked, Workflows, delete_item, item_fields
 from grampus.api.schemas.secrets import (
     IF_REVISION,
     IfRevision,
@@ -25,7 +25,17 @@ from grampus.api.schemas.secrets import (
 from grampus.domain.airflow.requests import Item, ItemKind
 from grampus.domain.airflow.variables import MAX_NAME, SECTIONS, secrets_in, stored_value
 from grampus.domain.definition.workflow_pattern import PATTERN_FORMAT, is_workflow_pattern
-from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, Refused, UsageError
+from grampus.domain.secrets.choice import missing_choice
+from grampus.errors import (
+    ConditionFailed,
+    InvalidInput,
+    NotFound,
+    Problem,
+    Refused,
+    UsageError,
+    VaultLocked,
+)
+from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import AIRFLOW_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.queries import list_items, sealed_items
@@ -50,11 +60,35 @@ async def read_item(backend: Backend, kind: ItemKind, name: str, scope: str) -> 
     return None if value is None else Item(value, secrets_in(kind, name, value, is_secret))
 
 
+async def is_limited(backend: Backend, kind: ItemKind, name: str) -> bool:
+    """Returns True if the item for `*` reaches only earlier names. Plain variables reach all."""
+    items = await backend.reads.query(sealed_items, SECTIONS[kind] + name)
+    return any(each.is_limited for each in items) and await _is_credential(backend, kind, name)
+
+
+async def _is_credential(backend: Backend, kind: ItemKind, name: str) -> bool:
+    """Returns True if there is a connection or a variable with a secret for `*`."""
+    try:
+        item = await read_item(backend, kind, name, "*")
+    except VaultLocked:
+        return True
+    return item is not None and (kind == "connection" or bool(item.secrets))
+
+
+async def needs_choice(backend: Backend, kind: ItemKind, name: str) -> bool:
+    """Returns True if a credential for `*` would be new, and nobody has chosen that pattern."""
+    if not await backend.reads.query(has_users):
+        return False
+    items = await backend.reads.query(sealed_items, SECTIONS[kind] + name)
+    is_open = any(each.scope == "*" and not each.is_limited for each in items)
+    return not (is_open or await _is_credential(backend, kind, name))
+
+
 async def store_item(
     backend: Backend,
     kind: ItemKind,
     name: str,
-    scope: str,
+    scope: str | None,
     value: str,
     by: str,
     secret: bool = False,
@@ -67,7 +101,7 @@ async def store_item(
         value = stored_value(kind, name, value)
     except UsageError as error:
         raise InvalidInput([Problem(str(error))]) from None
-    secret = secret or (await find_scopes(backend, kind, name)).get(scope, False)
+    secret = secret or (await find_scopes(backend, kind, name)).get(scope or "*", False)
     answer = await backend.vault.put_variable(
         SECTIONS[kind] + name, scope, _SECRET if secret else kind, value, by, if_revision
     )
@@ -81,12 +115,14 @@ async def store_item(
 )
 async def list_variables(backend: TheBackend, rights: TheRights) -> VariableList:
     locked = backend.vault.locked()
-    items = [
-        VariableAnswer(**item_fields(each, locked), kind=kind)
-        for kind, section in SECTIONS.items()
-        for each in await backend.reads.query(list_items, section)
-        if rights.visible.is_affected_by(each.scope)
-    ]
+    items = []
+    for kind, section in SECTIONS.items():
+        for each in await backend.reads.query(list_items, section):
+            if rights.visible.is_affected_by(each.scope):
+                fields = item_fields(each, locked)
+                if each.is_limited:
+                    fields["limited"] = await _is_credential(backend, kind, fields["name"])
+                items.append(VariableAnswer(**fields, kind=kind))
     return VariableList(items=items)
 
 
@@ -118,20 +154,24 @@ async def put_variable(
     name: Name,
     author: TheAuthor,
     asked: Annotated[VariableRequest, json_body()],
-    workflows: Workflows = "*",
+    workflows: Choice = None,
     kind: Kind = "variable",
 ) -> SecretSaved:
-    if not is_workflow_pattern(workflows):
+    if workflows is not None and not is_workflow_pattern(workflows):
         text = "this is not a pattern for workflows"
         raise InvalidInput([Problem(text, field="workflows", allowed=PATTERN_FORMAT)])
     secret = asked.secret and kind == "variable"
+    is_credential = kind == "connection" or secrets_in(kind, name, asked.value, secret)
+    if workflows is None and is_credential and await needs_choice(backend, kind, name):
+        flags = ["--connection"] if kind == "connection" else ["--secret"] * secret
+        raise missing_choice("variable", [name, *flags])
     try:
         created = await store_item(
             backend, kind, name, workflows, asked.value, author, secret, asked.if_revision
         )
     except ConditionFailed as error:
         raise HttpProblem("precondition-failed", str(error)) from error
-    return SecretSaved(name=name, workflows=workflows, created=created)
+    return SecretSaved(name=name, workflows=workflows or "*", created=created)
 
 
 @router.delete(

@@ -203,7 +203,8 @@ def _answer_slack_check(event: object) -> Response | None:
 def _signing_secret(backend: Backend, hook: HookView) -> str:
     name = SECRETS + hook.secret
     try:
-        return backend.vault.read(hook.name, [name])[name]
+        # Only a webhook that had a limited secret before its limit can name it: see `put_hook`.
+        return backend.vault.read(hook.name, [name], is_earlier=True)[name]
     except (SecretMissing, VaultLocked) as error:
         raise HttpProblem("not-ready", f"signatures cannot be checked: {error}") from error
 

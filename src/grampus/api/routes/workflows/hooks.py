@@ -101,7 +101,8 @@ async def put_hook(
         token = make_token(backend.entropy(32))
     elif secret:
         # Raises SecretMissing, which says how to store it.
-        backend.vault.read(name, [SECRETS + secret])
+        is_kept = before is not None and before.secret == secret
+        backend.vault.read(name, [SECRETS + secret], is_earlier=is_kept)
     elif asked.scheme in SENDER_SECRETS:
         # The sender shows its secret only after it has the URL, so the user may store it later.
         is_same = before is not None and before.scheme == asked.scheme

@@ -1,0 +1,58 @@
+"""Records whether somebody has chosen the pattern `*` of an item, and which names are *earlier*.
+
+Rule: once there are users, an item for `*` that nobody has chosen is *limited*: it reaches only the
+workflows, services and notebooks that existed at that moment. If there were users before apply
+version 15, the moment is the upgrade, and `schema_15.sql` sets the marks. A name loses its mark
+when it is deleted, so whoever takes it next gets nothing.
+"""
+
+from __future__ import annotations
+
+from grampus.ledger.access.rows import has_users
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.events import WorkflowDeleted
+from grampus.ledger.subject import Handler
+from grampus.ledger.vault.apply import put_item
+from grampus.ledger.vault.commands import DeleteItem, PutForAll
+
+_MARK_WORKFLOWS = """
+UPDATE workflow SET is_earlier = 1 WHERE NOT deleted AND name NOT GLOB 'grampus.*'
+"""
+_MARK_NOTEBOOKS = "UPDATE note SET is_earlier = 1 WHERE deleted IS NULL AND kind = 'notebook'"
+_MARK_RUNS = """
+UPDATE run SET is_earlier = 1 WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')
+"""
+_OF_OTHER_WORKFLOWS = "AND workflow NOT IN (SELECT name FROM workflow WHERE is_earlier)"
+
+
+def put_for_all(tx: RunTransaction, command: PutForAll) -> bool | Refusal:
+    answer = put_item(tx, command)
+    if not isinstance(answer, Refusal):
+        tx.db.execute("INSERT OR IGNORE INTO vault_for_all (name) VALUES (?)", (command.name,))
+    return answer
+
+
+def forget_choice(tx: RunTransaction, command: DeleteItem, answer: object) -> None:
+    if command.scope == "*" and not isinstance(answer, Refusal):
+        tx.db.execute("DELETE FROM vault_for_all WHERE name = ?", (command.name,))
+
+
+def mark_earlier(handler: Handler, tx: RunTransaction, command: object) -> object:
+    """Marks what exists when the first user or group arrives. Jobs and trials have no published
+    workflow, so they can finish, but their names get nothing."""
+    had_users = has_users(tx.db)
+    answer = handler(tx, command)
+    if has_users(tx.db) and not had_users:
+        tx.db.execute(_MARK_WORKFLOWS)
+        tx.db.execute(_MARK_RUNS + _OF_OTHER_WORKFLOWS)
+        tx.db.execute(_MARK_NOTEBOOKS)
+    return answer
+
+
+def unmark_deleted(tx: RunTransaction, events: list[object]) -> None:
+    """A renamed workflow can have unfinished runs under its old name. They keep the mark."""
+    sql = "UPDATE workflow SET is_earlier = 0 WHERE name = ? AND is_earlier RETURNING 1"
+    for event in events:
+        if isinstance(event, WorkflowDeleted) and tx.db.one(sql, (event.workflow,)):
+            tx.db.execute(f"{_MARK_RUNS} AND workflow = ?", (event.workflow,))
