@@ -129,7 +129,7 @@ def test_imported_secrets_reach_no_log_no_result_and_no_disk(ground):
     }
     files = [ground.write(f"{name}.json", json.dumps(each)) for name, each in exports.items()]
     imported = ground.cli("import", "airflow", *files)
-    assert "the connection b has a secret of fewer than 8 bytes" in imported.stderr
+    assert "warning" not in imported.stderr
     again = ground.cli("import", "airflow", *files).stderr
     assert "nothing was stored" in again
     assert "with --for" in again

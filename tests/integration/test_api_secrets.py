@@ -44,7 +44,7 @@ def test_no_answer_has_a_value(tmp_path: Path) -> None:
     ("path", "body", "place"),
     [
         ("secrets/crm", {"value": 1234567890}, "value"),
-        ("secrets/crm", {"value": "1234567"}, "value"),
+        ("secrets/crm", {"value": "1234567\0"}, "value"),
         ("secrets/crm", {"valeu": "1234567890"}, "valeu"),
         ("connections/dw", {"kind": "sql", "fields": {"url": 1234567890}}, "fields.url"),
         ("connections/dw", {"kind": "sql", "fields": {"url": "etl:1234567890@db"}}, "url"),

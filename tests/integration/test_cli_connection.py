@@ -193,13 +193,11 @@ def test_fields_that_a_url_lacks(node, put, url, template, text):
         assert local.of_task(task) == values
 
 
-@pytest.mark.parametrize(("password", "shown"), [("sales12", "sales12"), ("sales123", "********")])
-def test_a_short_password_is_stored_with_a_warning_and_masked_only_in_its_url(
-    node, put, password, shown
-):
+@pytest.mark.parametrize("password", ["sales12", "sales123"])
+def test_a_password_is_masked_however_short_it_is(node, put, password):
     code, errors = put("mysql://etl@db/dw", data=f"{password}\n".encode())
-    assert (code, "too short to mask" in errors) == (0, shown == password)
+    assert (code, "warning" in errors) == (0, False)
     stored = fields(node)
     masks = Masks({f"connections.c.{name}": stored[name] for name in ("url", "password")})
-    assert masks.mask_text(stored["password"]) == shown
+    assert masks.mask_text(stored["password"]) == "*" * len(password)
     assert password not in masks.mask_text(stored["url"])

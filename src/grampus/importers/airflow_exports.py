@@ -16,11 +16,6 @@ from grampus.errors import UsageError
 from grampus.ids import is_name
 
 _KINDS = ("connection", "variable", "pool")
-#: The connections that Airflow creates with a short password, which is no secret.
-_SAMPLES = {
-    "ftp_default": "airflow", "kylin_default": "KYLIN", "local_mysql": "airflow",
-    "postgres_default": "airflow",
-}  # fmt: skip
 
 
 @dataclass
@@ -29,8 +24,6 @@ class Exports:
     pools: dict[str, int] = field(default_factory=dict)
     #: The secrets for `env`, which only a capture has.
     secrets: dict[str, str] = field(default_factory=dict)
-    #: The items that are still as Airflow has created them.
-    samples: set[tuple[ItemKind, str]] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
@@ -67,16 +60,9 @@ def _read(file: str) -> dict[str, Any]:
 def add_item(found: Exports, kind: ItemKind, name: str, entry: Any) -> None:
     if kind == "variable" and isinstance(entry, dict) and entry.keys() == {"value", "description"}:
         entry = entry["value"]
-    if kind == "connection" and _is_sample(name, entry):
-        found.samples.add((kind, name))
     value = stored_value(kind, name, as_text(entry))
     if found.items.setdefault((kind, name), value) != value:
         raise UsageError(f"two files have different values for the {kind} {name}")
-
-
-def _is_sample(name: str, connection: Any) -> bool:
-    is_known = name in _SAMPLES and isinstance(connection, dict)
-    return is_known and connection.get("password") == _SAMPLES[name]
 
 
 def add_pool(found: Exports, original: str, entry: Any) -> None:

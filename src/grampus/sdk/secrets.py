@@ -105,7 +105,7 @@ class Secrets(_Items):
     def put(
         self, name: str, value: str, *, workflows: str | None = None, if_revision: int | None = None
     ) -> bool:
-        """Stores a secret of 8 bytes to 32 KiB. Returns False if it replaced an earlier one.
+        """Stores a secret of up to 32 KiB. Returns False if it replaced an earlier one.
 
         `workflows`: once there are users, a new secret needs it. Without it, you replace the value
             for `*`, which reaches the same names as before.

@@ -73,7 +73,7 @@ def test_a_plain_installation_needs_no_warning_and_imports_again_unchanged(tmp_p
 def test_credentials_become_secrets(tmp_path, name, value):
     plan, file = imported(tmp_path, env={name: value}, connections={"c": {"password": "dwh-login"}})
     ((secret, stored),) = plan.secrets.items()
-    assert stored.removeprefix("(padding)") == value
+    assert stored == value
     assert len(secret) < 64
     assert file.env[name].startswith(f"{{{{ secrets.{secret} ")
     assert value.encode() not in b"".join(plan.files.values())
@@ -294,12 +294,6 @@ def test_an_empty_plugin_folder_stays_in_use(tmp_path):
 @pytest.mark.parametrize("files", [{"run.sh": "tools/bin/python"}, {"a.py": "HOME / 'tools'"}])
 def test_a_script_or_a_joined_path_can_name_a_virtual_environment(tmp_path, files):
     assert "tools/bin/python" in imported(tmp_path, files, environments={"tools": []})[0].files
-
-
-def test_a_sample_connection_is_one_until_its_password_changes(tmp_path):
-    passwords = {"ftp_default": "airflow", "postgres_default": "mine", "dwh": "airflow"}
-    plan, _ = imported(tmp_path, connections={k: {"password": v} for k, v in passwords.items()})
-    assert (plan.samples, len(plan.items)) == ({("connection", "ftp_default")}, 3)
 
 
 @pytest.mark.parametrize(("core", "expected"), [({}, "300"), ({"dagbag_import_timeout": "9"}, "9")])

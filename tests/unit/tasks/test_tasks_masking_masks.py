@@ -149,8 +149,7 @@ def test_lines_of_a_value_are_masked_and_stay_lines() -> None:
     assert masked(f"see {one}.", KEY) == f"see {'*' * len(one)}."
 
 
-def test_short_texts_are_not_masked() -> None:
-    assert masked("a short one", "short") == "a short one"
+def test_short_lines_are_not_masked() -> None:
     assert masked("}\n}", KEY) == "}\n}"
 
 

@@ -65,7 +65,7 @@ class ConnectionList(Answer):
 
 
 class SecretRequest(HiddenRequest):
-    value: str = Field(description="8 bytes to 32 KiB of text.", examples=["correct horse"])
+    value: str = Field(description="Up to 32 KiB of text.", examples=["correct horse"])
     if_revision: IfRevision = Field(default=None, description=IF_REVISION)
 
 

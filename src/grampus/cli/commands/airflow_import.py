@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from grampus.cli.commands.variable import warn_if_short
 from grampus.cli.options import Connect
 from grampus.cli.output import escape, note
 from grampus.domain.airflow.variables import secrets_in
@@ -90,8 +89,6 @@ def _store(
         for (kind, name), value in found.items.items():
             client.variables.put(name, value, workflows=workflows, kind=kind)
             print(f"{kind} {escape(name)}", flush=True)
-            if (kind, name) not in found.samples:
-                warn_if_short(kind, name, value)
         for name, value in found.secrets.items():
             client.secrets.put(name, value, workflows=workflows)
             print(f"secret {name}", flush=True)

@@ -36,7 +36,6 @@ from grampus.domain.secrets.connection import (
     user_of,
     with_password,
 )
-from grampus.domain.secrets.secret import MIN_VALUE_BYTES, is_maskable
 from grampus.domain.secrets.url_hosts import dialect_of
 from grampus.errors import UsageError
 
@@ -147,12 +146,7 @@ def put(
         )
     if kind in TASK_KINDS:
         hidden = *mask_field("url", url), *(mask_field("header", header) if header else ())
-        if not all(map(is_maskable, hidden)):
-            note(
-                f"warning: its password or token has fewer than {MIN_VALUE_BYTES} bytes, which is"
-                " too short to mask in logs"
-            )
-        note_unsearched(filter(is_maskable, hidden))
+        note_unsearched(hidden)
 
 
 def _read_target(name: str, target: str) -> tuple[ConnectionKind, str]:

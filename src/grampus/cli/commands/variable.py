@@ -22,7 +22,6 @@ from grampus.cli.secret_input import AS_ARGUMENT, read_secret
 from grampus.clock import SystemClock
 from grampus.domain.airflow.requests import ItemKind
 from grampus.domain.airflow.variables import secrets_in, stored_value
-from grampus.domain.secrets.secret import MIN_VALUE_BYTES
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
@@ -70,7 +69,6 @@ def put(
     if output is Format.text:
         instead = "grampus connection put" if connection else "a param, or grampus secret put"
         note(f"only Airflow DAGs read it. For other workflows, use {instead}")
-    warn_if_short(kind, name, text, secret)
 
 
 @app.command()
@@ -140,12 +138,3 @@ def _pattern(client: Client, kind: str, name: str, workflows: str | None) -> str
     if not found:
         raise NotFound(f"there is no {kind} {name}: see grampus variable list")
     return choose(found, workflows)
-
-
-def warn_if_short(kind: ItemKind, name: str, value: str, secret: bool = False) -> None:
-    secrets = secrets_in(kind, name, value, secret)
-    if any(0 < len(each.strip().encode()) < MIN_VALUE_BYTES for each in secrets):
-        note(
-            f"warning: the {kind} {name} has a secret of fewer than {MIN_VALUE_BYTES} bytes, which"
-            " is too short to mask in logs"
-        )

@@ -11,9 +11,11 @@ from grampus.errors import InvalidInput, Problem
 
 #: Prefixes of the names of secrets and connections in templates and in the ledger.
 SECRETS, CONNECTIONS = "secrets.", "connections."
-#: Minimum and maximum size of one value in bytes. Masking shorter values would damage the output of
-#: tasks.
-MIN_VALUE_BYTES, MAX_VALUE_BYTES = 8, 32 * 1024
+#: Maximum size of one value in bytes.
+MAX_VALUE_BYTES = 32 * 1024
+#: Texts with fewer bytes also occur by chance. They are masked only as whole words in what people
+#: read, and results are not searched for them.
+MIN_VALUE_BYTES = 8
 #: Results of tasks are searched for any value with at least this many bytes.
 _MIN_LONG_BYTES = 16
 #: Maximum total size of the values that one attempt gets, in bytes.
@@ -56,16 +58,14 @@ def describe_item(name: str) -> str:
     return f"{section.removesuffix('s')} {short}"
 
 
-def check_value(
-    value: str, field: str = "value", subject: str = "it", min_bytes: int = MIN_VALUE_BYTES
-) -> None:
+def check_value(value: str, field: str = "value", subject: str = "it") -> None:
     """Raises InvalidInput if a value cannot be stored. The message does not contain the value; it
     names it as `subject`."""
-    if problem := _find_problem(value, min_bytes):
+    if problem := _find_problem(value):
         raise InvalidInput([Problem(f"{subject} {problem}", field=field)])
 
 
-def _find_problem(value: str, min_bytes: int) -> str:
+def _find_problem(value: str) -> str:
     if not value.strip():
         return "is empty"
     try:
@@ -74,11 +74,6 @@ def _find_problem(value: str, min_bytes: int) -> str:
         return "is not valid text: encode it, for example with base64"
     if "\0" in value:
         return "contains a zero byte: encode it, for example with base64, or save it as UTF-8"
-    if size < min_bytes:
-        return (
-            f"has {size} bytes, and at least {min_bytes} are needed: where tasks print a"
-            " shorter one, it could not be hidden without hiding other text"
-        )
     if size > MAX_VALUE_BYTES:
         return f"has {size} bytes, and at most {MAX_VALUE_BYTES} are allowed"
     return ""
@@ -91,16 +86,14 @@ def masked_texts(name: str, value: str) -> tuple[str, ...]:
     the password is masked, and host, port and user of a connection are not masked."""
     if name.startswith(SECRETS):
         return (value,)
-    field = name.rpartition(".")[2]
-    texts = mask_field(field, value)
-    if not all(map(is_maskable, texts)):
-        texts = (*texts, value)  # The URL around a short password can still be masked.
-    return tuple(filter(is_maskable, texts))
+    texts = mask_field(name.rpartition(".")[2], value)
+    # The URL around a short password can also be found in base64, and in results.
+    return (*texts, value) if any(map(is_short, texts)) else texts
 
 
-def is_maskable(text: str) -> bool:
-    """Returns False for a text that is so short that it also occurs by chance."""
-    return len(text.encode("utf-8", "surrogatepass")) >= MIN_VALUE_BYTES
+def is_short(text: str) -> bool:
+    """Returns True for a text that is so short that it also occurs by chance."""
+    return len(text.strip().encode("utf-8", "surrogatepass")) < MIN_VALUE_BYTES
 
 
 def is_searched_in_results(text: str) -> bool:

@@ -17,7 +17,6 @@ from grampus.sdk.checkout.file_rule import listed
 from grampus.sdk.deploying.airflow.config import affects_tasks, is_own_section, may_be_secret
 from grampus.sdk.deploying.airflow.file import FOLDER_VARIABLES
 
-_PADDING = "(padding)"
 #: Libraries read these without the project naming them.
 _OF_LIBRARIES = re.compile(
     r"(AIRFLOW|AWS|AZURE|GOOGLE|GCP|GCLOUD|DBT|SNOWFLAKE|DATABRICKS|MLFLOW|OPENAI|OPENLINEAGE"
@@ -132,11 +131,6 @@ def _store(plan: Plan, variable: str, value: str) -> str:
     name = variable if variable.startswith("AIRFLOW_") else f"airflow_{variable}"
     if not is_secret_name(name):
         name = f"{name[:54]}_{hashlib.sha256(name.encode()).hexdigest()[:8]}"
-    if len(value.encode()) < MIN_VALUE_BYTES:
-        # The template keeps working once the secret is replaced with a longer one.
-        plan.secrets[name] = _PADDING + value
-        plan.warnings.append(f"{variable} is too short to mask in logs")
-        return f"secrets.{name} | replace('{_PADDING}', '')"
     check_value(value, variable)
     plan.secrets[name] = value
     return f"secrets.{name}"

@@ -265,7 +265,7 @@ class Vault:
             )
         for field, value in fields.items():
             for text in mask_field(field, value) if kind in TASK_KINDS else ():
-                check_value(text, field, "the password or token in it", min_bytes=1)
+                check_value(text, field, "the password or token in it")
         size = sum(len(value.encode()) for value in fields.values())
         if size > MAX_VALUE_BYTES:
             text = f"the fields have {size} bytes, and at most {MAX_VALUE_BYTES} are allowed"

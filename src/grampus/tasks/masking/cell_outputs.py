@@ -12,11 +12,15 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from grampus.tasks.masking.colours import Coloured
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.masking.proxy_passwords import proxy_passwords
 from grampus.tasks.masking.secret_forms import MIN_FORM_BYTES
 
-_COLOUR = re.compile(rb"\x1b\[[0-9;]*m")
+#: The fields of an output that people read. Short values are masked only there, because elsewhere
+#: they may be keys, numbers, IDs or a part of an image.
+_TEXTS = ("text/plain", "text/markdown", "text/latex", "application/json", "evalue", "traceback")
+_TAG = re.compile(r"(<[^<>]*>)")
 #: What pandas, `%whos` and others write for the end or the middle of a long text.
 _CUT = re.compile(rb"(<\.\.\.>|\.\.\.|\xe2\x80\xa6)")
 
@@ -26,6 +30,7 @@ class CellMasks:
 
     def __init__(self, values: Mapping[str, str]) -> None:
         self.masks = Masks(values)
+        self.of_data = self.masks.for_data()
         edges = {
             edge.decode("utf-8", "ignore")
             for form in self.masks.forms
@@ -50,30 +55,51 @@ class CellMasks:
             case list():
                 return [self.value(item) for item in value]
             case dict():
-                return {self.value(key): self.value(item) for key, item in value.items()}
-            case int() if self.masks.is_needed(str(value).encode()):
+                return {
+                    self.value(key): self._mask_words(key, self.value(item))
+                    for key, item in value.items()
+                }
+            case int() if self.of_data.is_needed(str(value).encode()):
                 return self.value(str(value))
         return value
 
+    def _mask_words(self, field: str, value: Any) -> Any:
+        if not self.masks.has_words or field not in (*_TEXTS, "text/html"):
+            return value
+        match value:
+            case str():
+                parts = _TAG.split(value) if field == "text/html" else [value]
+                parts[::2] = [_decode(self.masks.mask(_encode(each))) for each in parts[::2]]
+                return "".join(parts)
+            case list():
+                return [self._mask_words(field, item) for item in value]
+            case dict():
+                return {key: self._mask_words(field, item) for key, item in value.items()}
+        return value
+
     def data(self, data: bytes) -> bytes:
-        """Returns a whole text with masks, also for a value with colours in it, and for the
-        beginning and the end of a value that was shortened."""
-        data = self.masks.mask(data)
-        if b"\x1b" in data and self.masks.is_needed(plain := _COLOUR.sub(b"", data)):
-            data = self.masks.mask(plain)
-        parts = _CUT.split(data)
+        """Returns a whole text with masks, also for the beginning and the end of a value that was
+        shortened."""
+        parts = _CUT.split(self.of_data.mask(data))
         parts[:-1:2] = map(self.open_end, parts[:-1:2])
         parts[2::2] = map(self._open_start, parts[2::2])
         return b"".join(parts)
 
     def _open_start(self, data: bytes) -> bytes:
         size = self.masks.open_start(data)
-        return data if size < MIN_FORM_BYTES else b"*" * size + data[size:]
+        return _stars(data[:size]) + data[size:]
 
     def open_end(self, data: bytes) -> bytes:
         """Masks the end of `data` if that is a long beginning of a value."""
-        size = self.masks.open_end(data)
-        return data if size < MIN_FORM_BYTES else data[:-size] + b"*" * size
+        start = len(data) - self.masks.open_end(data)
+        return data[:start] + _stars(data[start:])
+
+
+def _stars(part: bytes) -> bytes:
+    """Masks a part of a value, unless it is so short that it may be there by chance."""
+    coloured = Coloured(part)
+    size = len(coloured.plain)
+    return part if size < MIN_FORM_BYTES else coloured.with_text(b"*" * size)
 
 
 def cell_masks(secrets: Mapping[str, str]) -> CellMasks | None:
@@ -97,8 +123,9 @@ class MaskedStream:
         masks = self._masks.masks
         data, start = self._end + _encode(text), len(self._end) - self._waiting
         self._waiting = min(masks.open_end(data), len(data) - start)
-        self._end = data[max(0, len(data) - masks.reach) :]
-        return _decode(self._masks.data(masks.mask(data)[start : len(data) - self._waiting]))
+        shown = len(data) - self._waiting
+        self._end = masks.context(data, shown) + data[shown:]
+        return _decode(self._masks.data(masks.mask(data)[start:shown]))
 
     def flush(self) -> str:
         """Returns what waits."""

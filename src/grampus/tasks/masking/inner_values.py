@@ -62,6 +62,24 @@ _SECRET_NAME = re.compile(
     r"passw|passphrase|pwd|secret|token|credential|authorization"
     r"|(pass|(^|_)pw|(api|access|private|account|signing|encryption|client)_?key(_data)?)$"
 )
+#: Names whose value is a password however short it is, unless it says that there is none.
+_PASSWORD_NAME = re.compile(r"(passw(or)?d|passphrase|pwd|secret|token|(^|_)(pass|pw))$")
+_NO_PASSWORDS = (
+    "",
+    "true",
+    "false",
+    "yes",
+    "no",
+    "none",
+    "null",
+    "~",
+    "|",
+    ">",
+    "|-",
+    ">-",
+    "{",
+    "[",
+)
 _MAYBE_SECRET_NAME = re.compile(r"pass|key|auth|sig|salt|(^|_)pin$")
 #: Names of values that results have for good reasons, also in `token_uri` and `secret_name`.
 _PUBLIC_NAME = re.compile(
@@ -89,9 +107,11 @@ def inner_values(secret: str) -> dict[str, bool]:
         named |= {part for each in (*named, ("", secret.strip())) for part in _parts(*each)}
         texts = []
         for name, value in named:
-            if _size(value) < MIN_VALUE_BYTES:
-                continue
             words = _WORD_BREAK.sub("_", name).strip("_").lower()
+            if _size(value) < MIN_VALUE_BYTES:
+                if _PASSWORD_NAME.search(words) and value.lower() not in _NO_PASSWORDS:
+                    found[value] = True
+                continue
             if _is_masked(words, value):
                 found[value] = found.get(value, False) or _is_credential(words, value)
             if value not in seen:

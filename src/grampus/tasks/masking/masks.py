@@ -5,6 +5,9 @@ occurrences overlap. This depends on at most `reach` bytes before and after it, 
 masked in pieces, from any offset on, with the same result. A mask is as long as what it hides, and
 line ends stay.
 
+Short values are masked only as whole words (`words`). Output with escape sequences is searched both
+as it is and without them (`colours`), and the sequences stay.
+
 Where a stream has lost a part, because it was longer than its limit, a value may be cut in two.
 What may be the beginning of a form before such a cut, and the end of one after it, is masked too.
 
@@ -13,16 +16,20 @@ All loops over data are in C: an attempt may print 64 MiB that consist of its se
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
-from grampus.domain.secrets.secret import SECRETS, masked_texts
+from grampus.domain.secrets.secret import SECRETS, is_short, masked_texts
+from grampus.tasks.masking.colours import ESCAPE, MAX_COLOUR_BYTES, Coloured
 from grampus.tasks.masking.inner_values import inner_values
 from grampus.tasks.masking.secret_forms import (
     forms_of,
     plain_forms_of,
     result_forms_of,
+    words_of,
 )
+from grampus.tasks.masking.words import LOOK_BEHIND, Word
 
 #: Beginnings and ends of forms that are shorter than this, in bytes, are looked up in sets.
 _SHORT = 8
@@ -52,7 +59,12 @@ class _FormIndex:
         each_forms = [*(forms_of(text) for _, text in texts), *map(plain_forms_of, others)]
         forms = sorted(frozenset[bytes]().union(*each_forms))
         self.forms = tuple(forms)
-        self.reach = max(map(len, forms), default=1) - 1
+        short = {word for _, text in texts if is_short(text) for word in words_of(text)}
+        self.words = tuple(map(Word, sorted(short)))
+        self.all_forms = (*forms, *sorted(short))
+        self.long_forms = tuple(form for form in self.all_forms if len(form) >= _SHORT)
+        reaches = *(len(form) - 1 for form in forms), *(len(word) + LOOK_BEHIND for word in short)
+        self.reach = max(reaches, default=0)
         #: The forms that are searched for one by one, and all others by stride, with their words.
         self.single = self.forms
         self.groups: list[tuple[int, frozenset[int], tuple[bytes, ...]]] = []
@@ -63,8 +75,10 @@ class _FormIndex:
                 self.single = tuple(form for form in self.single if len(form) < size)
                 words = frozenset(word for form in long for word in _words(form[:size]))
                 self.groups.append((stride, words, long))
-        self.starts = frozenset(form[:size] for form in forms for size in range(1, _SHORT))
-        self.ends = frozenset(form[-size:] for form in forms for size in range(1, _SHORT))
+        sizes = range(1, _SHORT)
+        #: These include whole words, which are open because a letter may follow.
+        self.starts = frozenset(form[:size] for form in self.all_forms for size in sizes)
+        self.ends = frozenset(form[-size:] for form in self.all_forms for size in sizes)
         #: The forms of values that a result must not contain, each with the name of its secret.
         self.in_results = {form: name for name, text in texts for form in result_forms_of(text)}
         #: Translates their bytes to 1, and all others to 0. Each of them then contains `run`.
@@ -81,36 +95,77 @@ class Masks:
         self._texts = [(name, text) for name in values for text in masked_texts(name, values[name])]
         #: Length of all values. The first use of masks for long ones takes up to 0.2 s.
         self.size = sum(len(text) for _, text in self._texts)
-        self._made: _FormIndex | None = None
+        #: Empty until the first use. Copies share it.
+        self._made: list[_FormIndex] = []
+        self._is_for_data = False
 
     def __repr__(self) -> str:
         return f"Masks({', '.join(name for name, _ in self._texts)})"
 
+    def for_data(self) -> Masks:
+        """Returns masks for what programs read, such as JSON. They leave short values, because a
+        password such as `1` or `name` is also a number or a key there."""
+        other = copy.copy(self)
+        other._is_for_data = True
+        return other
+
     @property
     def forms(self) -> tuple[bytes, ...]:
-        """All byte sequences that are masked."""
-        return self._index.forms
+        """All byte sequences that are masked, some of them only as whole words."""
+        return self._index.all_forms
+
+    @property
+    def has_words(self) -> bool:
+        return bool(self._words)
+
+    @property
+    def plain_reach(self) -> int:
+        """Like `reach`, in data without escape sequences."""
+        return self._index.reach
 
     @property
     def reach(self) -> int:
         """Maximum distance between a byte and another one that decides whether it is masked, in
         bytes."""
-        return self._index.reach
+        return self.plain_reach + MAX_COLOUR_BYTES
+
+    def context(self, data: bytes, end: int) -> bytes:
+        """Returns the bytes before `end` that can decide whether later ones are masked."""
+        before = data[max(0, end - self.reach) : end]
+        return before if ESCAPE in before else before[max(0, len(before) - self.plain_reach) :]
 
     @property
     def _index(self) -> _FormIndex:
         # Without a lock, for which the event loop would wait. Two threads may do the same work.
-        if self._made is None:
-            self._made = _FormIndex(self._texts)
-        return self._made
+        if not self._made:
+            self._made.append(_FormIndex(self._texts))
+        return self._made[0]
+
+    @property
+    def _words(self) -> tuple[Word, ...]:
+        return () if self._is_for_data else self._index.words
 
     def is_needed(self, data: bytes) -> bool:
         """Returns True if `data` contains a form."""
-        return any(form in data for form in self._candidates(data))
+        return self._has_form(data) or (ESCAPE in data and self._has_form(Coloured(data).plain))
+
+    def _has_form(self, data: bytes) -> bool:
+        is_found = any(form in data for form in self._candidates(data))
+        return is_found or any(word.mask(data) != data for word in self._words)
 
     def mask(self, data: bytes, *, cut_before: bool = False, cut_after: bool = False) -> bytes:
         """Returns `data` with masks. `cut_before`, `cut_after`: bytes of the stream are missing
         directly before or after `data`."""
+        masked, words = [self._mask_forms(data, cut_before, cut_after)], self._words
+        if ESCAPE in data:
+            coloured = Coloured(data)
+            if self._has_form(plain := coloured.plain):
+                each = [self._mask_forms(plain), *(word.mask(plain) for word in words)]
+                masked.append(coloured.with_text(_combine(plain, each)))
+            words = tuple(word for word in words if not word.is_like_sequence)
+        return _combine(data, [*masked, *(word.mask(data) for word in words)])
+
+    def _mask_forms(self, data: bytes, cut_before: bool = False, cut_after: bool = False) -> bytes:
         found = [form for form in self._candidates(data) if form in data]
         start = self.open_start(data) if cut_before else 0
         end = self.open_end(data) if cut_after else 0
@@ -144,8 +199,15 @@ class Masks:
 
     def open_end(self, data: bytes) -> int:
         """Returns how many of the last bytes may begin a form that continues after `data`."""
+        size = self._open_end(data)
+        if ESCAPE not in (tail := data[-self.reach :]):
+            return size
+        coloured = Coloured(tail)
+        return max(size, coloured.size_of_end(self._open_end(coloured.plain)))
+
+    def _open_end(self, data: bytes) -> int:
         longest = 0
-        for form in self._index.forms:
+        for form in self._index.long_forms:
             tail = data[-(len(form) - 1) :]
             for at in _find_all(form[:_SHORT], tail):
                 if form.startswith(tail[at:]):
@@ -158,8 +220,15 @@ class Masks:
 
     def open_start(self, data: bytes) -> int:
         """Returns how many of the first bytes may end a form that began before `data`."""
+        size = self._open_start(data)
+        if ESCAPE not in (head := data[: self.reach]):
+            return size
+        coloured = Coloured(head)
+        return max(size, coloured.size_of_start(self._open_start(coloured.plain)))
+
+    def _open_start(self, data: bytes) -> int:
         longest = 0
-        for form in self._index.forms:
+        for form in self._index.long_forms:
             head = data[: len(form) - 1]
             found = [at + _SHORT for at in _find_all(form[-_SHORT:], head)]
             longest = max(longest, *(stop for stop in found if form.endswith(head[:stop])), 0)
@@ -178,7 +247,7 @@ class Masks:
             for form in self._candidates(suspect):
                 if form in self._index.in_results and form in suspect:
                     return self._index.in_results[form]
-            before = data[-self.reach :] if self.reach else b""
+            before = data[-self.plain_reach :] if self.plain_reach else b""
         return None
 
     def _suspect_part(self, data: bytes) -> bytes:
@@ -232,6 +301,17 @@ def _find_all(form: bytes, data: bytes) -> Iterable[int]:
 def _to_int(data: bytes) -> int:
     """Returns a number with these bytes, because Python combines those of numbers fast."""
     return int.from_bytes(data, "little")
+
+
+def _combine(data: bytes, masked: list[bytes]) -> bytes:
+    """Returns `data` with the masks of all these masked copies of it."""
+    changed = [each for each in masked if each != data]
+    if len(changed) < 2:
+        return changed[0] if changed else data
+    whole, difference = _to_int(data), 0
+    for each in changed:
+        difference |= _to_int(each) ^ whole
+    return (whole ^ difference).to_bytes(len(data), "little")
 
 
 def _blank(form: bytes, data: bytes) -> bytes:

@@ -10,19 +10,16 @@ import re
 from collections.abc import Mapping
 from urllib.parse import unquote
 
-from grampus.domain.secrets.secret import SECRETS, is_maskable
+from grampus.domain.secrets.secret import SECRETS
 from grampus.system.http_proxy import proxy_variables
 
 
 def proxy_passwords(environ: Mapping[str, str]) -> dict[str, str]:
-    """Returns values for `Masks`. A password that is too short to mask is taken with the text
-    around it."""
+    """Returns values for `Masks`."""
     texts = list[str]()
     for url in proxy_variables(environ).values():
         # A URL parser would end the password at a "#", "/" or "?".
         login = re.sub(r"^\w+://", "", url.strip()).rpartition("@")[0]
         if password := login.partition(":")[2]:
-            shortest = next(filter(is_maskable, (password, f"{login}@")), url)
-            texts += shortest, unquote(password)
-    masked = filter(is_maskable, dict.fromkeys(texts))
-    return {f"{SECRETS}proxy {number}": text for number, text in enumerate(masked)}
+            texts += password, unquote(password)
+    return {f"{SECRETS}proxy {number}": text for number, text in enumerate(dict.fromkeys(texts))}

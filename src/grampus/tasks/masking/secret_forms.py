@@ -26,7 +26,7 @@ from grampus.domain.secrets.secret import (
     join_body,
 )
 
-#: Shorter forms are not searched for, because they also occur by chance.
+#: Shorter forms are searched for only as whole words, because they also occur by chance.
 MIN_FORM_BYTES = 8
 #: Programs break base64 into lines of 76 (base64, MIME) or 64 characters (OpenSSL, PEM).
 _BASE64_LINES = (76, 64)
@@ -69,6 +69,12 @@ def forms_of(text: str) -> frozenset[bytes]:
     return whole_forms_of(text) | _part_forms(text, lambda line: True)
 
 
+def words_of(text: str) -> frozenset[bytes]:
+    """Returns the forms of a short value, which count only as whole words. Its base64 is none."""
+    written = _written(text.strip(), _SAFE_IN_URLS_OF_LINES)
+    return frozenset(filter(None, written))
+
+
 def plain_forms_of(text: str) -> frozenset[bytes]:
     """Returns a value and its lines as they are, and as JSON and Python quote them. Each form costs
     a search, so these few are for values that are probably no credentials."""
@@ -106,6 +112,15 @@ def _forms(text: str, safe_in_urls: Iterable[str]) -> Iterator[bytes]:
     data = text.encode("utf-8", "surrogatepass")
     if len(data) < MIN_FORM_BYTES:
         return
+    yield from _written(text, safe_in_urls)
+    for before in range(3):
+        encoded = _base64(data, before)
+        yield encoded
+        yield encoded.replace(b"+", b"-").replace(b"/", b"_")
+
+
+def _written(text: str, safe_in_urls: Iterable[str]) -> Iterator[bytes]:
+    data = text.encode("utf-8", "surrogatepass")
     yield data
     if "\n" in text:
         yield data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")  # As a terminal prints it.
@@ -115,10 +130,6 @@ def _forms(text: str, safe_in_urls: Iterable[str]) -> Iterator[bytes]:
     for safe in safe_in_urls:
         yield quote(data, safe).encode()
     yield quote_plus(data).encode()
-    for before in range(3):
-        encoded = _base64(data, before)
-        yield encoded
-        yield encoded.replace(b"+", b"-").replace(b"/", b"_")
 
 
 def _quoted(text: str) -> set[str]:

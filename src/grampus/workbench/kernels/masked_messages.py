@@ -63,7 +63,7 @@ class MaskedMessages:
             content = _json(self._masks.value(json.loads(content)))
         elif not buffers:
             return message
-        masked = map(self._masks.masks.mask, buffers)
+        masked = map(self._masks.of_data.mask, buffers)
         return [*self._signed(header, parent, metadata, content), *masked]
 
     def _signed(self, *fields: bytes) -> Parts:

@@ -184,7 +184,7 @@ class AttemptLogs:
                 metrics = MetricFiles(self._attempts, own=team.own) if team else self._metrics
                 path = metrics.live_path(stem, is_masked)
                 if is_masked:
-                    return self._live_masked(stem, path, request.offset, limit)
+                    return self._live_masked(stem, path, request.offset, limit, is_data=True)
                 return self._live(path, request.offset, limit)
             if slot is None:
                 return self._finished(f"{stem}.{suffix}", request.offset, limit)
@@ -262,12 +262,15 @@ class AttemptLogs:
         chunk = self._live_masked(stem, f"{base}.{suffix}", offset, limit)
         return chunk if read_stem(base + STEM) == owner else LogChunk(offset, b"", False)
 
-    def _live_masked(self, stem: str, path: str, offset: int, limit: int) -> LogChunk:
+    def _live_masked(
+        self, stem: str, path: str, offset: int, limit: int, is_data: bool = False
+    ) -> LogChunk:
         masks = self._masks.get(stem)
         if masks is None:
             return LogChunk(offset, b"", False)
         if not limit:
             return LogChunk(offset, b"", False, 0, os.stat(path).st_size)
+        masks = masks.for_data() if is_data else masks
         window = read_window(path, offset, limit, masks.reach)
         stop = window.start + len(window.data)
         is_newest = not window.is_cut_after and stop < window.begin + limit + masks.reach

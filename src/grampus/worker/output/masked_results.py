@@ -20,6 +20,7 @@ from weakref import WeakKeyDictionary
 from msgspec.structs import replace
 
 from grampus.domain.run import SECRET_IN_RESULT, Value
+from grampus.tasks.masking.colours import ESCAPE
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.results.output import ERROR_LIMIT, NOTEBOOK_HEADER, SHELL_LIMIT, MalformedOutput
 from grampus.worker.core.inputs import ResultRead
@@ -118,14 +119,14 @@ class MaskedResults:
                 return read
         # The reason of the failure quotes the output, maybe only a part of a value.
         if ended.small is not None:
-            ended = replace(ended, small=masks.mask(ended.small))
+            ended = replace(ended, small=masks.for_data().mask(ended.small))
         elif ended.output:
             self._mask_files(stem, masks, "output")
         read = self._results.read(stem, ended, shell, may_repeat=may_repeat)
         return replace(
             read,
             error=masks.mask_text(read.error, cut_after=len(read.error) >= ERROR_LIMIT),
-            exception=tuple(map(masks.mask_text, read.exception)),
+            exception=tuple(map(masks.for_data().mask_text, read.exception)),
         )
 
     def read_partial(self, stem: str, ended: Ended, masks: Masks | None) -> Value | None:
@@ -161,8 +162,9 @@ class MaskedResults:
         """Gives the files their final names. A file that cannot be masked is removed."""
         with self._locks[stem]:
             for suffix in suffixes:
+                used = masks if suffix in ("out", "err") else masks.for_data()
                 try:
-                    mask_file(self._attempts, stem, suffix, masks, self._logs.cap)
+                    mask_file(self._attempts, stem, suffix, used, self._logs.cap)
                 except OSError as error:
                     log.warning("%s: its output is removed: it cannot be masked: %s", stem, error)
                     remove_raw(self._attempts, stem, suffix)
@@ -181,7 +183,7 @@ class MaskedResults:
         try:
             pieces = list[bytes]() if ended.small is None else [ended.small]
             if splitter is not None and (searched := self._searched.get(masks)):
-                stretches = splitter.unsearched(searched, masks.reach)
+                stretches = splitter.unsearched(searched, masks.plain_reach)
                 found = next(filter(None, map(masks.find_secret, stretches)), None)
             else:
                 found = masks.find_secret(pieces or pieces_of(path))
@@ -205,7 +207,7 @@ def clean_output(stem: str, masks: Masks | None) -> CleanOutput | None:
     values, whose forms must not be computed on the event loop."""
     if masks is None or masks.size > MAX_INLINE_SECRET_BYTES:
         return None
-    return CleanOutput(stem, masks.forms)
+    return CleanOutput(stem, (*masks.forms, ESCAPE))
 
 
 def _without_escapes(pieces: Iterable[bytes]) -> bytes:

@@ -115,8 +115,8 @@ class Cluster:
         self._masked.add(text)
 
     def masked(self, text: str) -> str:
-        """Returns a text without the secrets that the attempt has got so far, even those
-        that are too short to be masked in its log."""
+        """Returns a text without the secrets that the attempt has got so far, even where a
+        short one is a part of a word."""
         text = Masks(held().values).mask_text(self._masked.mask(text))
         for secret in sorted(self._secrets, key=len, reverse=True):
             text = text.replace(secret, "***")

@@ -15,7 +15,7 @@ import threading
 import warnings
 from contextlib import suppress
 
-from grampus.domain.secrets.secret import MIN_VALUE_BYTES, SECRETS
+from grampus.domain.secrets.secret import SECRETS
 from grampus.tasks.masking.masks import Masks
 
 #: How long the attempt waits for the filter while leftover processes keep its pipes open.
@@ -34,10 +34,7 @@ class MaskedOutput:
 
     def add(self, text: str, source: str = "") -> None:
         with self._lock:
-            if (
-                len(text.strip().encode(errors="replace")) < MIN_VALUE_BYTES
-                or text in self._sources
-            ):
+            if not text.strip() or text in self._sources:
                 return
             self._sources[text] = source
             if not self._streams:
@@ -134,6 +131,6 @@ def _filter(targets: dict[int, int], texts: int) -> None:
             with open(targets[source], "wb", closefd=False) as target:
                 target.write(masks.mask(data)[len(written) : end])
             if new:
-                tails[source] = data[max(0, end - masks.reach) : end], data[end:]
+                tails[source] = masks.context(data, end), data[end:]
             else:
                 poll.unregister(source)

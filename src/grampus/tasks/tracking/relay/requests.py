@@ -71,7 +71,7 @@ class Relay:
 
     def __init__(self, servers: Servers, secrets: Mapping[str, str]) -> None:
         self.servers = servers
-        self._masks = Masks(secrets) if secrets else None
+        self._masks = Masks(secrets).for_data() if secrets else None
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
         return self.servers.ask(method, target, self._masked(fields))
