@@ -1,4 +1,5 @@
 import { useState } from "react"
+import { useMe } from "../api/me"
 import type { Connection } from "../api/types"
 import { toEdit, urlProblem, userOf, withPassword } from "./connection_url"
 import { HiddenField } from "./hidden_field"
@@ -81,6 +82,7 @@ interface ConnectionFormProps {
 
 /** Stores a connection. What is secret in it is sent once, and nothing shows it again. */
 export function ConnectionForm({ before, name, isForAlerts, onClose }: ConnectionFormProps) {
+  const me = useMe()
   const kinds = KINDS.filter((each) => !isForAlerts || each.isForAlerts)
   const [chosen, setChosen] = useState(before?.kind ?? kinds[0]?.kind)
   const kind = kinds.find((each) => each.kind === chosen) ?? (kinds[0] as Kind)
@@ -105,7 +107,7 @@ export function ConnectionForm({ before, name, isForAlerts, onClose }: Connectio
       title={before ? `Update ${before.name}` : "Add a connection"}
       section="connections"
       before={before}
-      isForAll={kind.isForAlerts || kind.kind === "heartbeat"}
+      isForAll={(kind.isForAlerts && !me?.has_users) || kind.kind === "heartbeat"}
       {...(name && { name })}
       toBody={toBody}
       onClose={onClose}

@@ -6,6 +6,7 @@ import { ActionButton } from "../parts/action_button"
 import { Ago } from "../parts/live"
 import { State } from "../states/mark"
 import { ConnectionForm } from "./connection_form"
+import { Scope } from "./scope"
 import { SecretForm } from "./secret_form"
 
 type Item = Secret | Connection
@@ -46,7 +47,7 @@ function Row({ item }: { item: Item }) {
         <b>{name}</b>
         {isConnection && <span className="quiet secrets-target">{describe(item)}</span>}
       </span>
-      <span className="secrets-scope">{workflows === "*" ? "all workflows" : workflows}</span>
+      <Scope item={item} command={`${isConnection ? "connection" : "secret"} allow ${name}`} />
       <span>
         {locked && <State state="FAILED" text="locked" />}{" "}
         <span className="quiet">

@@ -2,11 +2,10 @@ import { useMutation } from "@tanstack/react-query"
 import type { ReactNode } from "react"
 import { useMayChange } from "../api/connection"
 import { address, send } from "../api/http"
-import { useMe } from "../api/me"
 import { refresh } from "../api/queries"
-import { widestPattern } from "../api/rights"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { patternToSend, ScopeField } from "./scope"
 import "./put_dialog.css"
 
 interface PutDialogProps {
@@ -16,7 +15,7 @@ interface PutDialogProps {
   before: { name: string; workflows: string; revision: number } | undefined
   /** Name that something new begins with. */
   name?: string
-  /** True if it cannot be limited to some workflows, as a receiver of alerts. */
+  /** True if there are no workflows to choose, as for a heartbeat. */
   isForAll?: boolean
   /** Returns the body, from the fields of the form. Throws an error for the person. */
   toBody: (fields: (name: string) => string) => Record<string, unknown>
@@ -28,13 +27,12 @@ interface PutDialogProps {
 export function PutDialog(props: PutDialogProps) {
   const { title, section, before, name = "", isForAll, toBody, onClose, children } = props
   const mayChange = useMayChange()
-  const me = useMe()
   const put = useMutation({
     // The form is an argument, and not its values, which a mutation would keep.
     mutationFn: async (form: HTMLFormElement) => {
       const data = new FormData(form)
       const field = (key: string) => String(data.get(key) ?? "")
-      const workflows = before?.workflows ?? (isForAll ? "*" : field("workflows"))
+      const workflows = patternToSend(before, data)
       const body = { ...toBody(field), if_revision: before?.revision ?? 0 }
       await send(address([section, before?.name ?? field("name")], { workflows }), {
         method: "PUT",
@@ -69,19 +67,7 @@ export function PutDialog(props: PutDialogProps) {
                 spellCheck={false}
               />
             </label>
-            {!isForAll && (
-              <label>
-                For workflows
-                <input
-                  className="field"
-                  name="workflows"
-                  required
-                  defaultValue={widestPattern(me?.grants ?? [], "author") ?? "*"}
-                  spellCheck={false}
-                />
-                <span className="quiet">a name, a prefix such as dev_*, or * for all</span>
-              </label>
-            )}
+            {!isForAll && <ScopeField isCredential />}
           </>
         )}
         {children}

@@ -23,7 +23,7 @@ export function SecretForm({ before, onClose }: SecretFormProps) {
         name="value"
         label="Value"
         required
-        hint={`At least 8 characters. You won't be able to view it again.${before ? " Tasks that start from now on use the new value." : ""}`}
+        hint={`You won't be able to view it again.${before ? " Tasks that start from now on use the new value." : ""}`}
         command={`grampus secret put ${name} < FILE`}
       />
     </PutDialog>

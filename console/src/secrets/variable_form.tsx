@@ -2,13 +2,12 @@ import { useMutation, useQuery } from "@tanstack/react-query"
 import { useState } from "react"
 import { useMayChange } from "../api/connection"
 import { address, type Problem, read, send } from "../api/http"
-import { useMe } from "../api/me"
 import { refresh } from "../api/queries"
-import { widestPattern } from "../api/rights"
 import type { Variable } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { HiddenField } from "./hidden_field"
+import { patternToSend, ScopeField } from "./scope"
 import { brokenJson, withLineBreaksOf } from "./variable_text"
 import "./put_dialog.css"
 
@@ -61,16 +60,16 @@ interface FormProps {
 
 function Form({ before, value = "", wasSecret, onClose }: FormProps) {
   const mayChange = useMayChange()
-  const me = useMe()
   const [isMarked, setMarked] = useState(false)
   const [broken, setBroken] = useState("")
   const kind = before?.kind ?? "variable"
+  const scope = before?.workflows === "*" ? "" : ` --for '${before?.workflows}'`
   const put = useMutation({
     // The form is an argument, and not its values, which a mutation would keep.
     mutationFn: async (form: HTMLFormElement) => {
       const data = new FormData(form)
       const name = before?.name ?? String(data.get("name"))
-      const workflows = before?.workflows ?? String(data.get("workflows"))
+      const workflows = patternToSend(before, data)
       const body = {
         value: withLineBreaksOf(value, String(data.get("value"))),
         secret: isMarked,
@@ -108,17 +107,7 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
             Name
             <input className="field" name="name" required spellCheck={false} />
           </label>
-          <label>
-            For workflows
-            <input
-              className="field"
-              name="workflows"
-              required
-              defaultValue={widestPattern(me?.grants ?? [], "author") ?? "*"}
-              spellCheck={false}
-            />
-            <span className="quiet">a name, a prefix such as dev_*, or * for all</span>
-          </label>
+          <ScopeField isCredential={isMarked} />
         </>
       )}
       {wasSecret ? (
@@ -126,7 +115,7 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
           name="value"
           label="New value"
           required
-          command={`grampus variable put NAME --for '${before?.workflows}'${kind === "connection" ? " --connection" : ""} < FILE`}
+          command={`grampus variable put NAME${scope}${kind === "connection" ? " --connection" : ""} < FILE`}
           hint={
             kind === "connection"
               ? "Airflow's URI or JSON. The current value can't be shown."

@@ -7,6 +7,7 @@ import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
 import { State } from "../states/mark"
 import { Headings } from "./list"
+import { Scope } from "./scope"
 import { useVariableValue, VariableForm } from "./variable_form"
 
 interface VariablesProps {
@@ -71,7 +72,10 @@ function Row({ item, isChosen }: { item: Variable; isChosen: boolean }) {
         {kind === "connection" && <span className="quiet secrets-target">Airflow connection</span>}
         {isShown && <Value item={item} />}
       </span>
-      <span className="secrets-scope">{workflows === "*" ? "all workflows" : workflows}</span>
+      <Scope
+        item={item}
+        command={`variable allow ${name}${kind === "connection" ? " --connection" : ""}`}
+      />
       <span>
         {locked && <State state="FAILED" text="locked" />}{" "}
         <span className="quiet">
