@@ -14,6 +14,7 @@ from urllib.parse import quote
 import pytest
 
 from grampus.domain.run import RunState
+from grampus.domain.scalars.terminal_text import without_colours
 from tests.support.processes.node import Ground, until
 
 TOKEN = 'sk/7f9a2c41"d8e6+b035'
@@ -107,6 +108,42 @@ def test_the_next_attempt_after_a_change_gets_the_new_value(tmp_path: Path) -> N
         assert length() == "21"
         client.secrets.delete("key")
         assert length() == "FAILED"
+
+
+CAREFREE = r"""
+workflow: NAME
+tasks:
+  a:
+    env: {P: "{{ connections.dw.password }}", T: "{{ secrets.crm_token }}", N: "{{ secrets.pin }}"}
+    shell: |
+      set -x; true "$P" "$N" tiger77; set +x
+      echo "$T" | sed 's/[0-9][0-9]*/\x1b[1;36m&\x1b[0m/g'
+      echo '{"pin": 1, "user": "tiger7"}' > "$GRAMPUS_OUTPUT"
+"""
+
+
+def test_only_earlier_workflows_get_a_secret_and_their_logs_hide_it(tmp_path: Path) -> None:
+    ground = Ground(tmp_path)
+
+    def run(name: str) -> str:
+        path = ground.write(f"{name}.yaml", CAREFREE.replace("NAME", name))
+        assert ground.cli("workflow", "apply", str(path)).returncode == 0
+        started = client.submit(name).id
+        until(lambda: client.run(started).state in (RunState.SUCCEEDED, RunState.FAILED))
+        return started
+
+    with ground.up(), ground.client() as client:
+        client.secrets.put("crm_token", TOKEN)
+        client.secrets.put("pin", "1")
+        client.connections.put("dw", "postgresql://etl:tiger7@db/dw")
+        run("old")
+        client.users.add("anna", "author", "etl_*")
+        old, new = run("old"), run("etl_new")
+        assert client.run(old).state == RunState.SUCCEEDED
+        logs = ground.cli("run", "logs", old, "a")
+        assert f"{'*' * len(TOKEN)}\n" in without_colours(logs.stdout)
+        assert "true ****** * tiger77" in logs.stdout + logs.stderr
+        assert "grampus connection allow dw --for" in ground.cli("run", "show", new).stdout
 
 
 LONG = """

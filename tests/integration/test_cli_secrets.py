@@ -73,7 +73,6 @@ def test_a_secret_from_stdin(node: Node, typed: Type, data: bytes, value: str) -
     [
         (b"", "stdin is empty"),
         (b" \n", "it is empty"),
-        (b"2short\n", "it has 6 bytes"),
         (b"x" * 32769, "it has 32769 bytes"),
         (b"0123456789\0", "zero byte"),
         (b"\xff012345678", "not UTF-8"),
@@ -87,7 +86,6 @@ def test_what_cannot_be_a_secret_is_refused_and_not_repeated(
     assert (code, out) == (2, "")
     assert why in err
     assert "0123" not in err
-    assert "2short" not in err
     assert typed(b"", "secret", "show", "crm")[0] == 6
 
 

@@ -93,7 +93,8 @@ def test_a_match_has_only_bytes_that_reading_returns(tmp_path):
         b"\x1b[1mopen-sesame\x1b[0m\nopen-\x1b[1msesame\x1b[0m\n"
     )
     _, split = logs.read(ask(b""), 3).data.splitlines()
-    assert search(logs, ask(b"open-sesame"), slot=3)[0] == [(20, split)]
+    assert search(logs, ask(b"open-sesame"), slot=3)[0] == []
+    assert search(logs, ask(b"*" * 11), slot=3)[0][-1] == (20, split)
 
 
 def test_a_search_learns_that_an_ended_attempt_is_still_being_masked(tmp_path):

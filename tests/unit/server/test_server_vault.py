@@ -122,7 +122,7 @@ async def test_values_are_in_no_message_and_in_no_row(tmp_path: Path) -> None:
     assert "db.example.org" in rows
     for secret in (TOKEN, "rprise", "0123456789", "abcdefgh"):
         assert secret not in rows
-    for bad in ("2short", TOKEN + "\0", TOKEN * 10_000):
+    for bad in (TOKEN + "\0", TOKEN * 10_000):
         with pytest.raises(InvalidInput) as caught:
             await vault.put_secret("crm", bad, by="user")
         assert bad not in str(caught.value)

@@ -102,8 +102,8 @@ def test_servers_without_tls_are_reached_without_the_proxy() -> None:
     [
         ("http://ann:open-sesame@p:1", "http://ann:***********@p:1"),
         ("ann:o#p/e?n@1://@p:1", "ann:************@p:1"),
-        ("http://ann:short@p:1", "http://**********p:1"),
-        ("http://a:b@p:1", "**************"),
+        ("http://ann:short@p:1", "http://ann:*****@p:1"),
+        ("http://a:b@p:1", "http://a:*@p:1"),
         ("http://ann@proxy.example:3128", "http://ann@proxy.example:3128"),
         ("http://proxy.example:3128", "http://proxy.example:3128"),
     ],
