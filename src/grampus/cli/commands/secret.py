@@ -58,7 +58,8 @@ def put(
     """Create or replace a secret.
 
     On a terminal, the command prompts for the value. Otherwise it reads stdin. Templates refer to
-    it as `secrets.NAME`.
+    it as `secrets.NAME`. Without --for, you replace the value for `*`, and it reaches the same
+    workflows as before.
 
     \b
     Examples:
