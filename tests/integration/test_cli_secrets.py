@@ -61,6 +61,7 @@ def stored(node: Node, name: str) -> str:
         (b"\xef\xbb\xbft0ken-of-the-crm\n", "t0ken-of-the-crm"),
         (b"--- BEGIN\nabc\n--- END\n", "--- BEGIN\nabc\n--- END\n"),
         ("pässwörd\n".encode(), "pässwörd"),
+        ("pässwörd\r\n".encode("utf-16"), "pässwörd"),
     ],
 )
 def test_a_secret_from_stdin(node: Node, typed: Type, data: bytes, value: str) -> None:
@@ -76,7 +77,7 @@ def test_a_secret_from_stdin(node: Node, typed: Type, data: bytes, value: str) -
         (b"x" * 32769, "it has 32769 bytes"),
         (b"0123456789\0", "zero byte"),
         (b"\xff012345678", "not UTF-8"),
-        ("0123456789".encode("utf-16"), "UTF-16"),
+        (b"7\x00 random bytes.", "base64"),
     ],
 )
 def test_what_cannot_be_a_secret_is_refused_and_not_repeated(

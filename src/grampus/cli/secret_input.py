@@ -6,7 +6,6 @@ them.
 
 from __future__ import annotations
 
-import codecs
 import os
 import select
 import sys
@@ -15,6 +14,7 @@ from collections.abc import Sequence
 
 from grampus.cli.output import note
 from grampus.errors import InvalidInput, Problem, UsageError
+from grampus.system.text_files import to_text
 
 AS_ARGUMENT = (
     "a secret is never an argument, because other users can see arguments and your shell saves"
@@ -114,14 +114,14 @@ def decode_secret(data: bytes) -> str:
     `echo` and editors end a line with a line break, which is not part of a password, so it is
     removed from a single line. Several lines stay as they are, because a private key needs its last
     line break. A byte order mark is removed."""
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        text = "stdin is UTF-16, as PowerShell writes it: save the secret as UTF-8"
-        raise InvalidInput([Problem(text)])
     try:
-        text = data.removeprefix(codecs.BOM_UTF8).decode()
+        text = to_text(data)
     except UnicodeDecodeError:
-        text = "stdin is not UTF-8: for binary data, store the output of `base64 -w0 FILE`"
-        raise InvalidInput([Problem(text)]) from None
+        text = None
+    # Random bytes with a zero at their beginning often pass for UTF-16.
+    if text is None or b"\0" in data[:2]:
+        cause = "stdin is not UTF-8: for binary data, store the output of `base64 -w0 FILE`"
+        raise InvalidInput([Problem(cause)])
     line = text.removesuffix("\n").removesuffix("\r")
     return text if "\n" in line else line
 

@@ -7,10 +7,11 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from grampus.system.text_files import to_text
 from grampus.system.toml_limits import load_toml
 
 THIS_PYTHON = ".".join(map(str, sys.version_info[:3]))
-_MAX_CHARACTERS = 1 << 20
+_MAX_BYTES = 1 << 20
 
 
 def unmet_requirement(folder: Path) -> str:
@@ -40,5 +41,5 @@ def _satisfies(specifiers: str) -> bool:
 
 
 def _read(path: Path) -> str:
-    with path.open(encoding="utf-8-sig") as file:
-        return file.read(_MAX_CHARACTERS)
+    with path.open("rb") as file:
+        return to_text(file.read(_MAX_BYTES), is_whole=False)

@@ -1,9 +1,8 @@
-"""Decodes text files that people write, and says what is wrong with a file that cannot be decoded.
+"""Turns the bytes of files that people save into text, and says why a file can't be read.
 
-Encodings that the file shows without doubt are accepted: UTF-8, UTF-16 and UTF-32, with or without
-a byte-order mark. A legacy code page is never guessed, because its bytes match several texts. Line
-ends become `\\n`. Python files stay bytes, because workers import them unchanged; `python_fault`
-checks them.
+UTF-8, UTF-16 and UTF-32 are accepted, with or without a byte-order mark, because their first bytes
+tell them apart. A legacy code page is never guessed, because its bytes match several texts. Python
+files stay bytes, because workers import them unchanged; `python_fault` checks them.
 """
 
 from __future__ import annotations
@@ -15,25 +14,13 @@ import re
 import tokenize
 from collections.abc import Iterator
 from contextvars import ContextVar
+from json import detect_encoding as encoding_of
 from pathlib import Path
 
 from grampus.errors import InvalidInput, Problem
 
-#: Longer marks come first, because the mark of UTF-32 begins with that of UTF-16.
-_BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
-#: Positions of the zeros in the first bytes of a text that begins with an ASCII character.
-_ZERO_PATTERNS = (
-    (re.compile(rb"\0\0\0[^\0]"), "utf-32-be"),
-    (re.compile(rb"[^\0]\0\0\0"), "utf-32-le"),
-    (re.compile(rb"\0[^\0]"), "utf-16-be"),
-    (re.compile(rb"[^\0]\0"), "utf-16-le"),
-)
+__all__ = ["decode_text", "display_path", "encoding_of", "python_fault", "to_text", "working_in"]
+
 _BEYOND_ASCII = re.compile(rb"[\x80-\xff]")
 _LINE_ENDS = re.compile("\r\n?")
 _shown_from: ContextVar[Path | None] = ContextVar("shown_from", default=None)
@@ -58,14 +45,19 @@ def display_path(path: str) -> str:
         return path
 
 
+def to_text(data: bytes, errors: str = "strict", *, is_whole: bool = True) -> str:
+    """Returns the text without its byte-order mark. Raises UnicodeDecodeError. Unless `data` is the
+    whole file, it may end within a character."""
+    return codecs.getincrementaldecoder(encoding_of(data))(errors).decode(data, is_whole)
+
+
 def decode_text(data: bytes, file: str) -> str:
-    """Returns the text of `data`. Raises InvalidInput, with `file` as the location."""
-    encoding, start = _encoding(data)
+    """Returns the text of `data`, whose lines end with `\\n`. Raises InvalidInput, with `file` as
+    the location."""
     try:
-        text = data[start:].decode(encoding)
+        text = _LINE_ENDS.sub("\n", to_text(data))
     except UnicodeDecodeError as error:
-        raise InvalidInput([_decoding_problem(data, start + error.start, encoding, file)]) from None
-    text = _LINE_ENDS.sub("\n", text)
+        raise InvalidInput([_decoding_problem(error, file)]) from None
     if fault := _nul_problem(text, file):
         raise InvalidInput([fault])
     return text
@@ -78,29 +70,14 @@ def _nul_problem(text: str, file: str) -> Problem | None:
     return Problem("a NUL character: the file is damaged, or is not text", file, line)
 
 
-def _encoding(data: bytes) -> tuple[str, int]:
-    """Returns the encoding that `data` shows, and the position at which its text begins."""
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            return encoding, len(mark)
-    for zeros, encoding in _ZERO_PATTERNS:
-        if zeros.match(data):
-            return encoding, 0
-    return "utf-8", 0
-
-
-def _decoding_problem(data: bytes, at: int, encoding: str, file: str) -> Problem:
-    if encoding != "utf-8":
-        message = (
-            f"begins as {encoding.upper()} but is not valid in that encoding: save it as UTF-8"
+def _decoding_problem(error: UnicodeDecodeError, file: str) -> Problem:
+    if error.encoding != "utf-8":
+        name = error.encoding.upper()
+        return Problem(
+            f"begins as {name} but is not valid in that encoding: save it as UTF-8", file
         )
-        return Problem(message, file)
-    line = len(_LINE_ENDS.sub("\n", data[:at].decode("latin-1")).split("\n"))
-    byte = data[at : at + 1]
-    try:
-        found = f"the byte 0x{byte.hex().upper()}, in Windows-1252 {byte.decode('cp1252')!r}"
-    except UnicodeDecodeError:
-        found = f"the byte 0x{byte.hex().upper()}"
+    line = len(error.object[: error.start + 1].splitlines())
+    found = f"the byte 0x{error.object[error.start]:02X}"
     message = "is not UTF-8: save the file as UTF-8, or convert it with iconv -f CODEPAGE -t UTF-8"
     return Problem(message, file, line, None, found)
 
@@ -108,14 +85,13 @@ def _decoding_problem(data: bytes, at: int, encoding: str, file: str) -> Problem
 def python_fault(data: bytes, file: str) -> Problem | None:
     """Returns why Python cannot decode the source `data`; None if its encoding is not the
     problem."""
-    encoding, _ = _encoding(data)
-    if encoding != "utf-8":
+    if not (encoding := encoding_of(data)).startswith("utf-8"):
         message = f"is {encoding[:6].upper()}, which Python does not read: save the file as UTF-8"
         return Problem(message, file)
     try:
         return _nul_problem(data.decode(), file)
     except UnicodeDecodeError as error:
-        place = _decoding_problem(data, error.start, encoding, file)
+        place = _decoding_problem(error, file)
     try:
         ascii_only = io.BytesIO(_BEYOND_ASCII.sub(b"?", data))
         declared, _ = tokenize.detect_encoding(ascii_only.readline)

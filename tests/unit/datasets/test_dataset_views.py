@@ -51,10 +51,9 @@ def test_a_long_file_shows_only_complete_rows_and_no_total():
     assert preview("a.txt", ("€" * HEAD_BYTES).encode()).text == "€" * MAX_TEXT + "…"
 
 
-def test_windows_1252_is_shown_and_named():
-    found = preview("a.csv", "name;paid\nMüller;5 €\n".encode("cp1252"))
-    assert (found.type, found.rows) == ("CSV, read as Windows-1252", (("Müller", "5 €"),))
-    assert preview("a.txt", b"caf\xe9").text == "café"
+def test_another_encoding_is_named_as_the_cause():
+    with pytest.raises(Refused, match="encoding UTF-8 or UTF-16"):
+        preview("a.csv", "name;paid\nMüller;5 €\n".encode("cp1252"))
     for text in ("\ufffd", "x" * (HEAD_BYTES - 1) + "ü"):
         assert preview("a.txt", text.encode()).type == "text"
 
@@ -73,8 +72,9 @@ def test_parquet_is_read_up_to_a_budget(monkeypatch, cell, group, shown):
 
 
 def test_other_bytes_are_never_guessed(monkeypatch):
-    assert preview("a.txt", "ü,caf".encode() + b"\xe9").text == "ü,caf\\xe9"
-    assert preview("a.txt", b"\x81").text == "\\x81"
+    for data in ("ü,caf".encode() + b"\xe9", b"\x81"):
+        with pytest.raises(Refused, match="encoding"):
+            preview("a.txt", data)
     with pytest.raises(Refused, match="isn't text"):
         preview("a.db", b"SQLite format 3\0")
     monkeypatch.setitem(sys.modules, "pyarrow", None)

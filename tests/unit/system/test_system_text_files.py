@@ -26,7 +26,7 @@ def test_decodes_encodings_that_the_file_shows(encoding: str, end: str) -> None:
     ("data", "expected"),
     [
         ("x\r\nà la carte".encode("cp1252"), "f:2: is not UTF-8: save the file as UTF-8, or"),
-        ("x\ry\r“q”".encode("cp1252"), "in Windows-1252 '“')"),
+        ("x\ry\r“q”".encode("cp1252"), "found the byte 0x93"),
         ("x = 日本".encode("shift-jis"), "f:1: is not UTF-8"),
         (b"a\nb\0c", "f:2: a NUL character"),
         (b"\xff\xfea", "f: begins as UTF-16-LE but is not valid in that encoding"),

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
-from contextlib import suppress
 from itertools import islice
 from typing import IO, Any
 
@@ -13,12 +11,12 @@ from msgspec.structs import replace
 
 from grampus.domain.values.trailer import Preview
 from grampus.errors import Refused
+from grampus.system.text_files import to_text
 from grampus.tasks.installer.extras import install_extra
 from grampus.tasks.values.preview import MAX_COLUMNS, MAX_ROWS, preview_of
 
 #: How many bytes of a text are read, and how many characters of it and of a cell are shown.
 HEAD_BYTES, MAX_TEXT, MAX_CELL = 256 * 1024, 20_000, 200
-_UTF16_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _SEPARATORS = ",;\t|"
 _PARQUET_BUFFER = 64 * 1024
 #: In bytes, unpacked: after how much no further row is read, and how large the first pages may be.
@@ -32,31 +30,15 @@ def preview_file(path: str, file: IO[bytes]) -> Preview:
     head = file.read(HEAD_BYTES)
     if head.startswith(b"PAR1") and b"\0" in head:
         return _preview_parquet(path, file)
-    is_whole = not file.read(1)
-    western = _decode_western(head)
-    text = western or _decode(head, is_whole)
+    is_whole, refusal = not file.read(1), f"{path} has no preview, because it isn't"
+    try:
+        text = to_text(head, is_whole=is_whole)
+    except UnicodeDecodeError:
+        raise Refused(f"{refusal} Parquet, or text in the encoding UTF-8 or UTF-16") from None
     if "\0" in text:
-        raise Refused(f"{path} has no preview, because it isn't text, CSV or Parquet")
+        raise Refused(f"{refusal} text, CSV or Parquet")
     table = _preview_csv(text, is_whole) if path.lower().endswith((".csv", ".tsv")) else None
-    preview = table or Preview("text", text=_shorten(text, MAX_TEXT))
-    return replace(preview, type=f"{preview.type}, read as Windows-1252") if western else preview
-
-
-def _decode_western(head: bytes) -> str:
-    """Returns "" unless the file has bytes beyond ASCII, and none of them form Unicode."""
-    # The head may end within a character, which this decoder leaves out.
-    decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
-    beyond_ascii = {x for x in decoder.decode(head, len(head) < HEAD_BYTES) if not x.isascii()}
-    if beyond_ascii == {"\N{REPLACEMENT CHARACTER}"} and not head.startswith(_UTF16_MARKS):
-        with suppress(UnicodeDecodeError):
-            return "" if "\N{REPLACEMENT CHARACTER}".encode() in head else head.decode("cp1252")
-    return ""
-
-
-def _decode(head: bytes, is_whole: bool) -> str:
-    is_utf16 = head.startswith(_UTF16_MARKS)
-    decoder = codecs.getincrementaldecoder("utf-16" if is_utf16 else "utf-8-sig")
-    return decoder(errors="backslashreplace").decode(head, is_whole)
+    return table or Preview("text", text=_shorten(text, MAX_TEXT))
 
 
 def _shorten(text: str, limit: int) -> str:

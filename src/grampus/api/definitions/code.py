@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import codecs
 import io
 import tempfile
 import weakref
@@ -17,6 +16,7 @@ from grampus.api.offloading.archives import spend_on_archive
 from grampus.api.requests.bodies import BUNDLE_LIMIT
 from grampus.errors import NotFound
 from grampus.system.allowance import spend
+from grampus.system.text_files import to_text
 
 #: Maximum number of bytes of a file that are shown.
 TEXT_LIMIT = 1024 * 1024
@@ -61,9 +61,8 @@ class Code:
         """Returns the first `limit` bytes of a file as text, or None if it is binary."""
         if (data := self.read(path, limit)) is None:
             return None
-        if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-            return data.decode("utf-16", "replace")
-        return None if b"\0" in data else data.decode("utf-8-sig", "replace")
+        text = to_text(data, "replace")
+        return None if "\0" in text else text
 
 
 async def read_code(backend: Backend, hash: str | None) -> Code | None:

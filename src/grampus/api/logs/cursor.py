@@ -6,6 +6,7 @@ character that continues after its last byte. So adjacent parts together are the
 
 from __future__ import annotations
 
+import codecs
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal
@@ -289,12 +290,7 @@ class Cursor:
 
 
 def _begun_character(data: bytes) -> int:
-    """Returns how many of the last bytes of `data` belong to a character that continues after
-    them."""
-    for count, byte in enumerate(reversed(data), start=1):
-        if byte >= 0xC0:
-            size = 2 if byte < 0xE0 else 3 if byte < 0xF0 else 4
-            return count if size > count else 0
-        if byte < 0x80:
-            return 0
-    return 0
+    """Returns how many bytes at the end of `data` begin a character that continues after it."""
+    decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    decoder.decode(data)
+    return len(decoder.getstate()[0])

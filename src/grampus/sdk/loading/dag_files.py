@@ -9,10 +9,10 @@ from itertools import chain, islice
 from pathlib import Path
 
 from grampus.system.project_root import find_root
-from grampus.system.text_files import display_path
+from grampus.system.text_files import display_path, to_text
 
 AIRFLOW_FILE = "airflow.yaml"
-_VERSION = re.compile(rb"""^(\xef\xbb\xbf|\xff\xfe|\xfe\xff)?airflow: *["']?\d""", re.MULTILINE)
+_VERSION = re.compile(r"""^airflow: *["']?\d""", re.MULTILINE)
 _AIRFLOW = re.compile(rb"^(from|import) airflow\b", re.MULTILINE)
 _GRAMPUS = re.compile(rb"^\s*(from|import) grampus\b", re.MULTILINE)
 _DAG = re.compile(rb"\bDAG\(|@(\w+\.)*dag\b")
@@ -28,8 +28,7 @@ def head_of(path: Path) -> bytes:
 
 def has_airflow_file(folder: Path) -> bool:
     """A workflow, or a file of another tool, may have the same name."""
-    # Without its zeros, the line is the same in UTF-16 and UTF-32.
-    return _VERSION.search(head_of(folder / AIRFLOW_FILE).replace(b"\0", b"")) is not None
+    return _VERSION.search(to_text(head_of(folder / AIRFLOW_FILE), "replace")) is not None
 
 
 def find_airflow_root(folder: Path) -> Path | None:

@@ -8,10 +8,9 @@ import json
 import re
 from pathlib import Path
 
-from grampus.errors import InvalidInput
 from grampus.sdk.loading.program_size import is_huge_program
 from grampus.sdk.loading.yaml.file import is_broken_service
-from grampus.system.text_files import decode_text
+from grampus.system.text_files import to_text
 
 #: Size limit of a file that declares workflows, in bytes.
 FILE_LIMIT = 8 * 1024 * 1024
@@ -61,10 +60,7 @@ def may_declare_workflow(path: Path) -> bool:
 def _is_declaration(data: bytes) -> bool:
     """Returns True if a YAML or JSON file with this content has the fields of a workflow or
     service."""
-    try:
-        text = decode_text(data, "")
-    except InvalidInput:
-        text = data.replace(b"\0", b"").decode("latin-1")
+    text = to_text(data, "replace").replace("\r", "\n")
     if text.lstrip().startswith("{"):
         with contextlib.suppress(ValueError, RecursionError):
             found = json.loads(text)

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 from grampus.domain.scalars.lookalikes import lookalike
 from grampus.domain.templates.shell_quoting import ShellText, UnquotableError
+from grampus.system.text_files import encoding_of
 
 #: Matches escaped characters, quoted parts and comments.
 _PROSE = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|(?<!\S)#[^\n]*""", re.DOTALL)
@@ -77,8 +78,8 @@ def script_fault(word: str, data: bytes, command: str) -> str | None:
         return None
     if text != data:
         return "begins with a byte-order mark, which shells read as a command: save it without one"
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "is UTF-16, which shells do not read: save it as UTF-8"
+    if (encoding := encoding_of(data)) != "utf-8":
+        return f"is {encoding[:6].upper()}, which shells do not read: save it as UTF-8"
     if b"\r\n" in data or data.endswith(b"\r") or (b"\r" in data and b"\n" not in data):
         why = "which shells add to the last word of a line (`cd data\\r`)"
         return f"has Windows line endings, {why}: {convert}"

@@ -6,7 +6,6 @@ ever replaced: a body that is not in its declared charset stays bytes.
 
 from __future__ import annotations
 
-import codecs
 import gzip
 import io
 import json
@@ -17,6 +16,8 @@ from contextlib import suppress
 from email.message import Message
 from typing import Any
 
+from grampus.system.text_files import encoding_of
+
 #: Media types that are text. Any other type is text too if it names a charset.
 _TEXT = re.compile(
     r"text/.*|.*\+(json|xml|yaml)|application/(x-)?(csv|ecmascript|graphql|javascript|json"
@@ -26,12 +27,6 @@ _TEXT = re.compile(
 #: Bytes that no text contains ("binary data byte" of WHATWG MIME Sniffing). They decide when no
 #: type is declared.
 _BINARY = re.compile(rb"[\x00-\x08\x0b\x0e-\x1a\x1c-\x1f]")
-#: Byte-order marks with their encodings.
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 
 
 def decode_body(content: bytes, declared: str) -> tuple[Any, str | None]:
@@ -107,8 +102,8 @@ def excerpt(content: bytes, declared: str, limit: int) -> str:
 def _decode(content: bytes, charset: str | None) -> str | None:
     """Returns the text, or None if it is neither in `charset` nor in UTF-8, which most servers send
     when they declare a wrong charset."""
-    marked = next((name for mark, name in _MARKS if content.startswith(mark)), None)
-    for name in filter(None, (marked, charset, "utf-8")):
+    marked = encoding_of(content)
+    for name in (charset or marked, marked) if marked == "utf-8" else (marked,):
         try:
             return content.decode(name)
         except (LookupError, ValueError):

@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+from grampus.system.text_files import to_text
+
 #: The Workbench tags the other version of a cell, and gives both versions the same value of `PAIR`
 #: in their metadata. Deleting either one resolves the conflict. Release 0.4 only set the tag.
 TAG, PAIR = "conflict", "grampus_conflict"
@@ -31,7 +33,7 @@ _KEEP_ONE = "Keep one version, and delete the lines with <<<<<<<, ======= and >>
 
 def describe_conflict(name: str, content: bytes) -> str:
     """Returns why this notebook must not run, or "". Other damage is left to its reader."""
-    text, start = content.decode("utf-8-sig", "replace"), f"{name} has an unresolved merge conflict"
+    text, start = to_text(content, "replace"), f"{name} has an unresolved merge conflict"
     if marker := _MARKERS.search(text):  # No line of valid JSON begins like this.
         before = text[: marker.start()]
         line, cell = before.count("\n") + 1, max(1, before.count('"cell_type":'))

@@ -15,6 +15,7 @@ from typing import IO, Any, NamedTuple
 
 import numpy as np
 
+from grampus.system.text_files import encoding_of, to_text
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.scoring.csv_quotes import Quotes
 from grampus.tasks.scoring.faults import NOT_UTF8, READ_ERRORS, RowFault, damage
@@ -26,7 +27,6 @@ HEAD_BYTES = 1 << 20
 #: Maximum number of rows above the header that are not empty.
 MAX_TITLE_ROWS = 20
 SEPARATORS = ",;\t|"
-_UTF16 = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
 _QUOTE, _NEWLINE = ord('"'), ord("\n")
 _BLOCK = 16 << 20
 _EMPTY_ROWS = re.compile(rb"(?:[ ,;\t|]*[\r\n])*")
@@ -78,12 +78,12 @@ def read_format(path: str, start: int = 0) -> CsvFormat:
             head = file.read(HEAD_BYTES)
         except READ_ERRORS as error:
             raise TaskFailure(f"{path}: {damage(error)}") from None
-    encoding = _UTF16.get(head[:2], "")
-    if encoding:
-        text = codecs.getincrementaldecoder(encoding)(errors="replace").decode(head[2:])
-        data = text.encode("utf-8", "replace")
-    else:
+    encoding = encoding_of(head)
+    # UTF-8 stays as it is, so that a wrong byte is reported with its row.
+    if encoding.startswith("utf-8"):
         data = head.removeprefix(codecs.BOM_UTF8)
+    else:
+        data = to_text(head, "replace", is_whole=False).encode()
     separator, skipped = "", 0
     if data[:4].lower() == b"sep=":  # Excel writes and reads this line.
         line = data.splitlines(keepends=True)[0]
@@ -94,7 +94,7 @@ def read_format(path: str, start: int = 0) -> CsvFormat:
     size, newline = _first_line(data[skipped:])
     header = data[skipped : skipped + size]
     try:
-        if "\0" in header.decode():  # UTF-32, or UTF-16 without a byte-order mark.
+        if "\0" in header.decode():
             raise RowFault(0, "", NOT_UTF8)
         # The first one is taken for a single column.
         usual = "\t" + SEPARATORS if ".tsv" in os.path.basename(path).lower() else SEPARATORS
@@ -107,10 +107,10 @@ def read_format(path: str, start: int = 0) -> CsvFormat:
     columns = tuple(name.strip() for name in _cells(names, separator))
     if not any(columns):
         raise TaskFailure(f"{path} has no header: its first line has to name the columns")
-    has_mark = head.startswith(codecs.BOM_UTF8) or bool(encoding)
+    has_mark, other = encoding != "utf-8", "" if encoding.startswith("utf-8") else encoding
     start = min(skipped + size + len(newline), len(data))
     is_padded = _is_padded(header, data[start:], separator)
-    return CsvFormat(columns, separator, newline, has_mark, encoding, start, row + 1, is_padded)
+    return CsvFormat(columns, separator, newline, has_mark, other, start, row + 1, is_padded)
 
 
 def _first_line(data: bytes) -> tuple[int, str]:

@@ -212,8 +212,8 @@ def _blocks(path: str, found: CsvFormat, extent: Extent) -> Iterator[bytes]:
             for at in range(extent.start, extent.end, BLOCK_BYTES):
                 yield file.read(min(BLOCK_BYTES, extent.end - at))
             return
-        if found.has_mark:
-            file.read(len(codecs.BOM_UTF16_LE if found.encoding else codecs.BOM_UTF8))
+        if found.has_mark and not found.encoding:
+            file.read(len(codecs.BOM_UTF8))
         blocks: Iterator[bytes] = _read_to_end(file)
         if found.encoding:
             blocks = (text.encode() for text in codecs.iterdecode(blocks, found.encoding))
@@ -223,7 +223,8 @@ def _blocks(path: str, found: CsvFormat, extent: Extent) -> Iterator[bytes]:
                 yield block[header:]
                 header = max(header - len(block), 0)
         except UnicodeError:
-            raise RowFault(None, "", "is not valid UTF-16: save the file as UTF-8") from None
+            cause = f"is not valid {found.encoding[:6].upper()}: save the file as UTF-8"
+            raise RowFault(None, "", cause) from None
 
 
 def _read_to_end(file: IO[bytes]) -> Iterator[bytes]:

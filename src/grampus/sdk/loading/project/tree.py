@@ -27,7 +27,7 @@ from grampus.sdk.loading.project.file import ProjectFile, read_project_file
 from grampus.sdk.loading.project.whole import WholeProject
 from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root, is_project
-from grampus.system.text_files import display_path
+from grampus.system.text_files import display_path, to_text
 
 #: Folders that are not searched for workflows, unless `workflows` names them.
 _NOT_SEARCHED = frozenset({"tests", "test", "site-packages", "dbt_packages"})
@@ -311,11 +311,11 @@ def _with_parents(name: str) -> Iterator[str]:
 
 
 def _read(path: Path) -> bytes:
-    """Returns a regular file without NULs, so that names are also found in UTF-16."""
+    """Returns the beginning of a regular file as UTF-8."""
     if not (path.is_file() and os.access(path, os.R_OK)):
         return b""
     with path.open("rb") as file:
-        return file.read(FILE_LIMIT).replace(b"\0", b"")
+        return to_text(file.read(FILE_LIMIT), "replace").encode()
 
 
 def _declares(path: Path) -> bool:

@@ -11,6 +11,7 @@ from typing import Any
 
 from grampus.domain.note_path import DEPTH_LIMIT, folder_of, read_note_path
 from grampus.errors import InvalidInput
+from grampus.system.text_files import to_text
 from grampus.tasks.notebook.working_copy.disk import FILE, FOLDER, Disk, Found, describe
 from grampus.tasks.notebook.working_copy.rules import join
 from grampus.tasks.notebook.working_copy.state import Stamp
@@ -181,7 +182,7 @@ def _compile(content: bytes) -> Any:
     from pathspec import GitIgnoreSpec
 
     lines = []
-    for line in content.decode("utf-8-sig", errors="replace").splitlines():
+    for line in to_text(content, "replace").splitlines():
         with suppress(ValueError, re.error):
             GitIgnoreSpec.from_lines([line])
             lines.append(line)
