@@ -61,7 +61,7 @@ async def secrets(api):
     await api.check("allowSecret", {"name": "s", "workflows": ["*"]})
     await api.check("putVariable", {"value": "y" * 131_000}, name="v")
     webhook = {"kind": "webhook", "fields": {"url": "http://127.0.0.1:22999/"}}
-    await api.call("putConnection", webhook, name="new")
+    await api.call("putConnection", webhook, name="new", query={"workflows": "*"})
     for operation in ("listSecrets", "listConnections", "listVariables", "recordBackupKey"):
         await api.check(operation)
     await api.check("unlockSecrets", await api.call("getBackupKey"))

@@ -118,6 +118,7 @@ class SecretReader(Protocol):
         defaulted: tuple[str, ...] = (),
         for_notes: tuple[str, ...] = (),
         scopes: tuple[tuple[str, str], ...] | None = None,
+        is_earlier: bool = False,
     ) -> dict[str, str]: ...
     def is_locked(self) -> bool: ...
 
