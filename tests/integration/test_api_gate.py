@@ -11,10 +11,10 @@ import httpx
 import pytest
 from api_node import TOKEN, TOKEN_FILE, Node, play, play_live, problem_of, shell
 
+from grampus.api import open_watches
 from grampus.api.backend import WorkerLoad
 from grampus.api.http import request_guard
 from grampus.api.http.request_guard import allowed_hosts
-from grampus.api.routes.keys import watch_limit
 from grampus.api.run_notifier import MAX_STREAMS
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded
@@ -265,15 +265,15 @@ def test_watches_have_a_limit_of_their_own_and_the_refusal_says_how_to_raise_it(
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr(request_guard, "MAX_REQUESTS", 1)
-    monkeypatch.setattr(watch_limit, "_FEWEST", 1)
-    monkeypatch.setattr(watch_limit, "MAX_WATCHES", 2)
+    monkeypatch.setattr(open_watches, "_FEWEST", 1)
+    monkeypatch.setattr(open_watches, "MAX_WATCHES", 2)
     monkeypatch.setattr("grampus.api.routes.keys.kv.WATCHES_PER_SECOND", 1)
     path = "/api/v1/kv?watch=true"
 
     async def scenario(node, client):
         async with AsyncExitStack() as stack:
             for files, heartbeat in (16_383, "2"), (16_384, "3"):
-                monkeypatch.setattr(watch_limit, "file_limit", partial(int, files))
+                monkeypatch.setattr(open_watches, "file_limit", partial(int, files))
                 watch = await stack.enter_async_context(client.stream("GET", path))
                 assert watch.headers["Grampus-Heartbeat"] == heartbeat
                 detail = problem_of(await client.get(path), 429, "overloaded")["detail"]

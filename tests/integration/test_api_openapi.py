@@ -85,6 +85,7 @@ EXPECTED = {
     "POST /api/v1/cluster/members/{name}/{action}",
     "POST /api/v1/cluster/checks", "GET /api/v1/cluster/checks/{index}",
     "GET /api/v1/kv", "GET /api/v1/kv/{key}", "PUT /api/v1/kv/{key}", "DELETE /api/v1/kv/{key}",
+    "DELETE /api/v1/kv",
     "POST /api/v1/kv:txn", "POST /api/v1/sessions", "DELETE /api/v1/sessions/{session}",
     "POST /api/v1/sessions/{session}/keep-alive", "POST /api/v1/locks/{name}",
     "GET /api/v1/locks", "GET /api/v1/locks/{name}", "POST /api/v1/locks:break",

@@ -422,16 +422,22 @@ def test_an_idle_watch_from_a_later_revision_keeps_its_place(tmp_path, monkeypat
     play_live(tmp_path, scenario)
 
 
-def test_a_shutdown_does_not_wait_for_a_watcher_that_has_stopped_reading(tmp_path) -> None:
+def test_a_shutdown_does_not_wait_for_a_watcher_that_has_stopped_reading(
+    tmp_path, monkeypatch
+) -> None:
+    connections = []
+    monkeypatch.setattr(
+        connection_limits.HttpConnection, "_start_timer", lambda self: connections.append(self)
+    )
+
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
         shared = node.app.state.shared
         async with connected(client) as (reader, writer):
             writer.write(watch_with("prefix=a"))
             await reader.readuntil(b"\n\n")
-            (stream,) = shared.watches
-            connection = stream._connection
+            (connection,) = connections
             connection.transport.get_extra_info("socket").setsockopt(SOL_SOCKET, SO_SNDBUF, 4096)
-            while not (connection.flow.write_paused and stream._task):
+            while not shared.watches.blocked_bytes:
                 await client.put("/api/v1/kv/a", content=b"v" * VALUE_LIMIT)
             shared.backend.keys.close()
             await until(lambda: not shared.watches and connection not in connection.connections)

@@ -41,8 +41,11 @@ def watch_request(token, query=""):
 
 
 async def next_chunk(reader):
-    size = int(await reader.readline(), 16)
-    return (await reader.readexactly(size + 2))[:-2]
+    """Returns whole events, which can take several chunks of HTTP."""
+    data = b""
+    while not data.endswith(b"\n\n") and (size := int(await reader.readline(), 16)):
+        data += (await reader.readexactly(size + 2))[:-2]
+    return data
 
 
 async def events_until(reader, revision):

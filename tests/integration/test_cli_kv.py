@@ -50,6 +50,15 @@ def test_a_key_is_put_read_and_deleted(grampus: Call) -> None:
     assert grampus("kv", "delete", "/a/b")[0] == 6
 
 
+def test_a_prefix_is_deleted_in_as_many_requests_as_it_takes(grampus: Call, monkeypatch) -> None:
+    monkeypatch.setattr("grampus.sdk.coordination.key_store.DELETES_PER_REQUEST", 2)
+    for key in ("/a/1", "/a/2", "/a/3", "/b"):
+        grampus("kv", "put", key, "")
+    assert grampus("kv", "delete", "--prefix", "/a/", "--if-revision", "1")[0] == 2
+    assert grampus("kv", "delete", "--prefix", "/a/")[:2] == (0, "deleted 3 keys\n")
+    assert json.loads(grampus("kv", "delete", "--prefix", "/", "-o", "json")[1]) == {"deleted": 1}
+
+
 def test_a_condition_that_fails_is_code_4(grampus: Call) -> None:
     assert grampus("kv", "put", "/a", "1", "--if-revision", "0")[:2] == (0, "1\n")
     code, out, err = grampus("kv", "put", "/a", "1", "--if-revision", "0")

@@ -256,7 +256,7 @@ def test_a_list_of_members_catches_up(client, wire, monkeypatch, caplog, error):
 
 
 def test_a_list_that_could_not_be_kept_up_to_date_is_refused(client, monkeypatch):
-    monkeypatch.setattr("grampus.api.routes.keys.watch_limit.MAX_WATCHES", 0)
+    monkeypatch.setattr("grampus.api.open_watches.MAX_WATCHES", 0)
     monkeypatch.setattr("grampus.sdk.coordination.members.RECONNECT_TIMEOUT_S", 0)
     with pytest.raises(Overloaded, match="watches are open"):
         client.kv.members("s")

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from grampus.errors import Compacted
-from grampus.ledger.keys import keyspace
+from grampus.ledger.keys import limits
 from grampus.ledger.keys.commands import (
     BeginSession,
     Command,
@@ -186,7 +186,7 @@ class Space(RuleBasedStateMachine):
         size = "sum(length(key) + ifnull(length(value), 0))"
         live = db.one(f"SELECT ifnull({size}, 0), count(*) FROM kv")
         past = db.one(f"SELECT count(*), ifnull({size}, 0) FROM kv_history")
-        assert counts == (live[0] + live[1] * keyspace.KEY_OVERHEAD_BYTES, *past)
+        assert counts == (live[0] + live[1] * limits.KEY_OVERHEAD_BYTES, *past)
 
     @invariant()
     def a_replay_makes_the_same_ledger(self) -> None:

@@ -34,6 +34,11 @@ const TITLES: Record<string, string> = {
   exposed_service: "Service * can be reached without a login",
   private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",
+  many_keys: "Keys are running out of room",
+  many_sessions: "Sessions are running out",
+  many_watches: "Server * has many watches",
+  many_commands: "Worker * runs many commands",
+  open_keys: "Some workflows can use every team's keys",
   skipped_ticks: "* keeps skipping run dates",
 }
 

@@ -32,11 +32,12 @@ from grampus.auth.tickets import TICKET_HEADER
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
 from grampus.domain.access.notes import owner_of_note
 from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, Role
+from grampus.domain.access.shares import account_of_tasks
 from grampus.domain.service import WORKBENCH
 from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import Unauthorized
-from grampus.ledger.access.scopes import read_scope
+from grampus.ledger.access.scopes import read_task_rights
 from grampus.ledger.reservations.queries import read_barred
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import LiveAttemptView
@@ -87,6 +88,8 @@ class AttemptCredentials:
             kind = CallerKind.KERNEL
         has_users = await self._directory.has_users()
         barred = await self._backend.reads.query(read_barred, attempt.group) if has_users else ()
+        teams: tuple[str, ...] = ()
+        account = ""
         if not has_users:
             name = read_author(headers.get(AUTHOR_HEADER)) or NODE_USER
             if _is_below(scope["path"], KEY_PATHS) or scope["path"] == _ME:
@@ -98,7 +101,9 @@ class AttemptCredentials:
             else:
                 return None
         elif kind is CallerKind.TASK:
-            pattern, _ = await self._backend.reads.query(read_scope, attempt.run)
+            pattern, has_all_keys = await self._backend.reads.query(read_task_rights, attempt.run)
+            teams = () if has_all_keys else (await self._directory.table()).teams
+            account = account_of_tasks(pattern, attempt.workflow)
             grants = (Grant(Role.VIEWER if attempt.only_reads_models else Role.OPERATOR, pattern),)
         elif kind is CallerKind.KERNEL:
             owner = await kernel_caller(self._backend, self._directory, attempt.run)
@@ -111,6 +116,7 @@ class AttemptCredentials:
         return Caller(
             kind=kind, name=name, grants=grants, run=attempt.run, workflow=attempt.workflow,
             note=attempt.note, barred=barred, home=owner_of_note(attempt.note),
+            teams=teams, account=account,
         )  # fmt: skip
 
 

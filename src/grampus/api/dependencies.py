@@ -18,6 +18,7 @@ from grampus.api.directory import Directory
 from grampus.api.logins.password_checks import PasswordChecks
 from grampus.api.logins.single_sign_on import SingleSignOn
 from grampus.api.metrics.metrics import Metrics
+from grampus.api.open_watches import OpenWatches
 from grampus.api.options.misplaced_options import OptionsRoute
 from grampus.api.options.query_parameters import check_query_parameters
 from grampus.api.refused_deliveries import RefusedDeliveries
@@ -48,8 +49,7 @@ class AppState:
     sso: SingleSignOn = field(default_factory=SingleSignOn)
     #: One object per request that waits for a lock.
     waiting: set[object] = field(default_factory=set)
-    #: One object per watch of keys.
-    watches: set[object] = field(default_factory=set)
+    watches: OpenWatches = field(default_factory=OpenWatches)
     #: One object per request that searches logs.
     log_searches: set[object] = field(default_factory=set)
     #: The runs for which the requests of tasks are waiting.

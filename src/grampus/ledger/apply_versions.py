@@ -146,3 +146,4 @@ HELD_USER_VERSION = 15  # A restore holds users too.
 EXPOSURE_VERSION = 15  # A revision is rejected if the network can reach its port.
 PRIVATE_RUN_VERSION = 15  # The metrics of a private run don't become a row of an experiment.
 CHOICE_VERSION = 15  # With users, a secret that nobody chose names for reaches only earlier ones.
+SHARE_VERSION = 15  # Keys belong to teams, and each user has a share of the keys and sessions.

@@ -7,6 +7,11 @@ from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.storage.sqlite import Database
 
 
+def has_users(db: Database) -> bool:
+    """Returns True once a user was added or a group has got a role."""
+    return db.one("SELECT 1 FROM meta WHERE key = 'has_users'") is not None
+
+
 def awaits_team(db: Database, name: str, version: int) -> bool:
     """Returns True if a version has no team, but would get one if it were applied now. Applying it
     then makes a new version, so that its unfinished runs keep their folders."""
@@ -14,6 +19,12 @@ def awaits_team(db: Database, name: str, version: int) -> bool:
         return False
     sql = "SELECT 1 FROM version_scope WHERE workflow = ? AND version = ? AND NOT is_trusted"
     return not db.one(sql, (name, version)) and bool(find_team(db, name))
+
+
+def has_all_keys(db: Database, name: str, version: int) -> bool:
+    """Returns True if a version may use every team's keys. Applying it then makes a new one."""
+    sql = "SELECT has_all_keys FROM version_scope WHERE workflow = ? AND version = ?"
+    return bool(db.value(sql, (name, version)))
 
 
 def find_team(db: Database, name: str) -> str | None:

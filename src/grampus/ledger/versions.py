@@ -257,6 +257,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.restores", "schema_15.sql"),
         ("grampus.ledger.services", "schema_15.sql"),
         ("grampus.ledger.vault", "schema_15.sql"),
+        ("grampus.ledger.keys", "schema_15.sql"),
     ),
 }
 

@@ -498,6 +498,7 @@ class ClusterNode:
             clock_is_own=self._services.status.leads,
             leader_silence_ms=lambda: self._replica.leader_silence_ms,
         )  # fmt: skip
+        self._upkeep.watches = api.watch_usage
         await api.start()
         return api
 

@@ -255,6 +255,7 @@ class StandaloneNode:
         services, state = self._services, self._config.state
         encryption = self._expiries.tls = self._make_tls()
         api = self._make_api(encryption)
+        self._upkeep.watches = api.watch_usage
         await api.start()
         # With port 0 the system has chosen one.
         self._cluster.address = str(Listen(api.host, api.port))

@@ -200,6 +200,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     unreached: dict[int, str] = {}
     #: If its disk is nearly full, the number of bytes that it can't keep free. Otherwise 0.
     short_of: int = 0
+    #: How many commands in its tasks each account has: see `StartCommand`.
+    commands: dict[str, Count] = {}
 
 
 class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):

@@ -11,6 +11,8 @@ from msgspec import Meta, Struct
 
 #: For this command, the worker starts OpenSSH's `sshd -i`. Its input begins with an SshLogin.
 SSH_COMMAND = "grampus-sshd"
+#: How many commands a worker runs at once.
+MAX_COMMANDS = 32
 
 
 class SshLogin(Struct, frozen=True):
@@ -35,6 +37,8 @@ class StartCommand(Struct, frozen=True, array_like=True, tag="start-command"):
     #: Rows and columns of its terminal; None if it gets pipes.
     size: tuple[int, int] | None = None
     term: str = ""
+    #: Whose share of the worker's commands it uses; "" without users.
+    account: str = ""
 
 
 class UseCommand(Struct, frozen=True, array_like=True, tag="use-command"):

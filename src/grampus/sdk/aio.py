@@ -87,6 +87,10 @@ class AsyncKeys:
         """Deletes a key, and returns the revision of the deletion. Raises NotFound."""
         return await asyncio.to_thread(self._keys.delete, key, if_revision=if_revision)
 
+    async def delete_prefix(self, prefix: str) -> int:
+        """Deletes all keys that begin with `prefix`, and returns their number."""
+        return await asyncio.to_thread(self._keys.delete_prefix, prefix)
+
     async def range(
         self, prefix: str = "", *, limit: int | None = None, stale: bool = False
     ) -> list[Key]:

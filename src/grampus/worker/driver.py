@@ -589,7 +589,8 @@ class Worker:
         if session is not None:
             waiting, gpus = {**areas.waiting(), **self._core.held_back()}, self._workspace.gpus
             load = self._health.report(session, areas.states(), waiting)
-            load = replace(load, unreached=self._staged.unreached())
+            commands = dict(self._visits.count_commands())
+            load = replace(load, unreached=self._staged.unreached(), commands=commands)
             if self._routes is not None:
                 load = replace(load, look_ups=self._routes.look_up_trouble())
             if self._has_own_folder:

@@ -40,6 +40,7 @@ async def keys(api):
     puts = [{"put": {"key": f"k{n}", "value": "eHh4" * 400}} for n in range(128)]
     await api.check("changeKeys", {"then": puts})
     await api.check("changeKeys", {"then": [{"get": {"prefix": "small/", "limit": 500}}]})
+    await api.check("deleteKeys", prefix="small/", limit=1024)
     for operation in ("listSessions", "listRegistrations", "listLocks"):
         await api.check(operation, limit=1000)
     session = (await api.call("openSession", {"name": "s", "ttl": 3_600_000}))["session"]

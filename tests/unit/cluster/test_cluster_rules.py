@@ -308,7 +308,7 @@ def test_history_drops_its_oldest_revisions(book: Book, monkeypatch: pytest.Monk
 
 
 def test_history_pages_contain_whole_revisions(book: Book, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("grampus.ledger.keys.queries.PAGE_BYTES", 50)
+    monkeypatch.setattr("grampus.ledger.keys.queries.HISTORY_PAGE_BYTES", 50)
     monkeypatch.setattr("grampus.ledger.keys.queries.MAX_HISTORY_REVISIONS", 7)
     for n in range(20):
         book.ask(Txn(1, (), (PutOp(b"/a", b"x" * n), PutOp(b"/b", b"")), ()))

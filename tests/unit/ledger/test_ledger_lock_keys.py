@@ -94,7 +94,7 @@ def test_other_keys_cost_nobody_their_session():
     line = Line()
     others = [b"/members/a/b", b"/locks/own/recipe", b"/locks/flat"]
     line.ask(*(Put(5, key, b"", Origin(line.holder), True) for key in others))
-    assert [each.name for each in holders.list_locks(line.queries, "", 9)] == ["job", "own"]
+    assert [each.name for each in holders.list_locks(line.queries, "", 9, bool)] == ["job", "own"]
     line.ask(*(Delete(6, key) for key in [*others, place_key("job", line.waiter)]))
     assert (line.revoked(), line.keys()) == ([], [line.key.decode()])
 

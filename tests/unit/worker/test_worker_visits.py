@@ -95,6 +95,21 @@ def test_a_command_stops_with_its_task_and_is_forgotten_once_unused_and_reaped(w
     assert list(worker._commands) == ["running", "ended", "dying"]
 
 
+@pytest.mark.parametrize(
+    ("accounts", "counts"), [(["max", "anna", "eva"], [16, 8, 4]), ([""], [32])]
+)
+def test_each_user_has_a_share_of_the_commands(worker, accounts, counts):
+    def start_too_many(account):
+        for number in range(33):
+            worker._check_room(account)
+            worker._commands[account, number] = Mock(account=account)
+
+    for account in accounts:
+        with pytest.raises(Refused, match=f"{account}.*end one first"):
+            start_too_many(account)
+    assert list(worker.count_commands().values()) == counts
+
+
 def test_the_ports_are_limited_but_an_open_one_can_be_renewed(worker, monkeypatch):
     monkeypatch.setattr(visits, "MAX_PORTS", 2)
 

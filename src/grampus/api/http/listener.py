@@ -27,6 +27,7 @@ from grampus.api.identity.authentication import MAX_UNHEARD_MS, Authenticator
 from grampus.auth.login import LoginChecker
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.table import AccessTable
+from grampus.domain.health.crowding import Usage
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import Refused, UsageError
 from grampus.rpc.file_limits import MANY_FILES, file_limit, limit_connections
@@ -104,6 +105,9 @@ class ApiServer:
     @property
     def logins(self) -> LoginChecker:
         return self._shared.logins
+
+    def watch_usage(self) -> Usage:
+        return self._shared.watches.usage()
 
     async def access_for_gateways(self) -> AccessTable:
         """Returns users and logins; no logins if this server may have missed revocations."""

@@ -25,6 +25,7 @@ log = logging.getLogger("uvicorn.error")
 
 #: Seconds after which a request whose body is still on its way goes to h11, with its timeouts.
 BODY_WAIT_S = 0.2
+_CONNECTION = "grampus.connection"
 
 
 class PlainHandler(Protocol):
@@ -49,11 +50,17 @@ def start_task(
     return task
 
 
+def connection_of(scope: Scope) -> PlainConnection | None:
+    """Returns the connection of a request that has gone to h11."""
+    connection: PlainConnection | None = scope.get("state", {}).get(_CONNECTION)
+    return connection
+
+
 class PlainConnection(H11Protocol):
     """h11 is idle during a plain request, and doesn't see its bytes."""
 
     def __init__(self, config: uvicorn.Config, state: ServerState, make: MakeHandler) -> None:
-        super().__init__(config, state, {})
+        super().__init__(config, state, {_CONNECTION: self})
         self._handler = make(self)
         self._heads = HeadReader()
         #: The plain request, and what the client has sent after it without waiting.

@@ -131,7 +131,7 @@ class Authenticator:
         number = self._token.number
         # Once names are verified, one that is not could be taken for a user.
         if await self._directory.has_users():
-            return replace(node_caller(), stamp=number)
+            return replace(node_caller(), stamp=number, account=NODE_USER)
         name = read_author(headers.get(AUTHOR_HEADER)) or NODE_USER
         run = name.removeprefix("run ") if name.startswith("run ") else ""
         return replace(node_caller(name), stamp=number, run=run)

@@ -157,7 +157,8 @@ class _Request:
             present = await parts.authenticator.authenticate(self._scope)
         except GrampusError as error:
             return error
-        if present.grants == known.grants or (self._has_begun and has_no_less(present, known)):
+        is_same = (present.grants, present.teams) == (known.grants, known.teams)
+        if is_same or (self._has_begun and has_no_less(present, known)):
             self.caller = present
             return None
         return present
@@ -169,7 +170,7 @@ class _Request:
     ) -> list[object]:
         """See `ledger.access.acting`."""
         self._has_acted = self._has_acted or not self._is_read
-        if self.has_ended or (commands is None and not self.caller.user):
+        if self.has_ended or (commands is None and not signs_keys(self.caller)):
             return await propose(encoded)
         if not await self._parts.directory.is_supported():
             return await propose(encoded)
@@ -237,6 +238,12 @@ def as_caller(
     return _ENCODER.encode(
         As(at, who, caller.user, caller.token, stamp, run, operation, target, command)
     )
+
+
+def signs_keys(caller: Caller) -> bool:
+    """Returns True if a caller's writes of keys are wrapped in `As`: those of users, and of tasks
+    that have a share."""
+    return bool(caller.user or (caller.run and caller.account))
 
 
 def is_stale(answer: object) -> bool:

@@ -28,7 +28,7 @@ async def kernel_caller(backend: Backend, directory: Directory, run: str) -> Cal
     caller = table.caller_for(owner, CallerKind.KERNEL)
     if not caller.may(Role.AUTHOR, None):
         raise Unauthorized(f"this kernel belongs to {owner}, who may no longer run cells")
-    return replace(caller, grants=narrow(caller.grants, Role.AUTHOR, None))
+    return replace(caller, grants=narrow(caller.grants, Role.AUTHOR, None), expires=due)
 
 
 async def visitor_caller(backend: Backend, directory: Directory, key: bytes, ticket: str) -> Caller:

@@ -1,7 +1,8 @@
 """Decides who may read and write which keys.
 
-Rule: keys are common ground for all authors and tasks. Those below `/grampus/` are for admins,
-except as listed here. Only admins change the keys by which nodes announce their addresses.
+Rule: a team's keys are for its authors and tasks (`domain.access.key_teams`), and the others for
+all authors and tasks. Those below `/grampus/` are for admins, except as listed here. Only admins
+change the keys by which nodes announce their addresses.
 """
 
 from __future__ import annotations
@@ -11,16 +12,20 @@ from collections.abc import Sequence
 from grampus.api.rights.rights import Rights
 from grampus.cluster.monitor import SERVERS, WORKERS
 from grampus.cluster.server_side.server import ClusterServer
-from grampus.domain.access.caller import CallerKind
-from grampus.domain.access.roles import Role
+from grampus.domain.access.caller import CallerKind, explain_refusal
+from grampus.domain.access.key_teams import is_of_team, name_of_key, team_names_below
+from grampus.domain.access.roles import Role, covers
 from grampus.domain.cluster.key_names import LOCKS
 from grampus.domain.service import SERVICE_KEYS
 from grampus.domain.workbench import KERNEL_KEYS
+from grampus.errors import Forbidden
 from grampus.ledger.keys.commands import Compare, GetOp, Op, PutOp
 from grampus.ledger.keys.holders import keys_of_lock_owners
 
 _RESERVED = b"/grampus/"
 _PEOPLE = b"/grampus/people/"
+#: These belong to no team, whatever its pattern.
+_OF_GRAMPUS = (_RESERVED, SERVERS, WORKERS)
 
 
 def may_read(rights: Rights, key: bytes, *, is_prefix: bool = False) -> bool:
@@ -31,31 +36,43 @@ def may_read(rights: Rights, key: bytes, *, is_prefix: bool = False) -> bool:
     if key.startswith(SERVICE_KEYS):
         service, slash, _ = key.removeprefix(SERVICE_KEYS).partition(b"/")
         return bool(slash) and caller.may(Role.VIEWER, service.decode(errors="replace"))
-    is_open = key.startswith(KERNEL_KEYS) or _is_own(rights, key)
-    is_allowed = is_open or not _touches(key, is_prefix, _RESERVED)
+    if _touches(key, is_prefix, _RESERVED):
+        is_allowed = key.startswith(KERNEL_KEYS) or _is_own(rights, key)
+    else:
+        is_allowed = not find_closed_name(rights, key, is_prefix)
     return is_allowed and caller.may(_common_role(rights), None)
 
 
 def check_read(rights: Rights, key: bytes, *, is_prefix: bool = False) -> None:
     """Raises Forbidden."""
     if not may_read(rights, key, is_prefix=is_prefix):
+        _check_team(rights, key, is_prefix)
         if not key.startswith(_RESERVED):
             rights.require(None, _common_role(rights))
         _refuse(rights, key)
 
 
 def check_list(rights: Rights, prefix: bytes) -> None:
-    """Raises Forbidden unless the caller may list the prefix. Filter the list with `may_read`."""
-    if not prefix.startswith(SERVICE_KEYS):
-        rights.require(None, _common_role(rights))
+    """Raises Forbidden if the prefix names what the caller may not read. A wider one is allowed, so
+    filter the list with `may_read`."""
+    if prefix.startswith(SERVICE_KEYS):
+        return
+    role = _common_role(rights)
+    if find_closed_name(rights, prefix):
+        name, is_complete = name_of_key(prefix)
+        if is_complete or not any(own.startswith(name) for own in rights.caller.patterns(role)):
+            _check_team(rights, prefix, False)
+    rights.require(None, role)
 
 
 def check_write(rights: Rights, key: bytes, *, is_prefix: bool = False) -> None:
     """Raises Forbidden. The table has required the role already."""
-    if rights.caller.is_admin or _is_own(rights, key):
+    if rights.caller.is_admin:
         return
-    if any(_touches(key, is_prefix, each) for each in (_RESERVED, SERVERS, WORKERS)):
-        _refuse(rights, key)
+    if key.startswith(_OF_GRAMPUS) or (is_prefix and any(x.startswith(key) for x in _OF_GRAMPUS)):
+        if not _is_own(rights, key):
+            _refuse(rights, key)
+    _check_team(rights, key, is_prefix)
 
 
 async def check_break(rights: Rights, keys: ClusterServer, start: bytes, end: bytes = b"") -> None:
@@ -77,6 +94,28 @@ def check_txn(rights: Rights, compare: Sequence[Compare], ops: Sequence[Op]) -> 
         else:
             check = check_read if isinstance(op, GetOp) else check_write
             check(rights, op.start, is_prefix=bool(op.end))
+
+
+def find_closed_name(rights: Rights, key: bytes, is_prefix: bool = False) -> str:
+    """Returns the name of a key if it is another team's, or "". For a prefix, returns the first
+    such name or pattern below it."""
+    caller = rights.caller
+    if not caller.teams or key.startswith(_OF_GRAMPUS):
+        return ""
+    if is_prefix:
+        names = team_names_below(caller.teams, key)
+        return next((each for each in names if not caller.may(_common_role(rights), each)), "")
+    name = name_of_key(key).text
+    is_closed = is_of_team(caller.teams, name) and not caller.may(_common_role(rights), name)
+    return name if is_closed else ""
+
+
+def _check_team(rights: Rights, key: bytes, is_prefix: bool) -> None:
+    """The message has only the name, because the caller may not know the rest of the key."""
+    if name := find_closed_name(rights, key, is_prefix):
+        team = next(each for each in rights.caller.teams if covers(each, name))
+        missing = explain_refusal(rights.caller, _common_role(rights), team)
+        raise Forbidden(f"the keys and locks of {name[:100]} belong to the team {team}: {missing}")
 
 
 def _common_role(rights: Rights) -> Role:

@@ -40,7 +40,7 @@ class On(Enum):
     SOURCE = "all workflows and services of the project"
     SCHEDULED = "all scheduled workflows of the project"
     FILE = "a definition or model with this file, unless you uploaded it"
-    KEY = "any pattern, or the service for its own keys"
+    KEY = "the key's name if a team has it, or else any pattern"
     NOTE = "the note's top folder; any pattern for `shared/` and your home"
     OWN = "any pattern; only your own, unless you are an admin"
     DAG = "the DAG's workflow"
@@ -170,8 +170,8 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.KEY, "getKey", "listKeys"),
     **_rows(AUTHOR, On.KEY, "putKey", "deleteKey", "changeKeys", tasks=OPERATOR),
     **_rows(AUTHOR, On.ANY, "openSession", "keepAlive", "closeSession", tasks=OPERATOR),
-    **_rows(AUTHOR, On.ANY, "takeLock", "giveUpLock", "breakLock", tasks=OPERATOR),
-    **_rows(AUTHOR, On.ANY, "listLocks", "getLock", tasks=OPERATOR),
+    **_rows(AUTHOR, On.KEY, "takeLock", "giveUpLock", "breakLock", tasks=OPERATOR),
+    **_rows(AUTHOR, On.KEY, "listLocks", "getLock", "deleteKeys", tasks=OPERATOR),
     **_rows(AUTHOR, On.ANY, "listSessions", "listRegistrations", tasks=OPERATOR),
     # Workers, pools and the cluster
     **_rows(VIEWER, On.ANY, "listWorkers", "getCluster", "getHealth"),

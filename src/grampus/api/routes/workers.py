@@ -19,6 +19,7 @@ from grampus.api.metrics.run_metrics import (
     render_outdated,
     render_runs,
 )
+from grampus.api.metrics.usage_metrics import render_usage
 from grampus.api.offloading.offload import offload_scrape
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
@@ -44,6 +45,7 @@ from grampus.domain.resources.room import Room
 from grampus.errors import NotFound
 from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.expiry.queries import read_snapshot_rule
+from grampus.ledger.health.usage import read_usage
 from grampus.ledger.isolation.queries import is_isolation_on
 from grampus.ledger.runs.commands import DrainWorker
 from grampus.ledger.runs.queries.measures import read_measures
@@ -245,6 +247,8 @@ async def get_metrics(shared: TheState, request: Request, rights: TheRights) -> 
     text += render_demand(await offload_scrape(request, read_demand, now)).encode()
     last_snapshot = (await backend.reads.query(read_snapshot_rule)).last
     text += render_expiry(await backend.expiries.list(), last_snapshot).encode()
+    usages = [*await backend.reads.query(read_usage), shared.watches.usage()]
+    text += render_usage(usages).encode()
     # Only the leader has workers. Others don't ask it, so that they respond while it is down.
     if backend.status.connected():
         views = await backend.reads.query(RunQueries.workers)

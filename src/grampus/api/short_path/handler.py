@@ -14,11 +14,10 @@ from grampus.api.http.plain_connection import PlainConnection
 from grampus.api.http.plain_requests import SEEN, Head, encode_chunk, encode_headers, encode_status
 from grampus.api.http.request_guard import COMMON_HEADERS
 from grampus.api.http.server_list import CONNECTION
-from grampus.api.identity.on_behalf import as_caller, is_stale
+from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
 from grampus.api.problems import error_response
 from grampus.api.rights.keys import check_list, check_read, check_write
 from grampus.api.routes.keys import kv
-from grampus.api.routes.keys.watch_limit import check_room
 from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.keys.keys import encode_key
 from grampus.api.short_path.sender import Sender
@@ -132,7 +131,7 @@ class Handler:
         check_write(self._sender.rights_for("putKey"), key)
         origin = Origin(int(session[1])) if session else None
         command = writes.put(key, value, origin, origin is not None)
-        if caller.user:
+        if signs_keys(caller):
             now = self._path.state.backend.clock.now()
             command = as_caller(caller, now, "putKey", "keys", command)
         writes.add(command, self._on_written)
@@ -207,7 +206,7 @@ class Handler:
         heartbeat_s = kv.heartbeat_for(state.watches)
         try:
             after = await self._keys.begin_watch(prefix, first, view)
-            check_room(state.watches)
+            state.watches.check_room(sender.caller.account)
             if not sender.is_current() or self._connection.transport.is_closing():
                 raise Unusual
             until = min(after, self._keys.watch_hub.revision)

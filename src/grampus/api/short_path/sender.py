@@ -7,11 +7,11 @@ from fastapi.routing import APIRoute
 from starlette.types import Scope
 
 from grampus.api.identity.authentication import Authenticator
-from grampus.api.identity.on_behalf import has_no_less
 from grampus.api.rights.rights import Rights, check_route, rights_of
 from grampus.api.routes.keys import kv
+from grampus.api.routes.keys.watch_rights import WatchRights
+from grampus.api.run_notifier import RunNotifier
 from grampus.domain.access.caller import Caller
-from grampus.errors import GrampusError
 
 ROUTES = {each.operation_id: each for each in kv.router.routes if isinstance(each, APIRoute)}
 
@@ -42,19 +42,6 @@ class Sender:
             self._rights[operation] = rights_of(request)
         return self._rights[operation]
 
-    async def keeps_rights(self) -> bool:
-        """Returns True if the caller of a stream has lost nothing since it began."""
-        while not self.is_current():
-            # The rights that are noted here may be outdated from now on.
-            self.is_lasting = False
-            self._epoch = self._authenticator.epoch
-            try:
-                present = await self._authenticator.authenticate(self._scope)
-            except GrampusError:
-                return False
-            if present.grants != self.caller.grants and not has_no_less(present, self.caller):
-                return False
-            self.caller = present
-            if self._epoch == self._authenticator.epoch:
-                break
-        return True
+    def follow(self, notifier: RunNotifier, prefix: bytes) -> WatchRights:
+        rights = self.rights_for("listKeys")
+        return WatchRights(self._authenticator, notifier, self._scope, rights, prefix, self._epoch)

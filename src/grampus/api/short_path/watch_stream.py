@@ -2,7 +2,7 @@
 
 A watch that is up to date has no task: the hub wakes it, and it writes. It gets one while it has to
 wait: for its client to read, for the ledger's history, for a majority, or for a check of its
-rights. Meanwhile it keeps only its position, so a slow client misses nothing, or is told
+rights. Meanwhile it keeps its position and one chunk, so a slow client misses nothing, or is told
 `compacted`. A watch that is behind gets one page each time the hub wakes it, so that many of them
 don't hold up the event loop.
 """
@@ -16,6 +16,7 @@ from urllib.parse import parse_qsl
 
 from grampus.api.http.plain_connection import PlainConnection
 from grampus.api.http.plain_requests import Head, encode_chunk
+from grampus.api.routes.keys.open_watch import PIECE_BYTES, OpenWatch
 from grampus.api.routes.keys.watch_events import last_words, progress
 from grampus.api.short_path.sender import Sender
 from grampus.api.short_path.shared import ShortPath
@@ -55,16 +56,17 @@ class WatchStream:
         """Call `begin` next. Raises Overloaded."""
         self._path = path
         self._connection = connection
-        self._sender = sender
-        self._rights = sender.rights_for("listKeys")
         self._on_end = on_end
         self._hub = path.state.backend.keys.watch_hub
         self._watcher = self._hub.add((prefix, end_of_prefix(prefix)), after, self._on_wake)
+        self._current = sender.follow(path.state.notifier, prefix)
+        self._open = OpenWatch(path.state.watches, self._current, connection)
         self._task: asyncio.Task[None] | None = None
         self._has_ended = False
+        #: The chunk that is being written, and how many of its bytes have been.
+        self._chunk, self._written = b"", 0
 
     def begin(self, head: bytes, until: int, heartbeat_s: float) -> None:
-        self._path.state.watches.add(self)
         self._heartbeat_s = heartbeat_s
         self._connection.transport.write(head)
         self._write(encode_chunk(progress(until)))
@@ -77,7 +79,9 @@ class WatchStream:
         self._has_ended = True
         self._timer.cancel()
         self._hub.remove(self._watcher)
-        self._path.state.watches.remove(self)
+        if self._chunk:
+            self._open.cut_off()
+        self._open.close()
         if self._task is not None:
             self._task.cancel()
         self._on_end()
@@ -86,21 +90,25 @@ class WatchStream:
         if self._has_ended:
             return
         if self._hub.is_closed:
-            if self._connection.transport.get_write_buffer_size():
-                # The server doesn't wait for a slow client, which can continue at another one.
-                self._connection.transport.abort()
             self.end()
             return
         if self._task is not None:
             return
-        must_wait = self._connection.flow.write_paused or not self._sender.is_current()
+        must_wait = self._is_blocked or not self._current.is_current()
         page = None if must_wait else self._hub.next_in_memory(self._watcher)
         if page is None:
             self._task = self._connection.spawn(self._catch_up(is_idle=False))
             return
         if page.facts:
             self._send(page)
-        if self._watcher.may_have_changes:
+        self._go_on()
+
+    @property
+    def _is_blocked(self) -> bool:
+        return bool(self._chunk) or self._open.is_blocked
+
+    def _go_on(self) -> None:
+        if self._watcher.may_have_changes or self._is_blocked:
             self._hub.wake_in_turn(self._watcher)
 
     def _on_timer(self) -> None:
@@ -117,18 +125,21 @@ class WatchStream:
         except (Compacted, NoQuorum, Stopped) as error:
             self._write(encode_chunk(last_words(error)))
         self._task = None
-        if not may_go_on:
+        if may_go_on:
+            self._go_on()
+        else:
             self.end()
-        elif self._watcher.may_have_changes:
-            self._hub.wake_in_turn(self._watcher)
 
     async def _send_next_page(self, is_idle: bool) -> bool:
         """Returns False if the stream has to end. Its client connects again, and is told why."""
-        await self._connection.flow.drain()
+        while self._is_blocked:
+            if not await self._open.drain(self._chunk):
+                return False
+            self._write_pieces()
         page = await self._hub.next_page(self._watcher)
         if is_idle and not page.facts:
             await self._path.state.backend.keys.check_majority()
-        if not await self._sender.keeps_rights():
+        if not await self._current.keeps_rights():
             return False
         if page.facts:
             self._send(page)
@@ -137,9 +148,18 @@ class WatchStream:
         return True
 
     def _send(self, page: HistoryPage) -> None:
-        self._write(self._path.chunk_of(page, self._rights))
+        self._write(self._path.chunk_of(page, self._current.rights))
 
     def _write(self, chunk: bytes) -> None:
         self._written_at = self._connection.loop.time()
-        if not self._connection.transport.is_closing():
-            self._connection.transport.write(chunk)
+        self._chunk, self._written = chunk, 0
+        self._write_pieces()
+
+    def _write_pieces(self) -> None:
+        transport, flow = self._connection.transport, self._connection.flow
+        while self._written < len(self._chunk) and not transport.is_closing():
+            if flow.write_paused:
+                return
+            transport.write(self._chunk[self._written : self._written + PIECE_BYTES])
+            self._written += PIECE_BYTES
+        self._chunk = b""

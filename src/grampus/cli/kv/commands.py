@@ -28,6 +28,7 @@ from grampus.cli.output import (
     print_result,
     print_table,
 )
+from grampus.errors import UsageError
 
 app = CommandGroup("kv")
 Key = Annotated[str, typer.Argument(metavar="KEY", help="Name of the key.")]
@@ -101,11 +102,30 @@ def delete(
         int | None,
         typer.Option(min=1, metavar="N", help="Only if the key was last written at revision N."),
     ] = None,
+    prefix: Annotated[
+        bool,
+        typer.Option("--prefix", help="Delete all keys that begin with KEY, and print how many."),
+    ] = False,
     output: Output = Format.text,
 ) -> None:
     """Delete a key and print the new revision.
 
-    Exit code 6 if the key does not exist, 4 if --if-revision does not match."""
+    Exit code 6 if the key does not exist, 4 if --if-revision does not match.
+
+    \b
+    Example:
+      grampus kv delete --prefix /ml_cache/
+    """
+    if prefix:
+        if if_revision is not None:
+            raise UsageError("--if-revision is for a single key: leave it out, or --prefix")
+        with connect() as client:
+            count = client.kv.delete_prefix(key)
+        if output is Format.json:
+            print_json({"deleted": count})
+        else:
+            print(f"deleted {count} {'key' if count == 1 else 'keys'}")
+        return
     with connect() as client:
         revision = client.kv.delete(key, if_revision=if_revision)
     if output is Format.json:

@@ -34,14 +34,17 @@ from grampus.ledger.keys.commands import (
     BeginSession,
     Compare,
     Deleted,
+    DeleteOp,
     EndSession,
     Op,
     Origin,
     TxnDone,
     Written,
 )
+from grampus.ledger.keys.endpoint_keys import is_of_endpoint
 from grampus.ledger.keys.limits import (
     MAX_SESSIONS_PER_NODE,
+    TXN_LIMIT,
     check_key,
     check_name,
     check_prefix,
@@ -325,6 +328,22 @@ class ClusterServer:
         too many.
         """
         return await self._delete(prefix, True, origin)
+
+    async def delete_in_steps(self, prefix: bytes, limit: int | None) -> Deleted:
+        """Deletes the keys that begin with `prefix`, up to `limit`, in as many revisions as that
+        takes. Other writes get their turn in between."""
+        check_key(prefix, "prefix")
+        start, end = prefix, end_of_prefix(prefix)
+        revision, count = self.watch_hub.revision, 0
+        while limit is None or count < limit:
+            step = TXN_LIMIT if limit is None else min(TXN_LIMIT, limit - count)
+            found = await self.query(partial(KeyQueries.keys, start=start, end=end, limit=step))
+            if not found:
+                break
+            done = await self.txn((), [DeleteOp(key) for key in found if not is_of_endpoint(key)])
+            count += sum(each.count for each in done.results if isinstance(each, Deleted))
+            start, revision = found[-1] + b"\0", done.revision
+        return Deleted(revision, count)
 
     async def _delete(self, start: bytes, prefix: bool, origin: Origin | None) -> Deleted:
         answer = await self.writes.propose(self.writes.delete(start, prefix, origin))

@@ -2,7 +2,7 @@
 
 A watch has a position, which is a revision, and no queue. The newest changes are kept in memory
 once for all watches, within limits; a watch that is further behind reads the history in the ledger.
-So a slow client needs no memory on the server and misses no change. It gets Compacted when the
+So a slow client costs one page at most, and misses no change. It gets Compacted when the
 history does not reach back to its position. Revisions are delivered whole and in order.
 
 `watch_next` waits for the next change only and needs no task. All such watches of one range share
@@ -20,7 +20,7 @@ from functools import partial
 from grampus.cluster.server_side.range_index import Range, RangeIndex
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, Lagging, Overloaded
-from grampus.ledger.keys.queries import MAX_HISTORY_REVISIONS, PAGE_BYTES, HistoryPage
+from grampus.ledger.keys.queries import HISTORY_PAGE_BYTES, MAX_HISTORY_REVISIONS, HistoryPage
 from grampus.ledger.keys.reader_pool import KeyReaders
 from grampus.ledger.keys.values import KeyChange, KeysChanged
 
@@ -299,7 +299,7 @@ class WatchHub:
             event = self._events[place]
             if mine := _pick(keys, event):
                 size += _size(mine)
-                if found and (size > PAGE_BYTES or len(found) == MAX_HISTORY_REVISIONS):
+                if found and (size > HISTORY_PAGE_BYTES or len(found) == MAX_HISTORY_REVISIONS):
                     until = found[-1].revision
                     break
                 found.append(mine)

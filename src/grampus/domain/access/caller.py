@@ -57,6 +57,10 @@ class Caller(Struct, frozen=True, kw_only=True):
     barred: tuple[str, ...] = ()
     #: The user whose private notes, and the runs of those, the caller may see; "" for none.
     home: str = ""
+    #: The teams whose keys take a role on their name: see `key_teams`.
+    teams: tuple[str, ...] = ()
+    #: Whose share of a limit the caller uses: see `shares`. It is "" until there are users.
+    account: str = ""
 
     @property
     def is_admin(self) -> bool:

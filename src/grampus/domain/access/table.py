@@ -25,6 +25,8 @@ class AccessTable(Struct, frozen=True, kw_only=True):
     tokens: dict[str, ApiToken] = {}
     #: The users and groups that wait for an admin's release after a restore.
     held: frozenset[str] = frozenset()
+    #: See `key_teams.teams_of`.
+    teams: tuple[str, ...] = ()
 
     def grants_of(self, name: str) -> tuple[Grant, ...]:
         """Returns the grants of a user and of their groups; none for a disabled or unknown user."""
@@ -42,6 +44,7 @@ class AccessTable(Struct, frozen=True, kw_only=True):
         return Caller(
             kind=kind, name=name, user=name, home=name, grants=self.grants_of(name),
             groups=person.groups if person else (), stamp=person.stamp if person else 0,
+            teams=self.teams, account=name if self.has_users else "",
         )  # fmt: skip
 
     def caller_of(self, token: ApiToken) -> Caller:
@@ -54,6 +57,7 @@ class AccessTable(Struct, frozen=True, kw_only=True):
             operations=frozenset(token.operations), expires=self.end_of(token),
             # A token that is limited to some names does not open the home of its user.
             home=token.person if token.pattern in (None, EVERYTHING) else "",
+            teams=self.teams, account=token.person if self.has_users else "",
         )  # fmt: skip
 
     def end_of(self, token: ApiToken) -> int:

@@ -22,6 +22,7 @@ from grampus.ledger.access.commands import (
 from grampus.ledger.access.former_authors import remember_lost_roles
 from grampus.ledger.access.logins import LogInByProvider, SetPassword
 from grampus.ledger.access.rows import node_token_number
+from grampus.ledger.access.scopes import account_of
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
 from grampus.ledger.apply_versions import ACCESS_VERSION, OWNER_VERSION
 from grampus.ledger.commands import Refusal
@@ -54,9 +55,9 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
     before = len(tx.batch.events)
     tx.actor = actor
     if handle_keys := keys.get(type(inner)):
-        tx.space.user = actor.user
+        tx.space.user, tx.space.account = actor.user, account_of(tx, actor)
         answer, events = handle_keys(tx.space, inner), []
-        tx.space.user = ""
+        tx.space.user = tx.space.account = ""
     else:
         answer, events = handlers[type(inner)](tx, inner), tx.batch.events[before:]
     tx.actor = None

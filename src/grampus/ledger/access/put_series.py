@@ -9,6 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.ledger.access import audit
+from grampus.ledger.access.scopes import account_of
 from grampus.ledger.actor import As
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import Put, Written
@@ -53,9 +54,9 @@ class PutSeries:
         if put is None:
             self.end()
             return None
-        tx.space.user = command.user
+        tx.space.user, tx.space.account = command.user, account_of(tx, command)
         answer = HANDLERS[tx.version][Put](tx.space, put)
-        tx.space.user = ""
+        tx.space.user = tx.space.account = ""
         if isinstance(answer, Refusal):
             self.end()
             self._record(command, answer.code, 1)

@@ -7,6 +7,7 @@ from functools import lru_cache
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.access.key_teams import teams_of
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.ledger.access import rows
@@ -65,6 +66,7 @@ def read_table(queries: RunQueries) -> AccessTable:
             grants=grants,
             tokens={row[0]: rows.read_token(row) for row in tokens},
             held=frozenset(name for (name,) in held),
+            teams=teams_of(each for own in grants.values() for each in own),
         )
 
 

@@ -10,6 +10,7 @@ from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.people import GROUP, ApiToken, Person, TokenKind
 from grampus.domain.access.roles import ADMIN, Grant, Role, narrow
 from grampus.ledger.actor import NO_STAMP, As
+from grampus.ledger.team_rows import has_users as has_users
 from grampus.storage.sqlite import Database
 
 PEOPLE = (
@@ -39,11 +40,6 @@ def read_token(row: Any) -> ApiToken:
         id, person, TokenKind(kind), hash, created, expires, cookie, role and Role(role), pattern,
         tuple(only.split(",")) if only else (), label, ended, by,
     )  # fmt: skip
-
-
-def has_users(db: Database) -> bool:
-    """Returns True once a user was added or a group has got a role."""
-    return db.one("SELECT 1 FROM meta WHERE key = 'has_users'") is not None
 
 
 def find_person(db: Database, name: str) -> Person | None:

@@ -11,10 +11,12 @@ from typing import Any, NamedTuple
 
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.roles import BUILT_IN, EVERYTHING, Role
+from grampus.domain.access.shares import account_of_tasks
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.ledger.access.owners import find_disabled_owner
 from grampus.ledger.access.rows import actor_grants, has_users
-from grampus.ledger.apply_versions import ACCESS_VERSION, ISOLATION_VERSION
+from grampus.ledger.actor import As
+from grampus.ledger.apply_versions import ACCESS_VERSION, ISOLATION_VERSION, SHARE_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -52,6 +54,36 @@ def read_scope(queries: RunQueries, run: str) -> Scope:
     return scope_of_run(queries.database, run)
 
 
+def read_task_rights(queries: RunQueries, run: str) -> tuple[str, bool]:
+    """Returns the pattern of `read_scope`, and whether the tasks may use every team's keys."""
+    sql = (
+        "SELECT s.has_all_keys FROM run r JOIN version_scope s"
+        " ON s.workflow = r.workflow AND s.version = r.version WHERE r.id = ?"
+    )
+    has_all_keys = not queries.has_version(SHARE_VERSION) or queries.database.value(sql, (run,))
+    return read_scope(queries, run).pattern, bool(has_all_keys)
+
+
+def list_with_all_keys(queries: RunQueries) -> list[str]:
+    """Returns the workflows and services whose newest version may use every team's keys."""
+    if not queries.has_version(SHARE_VERSION):
+        return []
+    rows = queries.database.query(
+        "SELECT w.name FROM workflow w JOIN version_scope s ON s.workflow = w.name"
+        " AND s.version = w.version WHERE s.has_all_keys AND NOT w.deleted ORDER BY w.name"
+    )
+    return [name for (name,) in rows]
+
+
+def account_of(tx: RunTransaction, actor: As) -> str:
+    """Returns whose share the keys and sessions of a command count for."""
+    if tx.version < SHARE_VERSION:
+        return ""
+    if actor.user or not actor.run:
+        return actor.user
+    return account_of_tasks(scope_of_run(tx.db, actor.run).pattern, actor.who.partition(":")[2])
+
+
 def keep_scope(handler: Handler, tx: RunTransaction, command: Any) -> object:
     """Stores the scope of the version that an apply or a trial creates, if it creates one."""
     if tx.actor is None or not has_users(tx.db):
@@ -87,6 +119,8 @@ def inherit_scope(tx: RunTransaction, service: str, version: int) -> None:
     alias has made it. Whoever caused that has not written its code."""
     if tx.version >= ACCESS_VERSION and has_users(tx.db):
         kept = "pattern, user, is_trusted" if tx.version >= ISOLATION_VERSION else "pattern, user"
+        if tx.version >= SHARE_VERSION:
+            kept += ", has_all_keys"
         tx.db.execute(
             f"INSERT INTO version_scope (workflow, version, {kept})"
             f" SELECT ?1, ?2, {kept} FROM version_scope WHERE workflow = ?1 AND version ="

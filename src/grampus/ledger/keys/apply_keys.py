@@ -1,7 +1,7 @@
 """Handlers that change keys and delete old history.
 
 Each handler first checks everything that could refuse the command, so that a refusal changes
-nothing. Size limits are checked as if no key was replaced, because that needs no reads.
+nothing.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from grampus.ledger.keys.commands import (
 )
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.keys.limits import (
-    KEY_OVERHEAD_BYTES,
     MAX_KEYS_PER_COMMAND,
     MAX_TXN_READ_BYTES,
+    size_of,
 )
+from grampus.ledger.keys.shares import account_of_put, refuse_growth
 from grampus.ledger.keys.values import KeyValue
 
-_FULL = Refusal("no-space", "the key space is full: delete keys that are no longer needed")
 _TOO_MANY = Refusal(
     "too-many",
     f"more than {MAX_KEYS_PER_COMMAND} keys would be deleted at once: delete them in several steps",
@@ -46,10 +46,10 @@ def put(space: Keyspace, command: Put) -> Written | Refusal:
         session = command.origin.session
         if not _may_own(space, session, 1):
             return _OWNER
-    if not space.room(_size(command)):
-        return _FULL
+    if refusal := refuse_growth(space, (command,), _size(command)):
+        return refusal
     space.begin()
-    space.put(command.key, command.value, session)
+    space.put(command.key, command.value, session, account_of_put(space, command))
     return Written(space.commit(command.at))
 
 
@@ -79,7 +79,9 @@ def txn(space: Keyspace, command: Txn) -> TxnDone | Refusal:
     for op in ops:
         match op:
             case PutOp():
-                space.put(op.key, op.value, session if op.ephemeral else 0)
+                space.put(
+                    op.key, op.value, session if op.ephemeral else 0, account_of_put(space, op)
+                )
                 results.append(Written(0))
             case DeleteOp():
                 results.append(Deleted(0, _delete(space, op)))
@@ -108,8 +110,8 @@ def _refuse(space: Keyspace, ops: tuple[Op, ...], session: int) -> Refusal | Non
                 deleted += 1
     if deleted > MAX_KEYS_PER_COMMAND:
         return _TOO_MANY
-    if size and not space.room(size):
-        return _FULL
+    if size and (refusal := refuse_growth(space, ops, size)):
+        return refusal
     if owned and not _may_own(space, session, owned):
         return _OWNER
     return None
@@ -122,7 +124,7 @@ def _may_own(space: Keyspace, session: int, more: int) -> bool:
 
 
 def _size(op: Put | PutOp) -> int:
-    return len(op.key) + len(op.value) + KEY_OVERHEAD_BYTES
+    return size_of(op.key, len(op.value))
 
 
 def _delete(space: Keyspace, op: Delete | DeleteOp) -> int:

@@ -26,6 +26,7 @@ from grampus.ledger.keys.limits import (
     MAX_UNACKED_REQUESTS,
 )
 from grampus.ledger.keys.lock_keys import LockGuard
+from grampus.ledger.keys.shares import refuse_session
 from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked
 
 
@@ -56,6 +57,16 @@ def begin_with_user(space: Keyspace, command: BeginSession) -> int | Refusal:
     answer = begin(space, command)
     if isinstance(answer, int) and answer > before:
         space.db.execute("UPDATE cluster_session SET user = ? WHERE id = ?", (space.user, answer))
+    return answer
+
+
+def begin_within_share(space: Keyspace, command: BeginSession) -> int | Refusal:
+    """Like `begin_with_user`, and counts a new session for the sender's account."""
+    before = space.batch.revision
+    answer = refuse_session(space, command.instance) or begin_with_user(space, command)
+    if isinstance(answer, int) and answer > before and space.account:
+        sql = "UPDATE cluster_session SET account = ? WHERE id = ?"
+        space.db.execute(sql, (space.account, answer))
     return answer
 
 

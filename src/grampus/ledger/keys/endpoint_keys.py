@@ -54,6 +54,10 @@ def txn(space: Keyspace, command: Txn) -> TxnDone | Refusal:
     return apply_keys.txn(space, command)
 
 
+def is_of_endpoint(key: bytes) -> bool:
+    return key.startswith(_PREFIXES)
+
+
 def _is_guarded(space: Keyspace, op: Delete | DeleteOp | PutOp | GetOp) -> bool:
     """Returns True if the operation would change guarded keys only."""
     match op:

@@ -147,5 +147,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     12: _VERSION_11,
     13: _VERSION_11,
     14: _VERSION_11,
-    15: _VERSION_11,
+    15: {**_VERSION_11, BeginSession: apply_sessions.begin_within_share},
 }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from msgspec import Struct
 
 from grampus.domain.cluster.key_names import LOCKS, MEMBERS, queue_of
@@ -15,6 +17,9 @@ _CLAIMS = (
     f"SELECT key, substr(value, 1, {MAX_VALUE_BYTES}), created, session FROM kv"
     " WHERE key >= ? AND key < ?"
 )
+
+#: Returns True for the keys that a list may have.
+IsShown = Callable[[bytes], bool]
 
 
 class Claim(Struct, frozen=True):
@@ -35,7 +40,7 @@ class LockView(Struct, frozen=True):
     waiters: tuple[Claim, ...]
 
 
-def list_locks(queries: KeyQueries, after: str, limit: int) -> list[LockView]:
+def list_locks(queries: KeyQueries, after: str, limit: int, is_shown: IsShown) -> list[LockView]:
     """Returns the locks that are held, beyond the one named `after`."""
     start = end_of_prefix(LOCKS + after.encode() + b"/") if after else LOCKS
     found: list[LockView] = []
@@ -47,7 +52,7 @@ def list_locks(queries: KeyQueries, after: str, limit: int) -> list[LockView]:
             break
         queue = queue_of(key)
         start = key + b"\0" if queue is None else end_of_prefix(queue)
-        if queue is not None and (lock := read_lock(queries, queue)):
+        if queue is not None and is_shown(queue) and (lock := read_lock(queries, queue)):
             found.append(lock)
     return found
 
@@ -66,21 +71,36 @@ def read_lock(queries: KeyQueries, queue: bytes) -> LockView | None:
     return LockView(name, holder, since, queries.count(queue, end) - 1, tuple(waiters))
 
 
-def list_registrations(queries: KeyQueries, after: bytes, limit: int) -> list[Claim]:
+def list_registrations(
+    queries: KeyQueries, after: bytes, limit: int, is_shown: IsShown
+) -> list[Claim]:
     """Returns the keys `/members/NAME/ID` beyond the key `after`."""
-    rows = queries.database.query(
-        f"{_CLAIMS} AND instr(substr(key, ?), ?) > 1 ORDER BY key LIMIT ?",
-        (max(MEMBERS, after + b"\0"), end_of_prefix(MEMBERS), len(MEMBERS) + 1, b"/", limit),
-    )
-    return [_claim(queries, *row) for row in rows]
+    found: list[Claim] = []
+    while len(found) < limit:
+        rows = queries.database.query(
+            f"{_CLAIMS} AND instr(substr(key, ?), ?) > 1 ORDER BY key LIMIT ?",
+            (max(MEMBERS, after + b"\0"), end_of_prefix(MEMBERS), len(MEMBERS) + 1, b"/", limit),
+        )
+        found += [_claim(queries, *row) for row in rows if is_shown(row[0])]
+        if len(rows) < limit:
+            break
+        after = rows[-1][0]
+    return found[:limit]
 
 
 def list_sessions(
-    queries: KeyQueries, after: int, limit: int
+    queries: KeyQueries, after: int, limit: int, is_shown: IsShown
 ) -> list[tuple[SessionInfo, list[bytes]]]:
-    """Returns the sessions beyond the ID `after`, each with its keys."""
-    sessions = queries.sessions_after(after, limit)
-    return [(each, sorted(queries.session_keys(each.id))) for each in sessions]
+    """Returns the sessions beyond the ID `after`, each with the keys that are shown. Leaves out
+    those that only have other keys."""
+    found: list[tuple[SessionInfo, list[bytes]]] = []
+    while len(found) < limit and (sessions := queries.sessions_after(after, limit - len(found))):
+        for session in sessions:
+            owned = queries.session_keys(session.id)
+            if (shown := sorted(filter(is_shown, owned))) or not owned:
+                found.append((session, shown))
+        after = sessions[-1].id
+    return found
 
 
 def keys_of_lock_owners(queries: KeyQueries, start: bytes, end: bytes) -> list[bytes]:

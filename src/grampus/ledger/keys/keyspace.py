@@ -8,28 +8,39 @@ the history exceeds its limits (`limits`).
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Protocol
 
+from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.batch import Batch
 from grampus.ledger.keys.limits import (
     HISTORY_SLACK_BYTES,
     HISTORY_SLACK_ROWS,
-    KEY_OVERHEAD_BYTES,
     MAX_HISTORY_BYTES,
     MAX_HISTORY_ROWS,
     MAX_KEYS_PER_COMMAND,
     MAX_KEYSPACE_BYTES,
+    size_of,
 )
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue
 from grampus.storage.sqlite import Database
 
 _GET = "SELECT value, created, modified, version, session FROM kv WHERE key = ?"
-_LOOK = "SELECT created, version, length(value), session FROM kv WHERE key = ?"
+_LOOK = "SELECT created, version, length(value), session, account FROM kv WHERE key = ?"
+_LOOK_WITHOUT_ACCOUNT = _LOOK.replace("account", "''")
 _INSERT = (
     "INSERT INTO kv (key, value, created, modified, version, session) VALUES (?, ?, ?, ?, 1, ?)"
 )
+_INSERT_FOR = (
+    "INSERT INTO kv (key, value, created, modified, version, session, account)"
+    " VALUES (?, ?, ?, ?, 1, ?, ?)"
+)
 _UPDATE = "UPDATE kv SET value = ?, modified = ?, version = ?, session = ? WHERE key = ?"
+_CHARGE = (
+    "INSERT INTO key_share (account, bytes) VALUES (?, ?)"
+    " ON CONFLICT DO UPDATE SET bytes = bytes + excluded.bytes"
+)
 _OWNED = "UPDATE cluster_session SET keys = keys + ? WHERE id = ?"
 _RECORD = (
     "INSERT INTO kv_history (revision, place, at, key, value, created, version, session)"
@@ -56,9 +67,13 @@ class Guard(Protocol):
 class Keyspace:
     """The key space within one log entry. It reads its counters at the first change."""
 
-    def __init__(self, batch: Batch) -> None:
+    def __init__(self, batch: Batch, version: int) -> None:
         self.batch = batch
         self.db = batch.db
+        self.has_shares = version >= SHARE_VERSION
+        self._look = _LOOK if self.has_shares else _LOOK_WITHOUT_ACCOUNT
+        #: The bytes by which this entry has changed each account.
+        self._charges = Counter[str]()
         self._loaded = False
         self._bytes = self._rows = self._row_bytes = self._compacted = 0
         self._history: list[tuple[object, ...]] = []
@@ -67,14 +82,28 @@ class Keyspace:
         self.guard: Guard | None = None
         #: The user on whose behalf the current command is applied, or "".
         self.user = ""
+        #: Whose share that command uses. Always "" without `has_shares`.
+        self.account = ""
         #: Changes and revision of the current command.
         self._changes: list[KeyChange] = []
         self._revision = 0
 
+    @property
+    def size(self) -> int:
+        """The bytes that all keys count for."""
+        self._load()
+        return self._bytes
+
     def room(self, size: int) -> bool:
         """Returns True if `size` bytes of keys and values can be added."""
-        self._load()
-        return self._bytes + size <= MAX_KEYSPACE_BYTES
+        return self.size + size <= MAX_KEYSPACE_BYTES
+
+    def size_of(self, account: str) -> int:
+        """Returns the bytes that the keys of an account count for."""
+        self._store_charges()
+        if not account:
+            return self.size - (self.db.value("SELECT sum(bytes) FROM key_share") or 0)
+        return self.db.value("SELECT bytes FROM key_share WHERE account = ?", (account,)) or 0
 
     def get(self, key: bytes) -> KeyValue | None:
         """Returns a key with its value, or None."""
@@ -110,20 +139,26 @@ class Keyspace:
         self._changes = []
         self._revision = self.batch.revision + 1
 
-    def put(self, key: bytes, value: bytes, session: int) -> None:
-        """Creates or replaces the key. From now on it belongs to `session`, or to none (0)."""
-        row = self.db.one(_LOOK, (key,))
+    def put(self, key: bytes, value: bytes, session: int, account: str = "") -> None:
+        """Creates or replaces the key. From now on it belongs to `session`, or to none (0), and
+        counts for `account`."""
+        row = self.db.one(self._look, (key,))
         if row is None:
             created, version, owner = self._revision, 1, 0
-            self.db.execute(_INSERT, (key, value, created, created, session))
-            self._bytes += len(key) + len(value) + KEY_OVERHEAD_BYTES
+            if account:
+                self.db.execute(_INSERT_FOR, (key, value, created, created, session, account))
+            else:
+                self.db.execute(_INSERT, (key, value, created, created, session))
         else:
-            created, version, size, owner = row
+            created, version, size, owner, payer = row
             version += 1
             if owner and self.guard and self.guard.keeps_owner(key, owner, created):
                 session = owner
             self.db.execute(_UPDATE, (value, self._revision, version, session, key))
-            self._bytes += len(value) - size
+            if account != payer:
+                self.db.execute("UPDATE kv SET account = ? WHERE key = ?", (account, key))
+            self._charge(payer, -size_of(key, size))
+        self._charge(account, size_of(key, len(value)))
         if owner != session:
             self._own(owner, -1)
             self._own(session, 1)
@@ -133,7 +168,7 @@ class Keyspace:
         """Creates an empty key with an earlier create revision, in place of any that exists."""
         self._remove(key)
         self.db.execute(_INSERT, (key, b"", created, self._revision, session))
-        self._bytes += len(key) + KEY_OVERHEAD_BYTES
+        self._charge("", size_of(key, 0))
         self._own(session, 1)
         self._changes.append(KeyChange(key, b"", created, 1, session))
 
@@ -149,11 +184,11 @@ class Keyspace:
 
     def _remove(self, key: bytes) -> tuple[int, int] | None:
         """Returns the session and the create revision that the key had, if it existed."""
-        row = self.db.one(_LOOK, (key,))
+        row = self.db.one(self._look, (key,))
         if row is None:
             return None
         self.db.execute("DELETE FROM kv WHERE key = ?", (key,))
-        self._bytes -= len(key) + row[2] + KEY_OVERHEAD_BYTES
+        self._charge(row[4], -size_of(key, row[2]))
         self._own(row[3], -1)
         self._changes.append(KeyChange(key, None))
         return row[3], row[0]
@@ -162,6 +197,19 @@ class Keyspace:
         """Deletes at most MAX_KEYS_PER_COMMAND keys of a range. Returns the number of deleted
         keys."""
         return sum(self.delete(key) for key, _ in self.deletable(start, end, MAX_KEYS_PER_COMMAND))
+
+    def _charge(self, account: str, size: int) -> None:
+        self._bytes += size
+        if account:
+            self._charges[account] += size
+
+    def _store_charges(self) -> None:
+        for account, size in self._charges.items():
+            if size:
+                self.db.execute(_CHARGE, (account, size))
+            if size < 0:
+                self.db.execute("DELETE FROM key_share WHERE account = ? AND bytes = 0", (account,))
+        self._charges.clear()
 
     def _own(self, session: int, keys: int) -> None:
         if session:
@@ -186,13 +234,14 @@ class Keyspace:
     def savepoint(self) -> Callable[[], None]:
         """Returns a function that resets counters and history to their present state, for a caller
         that rolls back the rows."""
-        state = vars(self) | {"_history": list(self._history)}
+        state = vars(self) | {"_history": list(self._history), "_charges": self._charges.copy()}
         return lambda: vars(self).update(state)
 
     def store(self) -> None:
         """Writes the history and the counters. Called once, at the end of the entry."""
         if not self._loaded:
             return
+        self._store_charges()
         if self._history:
             self.db.executemany(_RECORD, self._history)  # type: ignore[arg-type]
         if (

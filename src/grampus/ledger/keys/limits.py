@@ -24,6 +24,8 @@ MAX_TXN_READ_BYTES = 128 * 1024
 #: Maximum size of all keys and values in bytes. Each key counts for KEY_OVERHEAD_BYTES more.
 MAX_KEYSPACE_BYTES = 256 * 1024 * 1024
 KEY_OVERHEAD_BYTES = 100
+#: The parts of it that users share: for any keys, and for locks and registrations.
+MAX_USERS_BYTES, MAX_LOCK_BYTES = 224 * 1024 * 1024, 240 * 1024 * 1024
 #: Maximum size of the history, which watches use to resume. The history may exceed it by the slack
 #: before its oldest part is deleted.
 MAX_HISTORY_ROWS = 100_000
@@ -37,12 +39,19 @@ MAX_SESSIONS = 10_000
 MAX_SESSIONS_PER_NODE = 100
 MAX_UNACKED_REQUESTS = 128
 MAX_UNACKED_BYTES = 1024 * 1024
+#: The part of the sessions that users share. The rest is for nodes.
+MAX_USERS_SESSIONS = 9_000
 #: With so many sessions, no further key gets a lifetime.
 MAX_SESSIONS_WITH_LIFETIMES = 8_000
 #: Limits of the time to live of a session, in ms.
 MIN_TTL_MS = 1_000
 MAX_TTL_MS = 3_600_000
 NAME_LIMIT = 128
+
+
+def size_of(key: bytes, value_size: int) -> int:
+    """Returns the bytes that a key counts for."""
+    return len(key) + value_size + KEY_OVERHEAD_BYTES
 
 
 def check_key(key: bytes, what: str = "key") -> None:

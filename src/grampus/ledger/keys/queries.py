@@ -12,11 +12,12 @@ from grampus.ledger.keys.limits import MAX_SESSIONS
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue, SessionInfo
 from grampus.storage.sqlite import Database
 
-#: Maximum number of keys of a page, and size of a page of keys or history in bytes.
+#: Maximum number of keys of a page, and its size in bytes.
 PAGE_ROWS = 1_000
 PAGE_BYTES = 1024 * 1024
-#: Maximum number of revisions of one page of history.
-MAX_HISTORY_REVISIONS = 500
+#: Maximum number of revisions of one page of history, and its size in bytes unless it has only one.
+#: A watch keeps its page in memory until its client has read it.
+MAX_HISTORY_REVISIONS, HISTORY_PAGE_BYTES = 500, 64 * 1024
 
 _GET = (
     "SELECT m.value, k.value, k.created, k.modified, k.version, k.session FROM meta m"
@@ -96,6 +97,10 @@ class KeyQueries:
             rows = self._db.query(_RANGE, (start, sizes[count - 1][0]))
         return Page(revision, tuple(KeyValue(*row) for row in rows), len(sizes) > count)
 
+    def keys(self, start: bytes, end: bytes, limit: int) -> list[bytes]:
+        """Returns the first keys from `start` to before `end`, without reading their values."""
+        return [key for key, _ in self._db.query(_SIZES, (start, end, limit))]
+
     def count(self, start: bytes, end: bytes) -> int:
         """Returns the number of keys from `start` to before `end`."""
         count: int = self._db.value(
@@ -114,7 +119,7 @@ class KeyQueries:
             size = count = 0
             for _, length in found:
                 size += length
-                if count and size > PAGE_BYTES:
+                if count and size > HISTORY_PAGE_BYTES:
                     break
                 count += 1
             whole = count == len(found) < MAX_HISTORY_REVISIONS

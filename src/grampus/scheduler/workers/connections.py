@@ -142,7 +142,7 @@ class StandaloneDirectory:
 def _has_problem(load: Load) -> bool:
     has_broken_gpu = any(gpu.state == "broken" for gpu in load.gpus)
     return has_broken_gpu or any(
-        (load.trouble, load.stuck, load.damage, load.look_ups, load.short_of)
+        (load.trouble, load.stuck, load.damage, load.look_ups, load.short_of, load.commands)
     )
 
 

@@ -30,6 +30,8 @@ T = TypeVar("T")
 KV = "/api/v1/kv"
 #: Number of keys in one request of `Keys.range`.
 PAGE_SIZE = 500
+#: A request that deletes so many keys ends well within its timeout.
+DELETES_PER_REQUEST = 1024
 #: Minimum number of revisions between the beginnings of two successive histories of a cluster.
 HISTORY_STEP = 2**32
 _SAFE = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
@@ -99,6 +101,20 @@ class KeyStore:
             idempotent=False,
         )
         return self._decode(response, _Written).revision
+
+    def delete_prefix(self, prefix: str) -> int:
+        """Deletes all keys that begin with `prefix`, and returns their number.
+
+        Many keys take several revisions. After an error some may be gone already, so call it again.
+        """
+        count = 0
+        while True:
+            query = {"prefix": prefix, "limit": DELETES_PER_REQUEST}
+            response = self._transport.request("DELETE", KV, query=query, idempotent=False)
+            deleted = self._decode(response, _Deleted).deleted
+            count += deleted
+            if deleted < DELETES_PER_REQUEST:
+                return count
 
     def range(
         self, prefix: str = "", *, limit: int | None = None, stale: bool = False
@@ -275,6 +291,10 @@ class TxnResult(msgspec.Struct, frozen=True, kw_only=True):
 
 class _Written(msgspec.Struct):
     revision: int
+
+
+class _Deleted(msgspec.Struct):
+    deleted: int
 
 
 class _Page(msgspec.Struct):

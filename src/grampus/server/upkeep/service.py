@@ -8,6 +8,7 @@ from pathlib import Path
 
 from grampus.config import Config
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.crowding import Usage, judge_usage
 from grampus.domain.health.damage import judge_backup, judge_damage, judge_scrub
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.domain.health.upkeep import BACKUP, SCRUB, UpkeepReport
@@ -41,6 +42,8 @@ class Upkeep:
         self._misplaced = config.misplaced
         #: A server of a cluster replaces this.
         self.look_up_trouble: Callable[[], str] = str
+        #: Is replaced once the API is open.
+        self.watches: Callable[[], Usage] = lambda: Usage("watches", 1, {}, 0)
         owner = read_identity(config.data).bucket_folder(node)
         shelf, generation = Shelf.of(config, cluster, owner), Generation.current(config.data)
         ledger = Path(generation.ledger, "ledger.db")
@@ -93,4 +96,5 @@ class Upkeep:
             *judge_scrub(self._name, running_ms, scrub.problem),
             *judge_settings(self._name, self._misplaced),
             *judge_look_ups(self._name, self.look_up_trouble()),
+            *judge_usage(self.watches(), self._name),
         )

@@ -30,9 +30,9 @@ _ENDED = b"\r\ngrampus: the task has ended\r\n"
 
 
 class Command:
-    def __init__(self, n: int, pidfd: int, size: tuple[int, int] | None) -> None:
+    def __init__(self, n: int, pidfd: int, size: tuple[int, int] | None, account: str) -> None:
         """`pidfd` refers to the main process of attempt `n`. Raises OSError."""
-        self.n = n
+        self.n, self.account = n, account
         self._loop = asyncio.get_running_loop()
         self.used_at = time.monotonic()
         self._has_terminal = size is not None

@@ -6,12 +6,14 @@ import asyncio
 import math
 import os
 import time
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from grampus.domain.access.shares import describe_account, share_of
 from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.protocol import CommandState, OpenPort, PortOpened, StartCommand, UseCommand
-from grampus.protocol.visits import VisitRequest
+from grampus.protocol.visits import MAX_COMMANDS, VisitRequest
 from grampus.system.syscalls import pidfd_open
 from grampus.worker.endpoints.listeners import Listener
 from grampus.worker.endpoints.relay import RelaySupply
@@ -21,7 +23,7 @@ from grampus.worker.visits.command import WAIT_S, Command
 from grampus.worker.visits.enter import Entry
 from grampus.worker.visits.target import find_main_process, is_forked_warm, read_variables
 
-MAX_COMMANDS, MAX_PORTS = 32, 64
+MAX_PORTS = 64
 #: A command or port ends when no request has named it for this many seconds.
 UNUSED_S = 60.0
 _CHECK_S = 0.1
@@ -108,13 +110,27 @@ class Visits:
             entry = Entry(
                 staged.shim, pid, pidfd, request.argv, env, is_forked_warm(staged), staged.walls
             )
-            if len(self._commands) >= MAX_COMMANDS:
-                raise Refused(f"this worker already runs {MAX_COMMANDS} commands: end one first")
-            command = self._commands[request.id] = Command(request.n, pidfd, request.size)
+            self._check_room(request.account)
+            command = Command(request.n, pidfd, request.size, request.account)
+            self._commands[request.id] = command
             self._added.set()
             await command.start(entry)
         finally:
             os.close(pidfd)
+
+    def count_commands(self) -> Counter[str]:
+        """Returns the number of commands of each account."""
+        return Counter(each.account for each in self._commands.values())
+
+    def _check_room(self, account: str) -> None:
+        total, held = len(self._commands), self.count_commands()[account]
+        if account and held >= (share := share_of(MAX_COMMANDS, total - held)):
+            raise Refused(
+                f"this worker has no room for more commands and SSH connections of"
+                f" {describe_account(account)}, whose share is {share}: end one first"
+            )
+        if total >= MAX_COMMANDS:
+            raise Refused(f"this worker already runs {MAX_COMMANDS} commands: end one first")
 
     async def _open_port(self, request: OpenPort) -> PortOpened:
         staged, port = self._find(request), self._ports.get(request.secret)

@@ -7,8 +7,7 @@ Rule: a key is the rest of the path, percent-decoded byte by byte: `/api/v1/kv/%
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing
+from collections.abc import Sized
 from typing import Annotated
 from urllib.parse import unquote_to_bytes
 
@@ -21,10 +20,16 @@ from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.requests.conditional_requests import MAX_HEADER_LENGTH, is_unchanged, write_if
 from grampus.api.responses import respond
-from grampus.api.rights.keys import check_break, check_list, check_read, check_write, may_read
+from grampus.api.rights.keys import (
+    check_break,
+    check_list,
+    check_read,
+    check_write,
+    find_closed_name,
+    may_read,
+)
 from grampus.api.rights.rights import Rights, TheRights, rights_of
-from grampus.api.routes.keys.watch_events import encode_page, last_words, progress
-from grampus.api.routes.keys.watch_limit import WatchResponse
+from grampus.api.routes.keys.watch_response import WatchResponse
 from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.keys.keys import (
@@ -41,11 +46,12 @@ from grampus.api.stale_header import mark_stale
 from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.interfaces import Stopped
-from grampus.errors import Compacted, InvalidInput, NoQuorum, NotFound, Problem
+from grampus.domain.access.key_teams import name_of_key
+from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.http_client.transport import HEARTBEAT_HEADER
 from grampus.ledger.keys.commands import DeleteOp, Origin, PutOp
-from grampus.ledger.keys.limits import VALUE_LIMIT
-from grampus.ledger.keys.queries import HistoryPage, Page
+from grampus.ledger.keys.limits import KEY_LIMIT, VALUE_LIMIT
+from grampus.ledger.keys.queries import Page
 
 router = new_router("/api/v1", tags=["keys"])
 
@@ -57,6 +63,7 @@ HEARTBEAT_S = 2
 WATCHES_PER_SECOND = 256
 MAX_SEEN_LENGTH = 100
 _KEYS = b"/api/v1/kv/"
+_LAST_CHARACTER = "\U0010ffff".encode()
 #: Problems that any read of keys can have.
 READS = ("invalid-input", "too-large", "wrong-history", "no-quorum", "lagging", "stopped")
 KEY_WRITES = (*WRITES, "invalid-input", "too-large", "conflict", "no-quorum")
@@ -134,7 +141,7 @@ def revision_headers(keys: ClusterServer, revision: int, etag: int | None = None
     return headers if etag is None else {**headers, "ETag": f'"{etag}"'}
 
 
-def heartbeat_for(watches: set[object]) -> int:
+def heartbeat_for(watches: Sized) -> int:
     return HEARTBEAT_S + len(watches) // WATCHES_PER_SECOND
 
 
@@ -215,7 +222,7 @@ async def list_keys(
     # Wait for the first piece, so that `compacted` becomes a 410 and not an event.
     begun = await anext(pieces)
     headers = watch_headers(keys, begun.until, heartbeat_s)
-    return WatchResponse(shared.watches, _events(pieces, begun, rights), headers)
+    return WatchResponse(shared, rights, start, pieces, begun.until, headers)
 
 
 async def _read_page(
@@ -227,23 +234,21 @@ async def _read_page(
     items = [each for each in page.items if may_read(rights, each.key)]
     has_skipped = len(items) < len(page.items)
     while page.more and has_skipped and len(items) <= limit:
-        page = await keys.range(prefix, PAGE_LIMIT, page.items[-1].key, view)
+        page = await keys.range(prefix, PAGE_LIMIT, _skip(rights, page.items[-1].key), view)
         found = [each for each in page.items if may_read(rights, each.key)]
         items += found
         has_skipped = len(found) < len(page.items)
     return Page(first.revision, tuple(items[:limit]), page.more or len(items) > limit)
 
 
-async def _events(
-    pieces: AsyncGenerator[HistoryPage, None], begun: HistoryPage, rights: Rights
-) -> AsyncIterator[bytes]:
-    yield progress(begun.until)
-    async with aclosing(pieces):
-        try:
-            async for piece in pieces:
-                yield encode_page(piece, rights)
-        except (Compacted, NoQuorum, Stopped) as error:
-            yield last_words(error)
+def _skip(rights: Rights, key: bytes) -> bytes:
+    """Returns after which key a list goes on. It passes over the rest of another team's name."""
+    if name := find_closed_name(rights, key).encode():
+        start, folder, _ = key.partition(name + b"/")
+        last = start + folder + _LAST_CHARACTER
+        if folder and len(last) <= KEY_LIMIT and name_of_key(last) == name_of_key(key):
+            return max(key, last)
+    return key
 
 
 @router.get(

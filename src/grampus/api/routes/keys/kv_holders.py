@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 from fastapi import Query
@@ -11,8 +12,8 @@ from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
-from grampus.api.rights.keys import check_write, may_read
-from grampus.api.rights.rights import TheRights
+from grampus.api.rights.keys import check_read, check_write, may_read
+from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.keys.kv import KEY_WRITES
 from grampus.api.routes.keys.kv_sessions import LockName
@@ -60,10 +61,13 @@ async def list_sessions(
     limit: Limit = PAGE,
     cursor: Annotated[int, Query(ge=0, le=NUMBER, description=_CURSOR)] = 0,
 ) -> SessionPage:
-    found = await backend.keys.query(lambda keys: holders.list_sessions(keys, cursor, limit + 1))
+    is_shown = partial(may_read, rights)
+    found = await backend.keys.query(
+        lambda keys: holders.list_sessions(keys, cursor, limit + 1, is_shown)
+    )
     items = []
     for session, owned in found[:limit]:
-        shown = [key.decode() for key in owned if may_read(rights, key)]
+        shown = [key.decode() for key in owned]
         items.append(ListedSession.of(session, key_count=len(shown), keys=shown[:MAX_LISTED_KEYS]))
     return SessionPage(items=items, next=str(items[-1].id) if len(found) > limit else None)
 
@@ -76,10 +80,11 @@ async def list_sessions(
 )
 @may_be_heavy
 async def list_registrations(
-    backend: TheBackend, limit: Limit = PAGE, cursor: Cursor = ""
+    backend: TheBackend, rights: TheRights, limit: Limit = PAGE, cursor: Cursor = ""
 ) -> RegistrationPage:
+    is_shown = partial(may_read, rights)
     found = await backend.keys.query(
-        lambda keys: holders.list_registrations(keys, cursor.encode(), limit + 1)
+        lambda keys: holders.list_registrations(keys, cursor.encode(), limit + 1, is_shown)
     )
     return RegistrationPage(
         items=[_registration(each) for each in found[:limit]],
@@ -94,8 +99,13 @@ async def list_registrations(
     responses=responses(*_READS),
 )
 @may_be_heavy
-async def list_locks(backend: TheBackend, limit: Limit = PAGE, cursor: Cursor = "") -> LockPage:
-    found = await backend.keys.query(lambda keys: holders.list_locks(keys, cursor, limit + 1))
+async def list_locks(
+    backend: TheBackend, rights: TheRights, limit: Limit = PAGE, cursor: Cursor = ""
+) -> LockPage:
+    is_shown = partial(may_read, rights)
+    found = await backend.keys.query(
+        lambda keys: holders.list_locks(keys, cursor, limit + 1, is_shown)
+    )
     items = [_lock(each) for each in found[:limit]]
     return LockPage(items=items, next=items[-1].name if len(found) > limit else None)
 
@@ -106,8 +116,8 @@ async def list_locks(backend: TheBackend, limit: Limit = PAGE, cursor: Cursor = 
     summary="Show who holds a lock, and who waits",
     responses=responses(*_READS, "not-found"),
 )
-async def get_lock(backend: TheBackend, name: LockName) -> ListedLock:
-    return _lock(await _find_lock(backend, name))
+async def get_lock(backend: TheBackend, rights: TheRights, name: LockName) -> ListedLock:
+    return _lock(await _find_lock(backend, rights, name))
 
 
 @router.post(
@@ -122,7 +132,7 @@ async def get_lock(backend: TheBackend, name: LockName) -> ListedLock:
 async def break_lock(
     backend: TheBackend, rights: TheRights, asked: Annotated[BreakLockRequest, json_body()]
 ) -> None:
-    holder = (await _find_lock(backend, asked.name)).holder
+    holder = (await _find_lock(backend, rights, asked.name)).holder
     await require_version(backend, HOLDER_VERSION, "breaking a lock safely")
     if holder.created != asked.token:
         raise Refused(
@@ -143,8 +153,9 @@ async def break_lock(
     await backend.keys.txn((is_same,), (DeleteOp(holder.key),))
 
 
-async def _find_lock(backend: Backend, name: str) -> LockView:
+async def _find_lock(backend: Backend, rights: Rights, name: str) -> LockView:
     check_name(name, "lock")
+    check_read(rights, queue_prefix(name))
     found = await backend.keys.query(lambda keys: holders.read_lock(keys, queue_prefix(name)))
     if found is None:
         raise NotFound(f"nobody holds lock {name}; to list locks: grampus kv locks")

@@ -112,12 +112,14 @@ async def close_session(backend: TheBackend, rights: TheRights, session: TheSess
 )
 async def take_lock(
     shared: TheState,
+    rights: TheRights,
     name: LockName,
     session: OfSession,
     wait: Annotated[
         int, Query(ge=0, le=MAX_WAIT_MS, description="Maximum time in ms to wait for the lock.")
     ] = 0,
 ) -> LockAnswer:
+    check_write(rights, place_key(name, session))
     token, me = None, object()
     seconds = FIRST_TRY_S if len(shared.waiting) >= MAX_WAITING else max(wait / 1000, FIRST_TRY_S)
     shared.waiting.add(me)
@@ -141,5 +143,6 @@ async def take_lock(
 async def give_up_lock(
     backend: TheBackend, rights: TheRights, name: LockName, session: OfSession
 ) -> None:
+    check_write(rights, place_key(name, session))
     await check_break(rights, backend.keys, place_key(name, session))
     await backend.keys.unlock(name, session)

@@ -1,21 +1,24 @@
-"""Route for transactions, which compare and change several keys in one revision."""
+"""Routes that change several keys: transactions, and deleting by prefix."""
 
 from __future__ import annotations
 
 from typing import Annotated
 
-from fastapi import Response
+from fastapi import Query, Response
 
 from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
+from grampus.api.responses import respond
 from grampus.api.rights.keys import check_break, check_txn, check_write
 from grampus.api.rights.rights import TheRights
-from grampus.api.routes.keys.kv import KEY_WRITES, SEEN
+from grampus.api.routes.keys.kv import KEY_WRITES, SEEN, revision_headers
 from grampus.api.schemas.keys.keys import (
+    NUMBER,
     CompareBody,
     DeleteBody,
     GetBody,
+    KeyDeleted,
     OpAnswer,
     OpBody,
     TxnAnswer,
@@ -87,6 +90,32 @@ async def change_keys(
     answer = txn_answer(done).model_dump_json(exclude_none=True)
     headers = {SEEN: f"{backend.keys.history}:{done.revision}"}
     return Response(answer, headers=headers, media_type="application/json")
+
+
+@router.delete(
+    "/kv",
+    operation_id="deleteKeys",
+    summary="Delete keys by prefix",
+    description="Deletes any number of keys, in a revision for every 128. If the request fails,"
+    " some may be deleted already: repeat it.",
+    response_model=KeyDeleted,
+    responses=responses(*KEY_WRITES),
+)
+async def delete_keys(
+    backend: TheBackend,
+    rights: TheRights,
+    prefix: Annotated[str, Query(description="The beginning of the keys. It can't be empty.")],
+    limit: Annotated[
+        int | None, Query(ge=1, le=NUMBER, description="Stop after so many keys. Default: all.")
+    ] = None,
+) -> Response:
+    start = key_bytes(prefix, "query.prefix")
+    check_key(start, "prefix")
+    check_write(rights, start, is_prefix=True)
+    await check_break(rights, backend.keys, start, end_of_prefix(start))
+    deleted = await backend.keys.delete_in_steps(start, limit)
+    answer = KeyDeleted(revision=deleted.revision, deleted=deleted.count)
+    return respond(answer, headers=revision_headers(backend.keys, deleted.revision))
 
 
 def _origin(body: TxnRequest, operations: tuple[Op, ...]) -> Origin | None:

@@ -163,8 +163,9 @@ async def start_command(
     await record(backend, f"{run}/{task}: {shlex.join(body.command) or 'shell'}"[:200])
     id = f"{attempt.session}-{backend.entropy(16).hex()}"
     name, size = _name_at_worker(rights, run, id), _size(body.terminal)
+    account = rights.caller.account
     await backend.visit(
-        StartCommand(attempt.session, attempt.n, name, body.command, size, body.term)
+        StartCommand(attempt.session, attempt.n, name, body.command, size, body.term, account)
     )
     return CommandAnswer(id=id)
 

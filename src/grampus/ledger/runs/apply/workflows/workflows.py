@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import FILE_DATE_VERSION, LABEL_VERSION
+from grampus.ledger.apply_versions import FILE_DATE_VERSION, LABEL_VERSION, SHARE_VERSION
 from grampus.ledger.labels.rows import store_labels
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -21,7 +21,7 @@ from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, Workflo
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.graph_cache import read_definition
-from grampus.ledger.team_rows import awaits_team
+from grampus.ledger.team_rows import awaits_team, has_all_keys
 
 
 def apply_workflow(tx: RunTransaction, command: ApplyWorkflow) -> tuple[int, bool] | Refusal:
@@ -76,7 +76,8 @@ def _apply(
             (command.name, version),
         )
         if newest == content and not deleted:
-            if tx.actor is None or not awaits_team(db, command.name, version):
+            is_open = tx.version >= SHARE_VERSION and has_all_keys(db, command.name, version)
+            if tx.actor is None or not (is_open or awaits_team(db, command.name, version)):
                 return version, False
     version = given + 1
     db.execute(
