@@ -33,6 +33,7 @@ NAMES = (
     ),
     "kv_api",
     "kv_tls",
+    "stuck_watchers",
     "cluster",
     "workers",
     "logs",
