@@ -49,7 +49,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The cluster stops if one more server fails
+          summary: The cluster can't afford to lose another server
           description: Run `grampus cluster status` to see which server to start or replace.
 
       # A rolling restart of five servers can change the leader five times.

@@ -58,7 +58,7 @@ def test_a_server_that_has_lost_entries_ends_for_good_and_is_replaced(ground: Fo
     for _ in range(2):
         assert code == 4, said
         assert "Traceback" not in said
-        assert f"grampus cluster replace {name}, empty this folder" in said.splitlines()[-1]
+        assert f"grampus cluster replace {name}. To let it join again" in said.splitlines()[-1]
         code, said = ground.launch(name).ended()
     assert ground.leader(among=ground.others(name)) != name
     with ground.client(servers=ground.others(name)) as client:

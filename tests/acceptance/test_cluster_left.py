@@ -65,7 +65,7 @@ def recover(ground: Site, unfinished: int = 1) -> tuple[str, str]:
 def is_refused(node: Node) -> None:
     code, said = node.ended()
     assert (code, "recovered without this server" in said) == (4, True), (code, said)
-    assert "empty this server's folder" in said
+    assert "keep the old data folder" in said
     assert "Traceback" not in said
 
 

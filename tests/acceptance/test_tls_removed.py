@@ -153,7 +153,7 @@ def _who_joins_anew_does_so_with_a_new_key(
     async def go() -> None:
         await join(servers, parse(token.read_text()), who, b"e" * 32)
 
-    with pytest.raises(Refused, match="empty its folder"):
+    with pytest.raises(Refused, match="start it with a new folder"):
         loop.run(go())
     shutil.rmtree(folder / "tls")
     loop.run(go())

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import httpx
 import msgspec
@@ -22,6 +23,7 @@ from grampus.api.run_notifier import RunNotifier
 from grampus.clock import SystemClock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.single_node.replica import SingleNodeReplica
+from grampus.domain.health.files import FileCheck
 from grampus.domain.run import AttemptState, Value
 from grampus.errors import NoQuorum
 from grampus.ids import run_id
@@ -205,7 +207,14 @@ class Node:
 def alone(log: SingleNodeReplica, ledger: Ledger, snapshots: Snapshots) -> StandaloneCluster:
     identity = Identity("c1", "h1", "n1", "machine", "place")
     return StandaloneCluster(
-        "n1", "127.0.0.1:8470", identity, log, lambda: ledger.apply_version, snapshots, lambda: ""
+        "n1",
+        "127.0.0.1:8470",
+        identity,
+        log,
+        lambda: ledger.apply_version,
+        snapshots,
+        lambda: "",
+        AsyncMock(return_value=FileCheck()),
     )
 
 

@@ -77,6 +77,7 @@ EXPECTED = {
     "POST /api/v1/cluster/held/{action}",
     "GET /api/v1/cluster/diagnostics",
     "GET /api/v1/cluster/upkeep",
+    "GET /api/v1/cluster/files",
     "POST /api/v1/cluster/upkeep/backup",
     "POST /api/v1/cluster/upkeep/scrub",
     "GET /api/v1/cluster/expiry",

@@ -24,6 +24,8 @@ const TITLES: Record<string, string> = {
   broken_gpu: "Worker * has a broken GPU",
   server_damage: "Server * has found damaged files",
   worker_damage: "Worker * has found damaged files",
+  files_lost: "Stored files are lost",
+  few_copies: "Stored files have too few copies",
   ledgers_differ: "The servers' ledgers differ",
   ledgers_uncompared: "The ledgers haven't been compared",
   misplaced_setting: "Node * ignores a setting",

@@ -23,6 +23,7 @@ from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.consensus.membership.status import ClusterStatus
 from grampus.domain.cluster.expiry import Expiring
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.files import FileCheck
 from grampus.domain.health.upkeep import UpkeepReport
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
@@ -328,7 +329,7 @@ class Cluster(Protocol):
 
     async def view(self) -> ServerView: ...
 
-    async def request(self, action: str, name: str) -> bytes:
+    async def request(self, action: str, name: str, accepts_loss: bool = False) -> bytes:
         """Carries out `status`, `remove`, `replace` or `transfer`, the last three for the server
         `name`.
 
@@ -360,6 +361,10 @@ class Cluster(Protocol):
     def check(self, index: int) -> LedgerCheck:
         """Returns the present outcome of a comparison. Raises NotFound if this server does not know
         it."""
+        ...
+
+    async def check_files(self) -> FileCheck:
+        """Finds the stored files that no server can supply. Raises NoQuorum."""
         ...
 
     async def list_tokens(self) -> list[TokenRow]:

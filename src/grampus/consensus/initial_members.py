@@ -38,5 +38,5 @@ def read_initial_members(folder: Path) -> Members:
         return Members()
     except (OSError, msgspec.DecodeError) as error:
         raise FolderError(
-            f"{folder / _FILE} cannot be used ({error}): empty the folder, and join again"
+            f"{folder / _FILE} cannot be used ({error}): join again with a new folder"
         ) from error

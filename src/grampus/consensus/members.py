@@ -13,6 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.domain.cluster.member import Member
+from grampus.domain.health.files import TO_JOIN_AGAIN
 from grampus.errors import Refused
 
 #: Raft's ConfState: voters, learners, outgoing voters, next learners, auto leave.
@@ -24,7 +25,7 @@ MAX_REMOVED = 1000
 #: Voters and learners together.
 MAX_MEMBERS = 16
 #: Reasons for which a server is refused permanently. Servers of all versions recognize them by
-#: their text, so it must not change.
+#: their text, so it must not change. Users get `explain_refusal`.
 REMOVED = "this server was removed from the cluster: empty its folder, and let it join anew"
 REPLACED = "this server was given up, and another takes its place: empty its folder"
 LEFT_BEHIND = (
@@ -40,6 +41,15 @@ ROLLED_BACK = (
     "this server's folder is older than what the cluster has seen of it: it was put back to an"
     " earlier time, and may have forgotten what it has promised"
 )
+
+
+def cause_of_refusal(reason: str) -> str:
+    """Leaves out the advice of a final refusal: the folder may hold the last copy of a file."""
+    return reason.rpartition(": ")[0] if reason in FINAL_REFUSALS else reason
+
+
+def explain_refusal(reason: str) -> str:
+    return f"{cause_of_refusal(reason)}. {TO_JOIN_AGAIN}" if reason in FINAL_REFUSALS else reason
 
 
 class NotMember(Refused):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.consensus.interfaces import Stopped
+from grampus.consensus.members import NotMember, explain_refusal
 from grampus.errors import GrampusError, first_error
 from grampus.storage.sqlite.errors import ADVICE, storage_failed
 
@@ -12,6 +13,8 @@ def exit_error(group: BaseExceptionGroup[Exception]) -> Exception:
     error = first_error(group)
     if isinstance(error, Stopped) and isinstance(error.__cause__, GrampusError):
         error = error.__cause__
+    if isinstance(error, NotMember):
+        return NotMember(explain_refusal(str(error)))
     if isinstance(error, OSError) and error.errno in ADVICE:
         return storage_failed("use", error.filename or "a file of this node", error)
     assert isinstance(error, Exception)

@@ -68,10 +68,12 @@ from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.diagnostics.loop_blocks import LoopBlocks
 from grampus.server.diagnostics.other_servers import OtherServers
+from grampus.server.maintenance.blob_fetcher import BlobFetcher
 from grampus.server.maintenance.blob_relay import relay_read
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.blob_streams import BlobStreams
+from grampus.server.maintenance.blob_survey import BlobSurvey
 from grampus.server.maintenance.bucket_handover import BucketHandover
 from grampus.server.maintenance.checksum_migration import ChecksumMigration
 from grampus.server.maintenance.disk_alert import DiskAlert
@@ -168,7 +170,11 @@ class ClusterNode:
             self._enable_streams(Movers(blobs, encryption.nodes))
         tiered = self._bucket.blobs
         tiered.relay = self._bucket.blob_handler.relay = partial(relay_read, replica, peers)
-        self._blob_repair = BlobRepair(blobs, reads, self._blobs, tiered.outside_bucket)
+        self._blob_repair = BlobRepair(
+            blobs, replica, peers, BlobSurvey(blobs, reads, tiered.outside_bucket),
+            BlobFetcher(blobs, peers, self._blobs.fetch),
+        )  # fmt: skip
+        peers.vitals.files = self._blob_repair.report
         self._keys = keys = ClusterServer(
             replica, connections.key_readers, clock, identity.history, os.urandom
         )
@@ -176,10 +182,13 @@ class ClusterNode:
         self._controller = MembershipController(
             replica, peers, identity.me, identity.cluster, identity.history,
             apply_version=lambda: ledger.apply_version, newest=versions.newest(),
+            files=self._blob_repair,
             load=self._read_member_load, doubt=lambda: self._services.clock.doubt,
             more_advice=lambda: self._handover.advice() + self._services.advice_on_kept(),
         )  # fmt: skip
-        self._lifecycle = ServerLifecycle(identity, replica, self._controller, encryption)
+        self._lifecycle = ServerLifecycle(
+            identity, replica, self._controller, encryption, self._blob_repair
+        )
         given = (*config.cluster_servers, *map(read_listen, peer_list))
         self._lifecycle.more_addresses = lambda: [*given, *peers.moved.values()]
         self._services = services = LeaderServices(
@@ -440,7 +449,7 @@ class ClusterNode:
             *([] if encryption is None else [encryption.run()]),
         )
         (registration,) = self._tasks.start(
-            lifecycle.keep_registered(self._blob_repair, self._problems, services.gateway_at)
+            lifecycle.keep_registered(self._problems, services.gateway_at)
         )
         loop_blocks = LoopBlocks()
         try:
@@ -488,6 +497,7 @@ class ClusterNode:
                 ),
                 LedgerChecks(self._audit, lambda: self._replica.members),
                 lambda: self._replica.leader_changes,
+                self._blob_repair.check,
             ),
             blobs=self._bucket.blobs,
             storage=self._bucket,

@@ -69,6 +69,7 @@ from grampus.server.bootstrap.restored_node import forget_founder
 from grampus.server.bucket.blobs import SingleDisk
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
+from grampus.server.maintenance.blob_survey import BlobSurvey
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.standalone_listing import StandaloneListing
@@ -211,10 +212,12 @@ class StandaloneNode:
         health.sources.append(lambda: low_disk(config.name, self._disk_alert.space))
         health.sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
         health.local_sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
+        survey = BlobSurvey(self._blobs, connections.run_readers, self._bucket.blobs.outside_bucket)
         self._cluster = StandaloneCluster(
             config.name, str(config.listen), folder.identity, replica, lambda: ledger.apply_version,
             self._bucket.snapshots,
             lambda: self._services.clock.doubt,
+            survey.check_alone,
             free_disk=lambda: free_and_reserve(config.data)[0],
         )  # fmt: skip
         replica.check_commands = ledger.check_apply_version

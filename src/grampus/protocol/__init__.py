@@ -112,9 +112,11 @@ from grampus.protocol.traffic import (
     VersionTraffic,
 )
 from grampus.protocol.transfers import (
+    BlobContents,
     BlobPiece,
     BlobSizes,
     GetBlob,
+    GetBlobs,
     HasBlob,
     HasBlobs,
     LogChunk,
@@ -149,6 +151,7 @@ __all__ = [
     "ApiAccess",
     "Assign",
     "AuthorityResponse",
+    "BlobContents",
     "BlobPiece",
     "BlobSizes",
     "CallBack",
@@ -172,6 +175,7 @@ __all__ = [
     "Forget",
     "GetAuthority",
     "GetBlob",
+    "GetBlobs",
     "GetClockStatus",
     "GetConnectedWorkers",
     "GetDiagnostics",
@@ -310,6 +314,8 @@ Message = (
     | OpenStream
     | StreamGrant
     | HasBlobs
+    | GetBlobs
+    | BlobContents
     | BlobSizes
     | RaftMessages
     | StampUpdate

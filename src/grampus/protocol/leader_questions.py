@@ -22,6 +22,8 @@ class ClusterRequest(Struct, frozen=True, array_like=True, tag="cluster-ask"):
     name: str = ""
     #: The new member, for `admit`. For `replace`, the only member that may be meant.
     member: Member | None = None
+    #: True if `remove` or `replace` may drop the last copies of stored files and logs.
+    accepts_loss: bool = False
 
 
 class ClusterResponse(Struct, frozen=True, array_like=True, tag="cluster-told"):

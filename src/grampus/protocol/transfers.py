@@ -123,6 +123,21 @@ class HasBlobs(Struct, frozen=True, array_like=True, tag="has-blobs"):
     """Asks another server what HasBlob asks, for several blobs. Answered by BlobSizes."""
 
     hashes: list[str]
+    #: True if the server should neither read the blobs nor postpone their cleanup.
+    only_looks: bool = False
+
+
+class GetBlobs(Struct, frozen=True, array_like=True, tag="get-blobs"):
+    """Requests several whole blobs from a server that supports apply version 15. Answered by
+    BlobContents."""
+
+    hashes: list[str]
+
+
+class BlobContents(Struct, frozen=True, array_like=True, tag="blob-contents"):
+    """Those of the requested blobs that the server has and that fit. The receiver hashes them."""
+
+    contents: list[bytes]
 
 
 class BlobSizes(Struct, frozen=True, array_like=True, tag="blob-sizes"):

@@ -11,6 +11,7 @@ from msgspec import Meta, Struct
 
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.disks import DiskSpace
+from grampus.domain.health.files import FileReport
 from grampus.domain.health.upkeep import UpkeepReport
 
 #: Limit of `Stopping.reason`.
@@ -49,6 +50,8 @@ class Vitals(Struct, frozen=True, array_like=True, tag="vitals"):
     ledger: str = ""
     #: The first of its health conditions, while another server lags and so can't read them.
     conditions: tuple[Condition, ...] | None = None
+    #: None from earlier releases, and while its ledger is damaged.
+    files: FileReport | None = None
 
 
 class Stopping(Struct, frozen=True, array_like=True, tag="stopping"):

@@ -15,7 +15,7 @@ async def cluster(api):
     for operation in (
         "isAlive", "isReady", "getOpenAPI", "getHealth", "getCluster", "beginCheck", "listTokens",
         "getSnapshot", "getDiagnostics", "getExpiry", "renewAuthority", "getStorage",
-        "saveSnapshotToBucket", "getUpkeep", "beginBackup", "beginScrub",
+        "saveSnapshotToBucket", "getUpkeep", "beginBackup", "beginScrub", "checkFiles",
     ):  # fmt: skip
         await api.check(operation)
     await api.check("changeMember", name="n1", action="transfer")

@@ -26,6 +26,7 @@ def scrape(server, leader, can_lose):
 def test_the_leader_reports_on_every_member():
     assert scrape("a", "a", 0) == COMMON | {
         "is_leader a": 1, "has_leader": 1, "can_lose": 0,
+        "member_missing_files a": 0, "member_missing_files b": 0, "member_missing_files c": 0,
         "member_up a": 1, "member_up b": 0, "member_up c": 1,
         "member_lag_entries a": 0, "member_lag_entries c": 2000,
         "disk_free_bytes a": 9, "disk_sync_seconds a": 0.002, "clock_offset_seconds a": -0.5,

@@ -10,15 +10,20 @@ import pytest
 from grampus.cli.commands import safe_stop
 from grampus.errors import NotFound, ServerUnreachable
 from grampus.processes.worker import _can_run_tasks
+from grampus.sdk.answers import ClusterMember
 from grampus.worker.ready_file import ReadyFile
+
+
+def member(name, role="voter", state="follows", **more):
+    return ClusterMember(name=name, id=name, address="", role=role, state=state, **more)
 
 
 def cluster(*states, leader="a"):
     """Each state is that of a voter, or `learner` or `lost`."""
     members = [
-        SimpleNamespace(name=name, role=state, state="follows")
+        member(name, state, "follows")
         if state in ("learner", "lost")
-        else SimpleNamespace(name=name, role="voter", state=state)
+        else member(name, "voter", state)
         for name, state in zip("abcde", states, strict=False)
     ]
     return SimpleNamespace(members=members, leader=leader)
@@ -88,6 +93,28 @@ def test_it_returns_when_the_majority_is_safe_or_lost_or_all_are_stopping():
     assert safe_stop._wait(Client(DEGRADED, whole), "a", 60) == []
     assert safe_stop._wait(Client(DEGRADED, LEADERLESS), "a", 60) == []
     assert safe_stop._wait(Client(DEGRADED, waiting=["b"]), "a", 60) == []
+
+
+FETCHING = {"complete": False, "lacks": 2}
+
+
+@pytest.mark.parametrize(
+    ("members", "missing"),
+    [
+        ([member("a"), member("b"), member("c")], []),
+        ([member("a"), member("b"), member("c", **FETCHING)], ["c to fetch 2 stored files"]),
+        ([member("a"), member("b"), member("c", complete=False)], ["c to check its files"]),
+        ([member("a", **FETCHING), member("b"), member("c")], []),
+        ([*map(member, "abc"), member("d", "learner", **FETCHING)], []),
+        ([*map(member, "abcd"), member("e", **FETCHING)], []),
+        ([member("a"), member("b", "learner", **FETCHING)], ["b to fetch 2 stored files"]),
+        ([member("a", "learner"), member("b"), member("c", **FETCHING), member("d")], []),
+        ([member("a", copies_logs=True), *map(member, "bc")], ["the copying of task logs from a"]),
+    ],
+)
+def test_it_waits_for_copies_even_if_another_server_waits_too(members, missing):
+    found = SimpleNamespace(members=members, leader="b")
+    assert safe_stop._wait(Client(found, waiting=["b"]), "a", 60) == missing
 
 
 def test_a_worker_is_ready_only_while_it_can_run_tasks(tmp_path):

@@ -113,7 +113,7 @@ def test_in_a_young_cluster_a_newcomer_without_anything_has_not_caught_up() -> N
         pytest.param(
             members(list(range(1, 17))), 99, "new", "remove one that is", id="too-many"
         ),
-        pytest.param(Members(removed=(9,)), 9, "d", "empty the folder", id="removed"),
+        pytest.param(Members(removed=(9,)), 9, "d", "keep the old data folder", id="removed"),
     ],
 )  # fmt: skip
 def test_who_may_become_a_member(there: Members, id: int, name: str, refusal: str) -> None:

@@ -28,8 +28,7 @@ from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, P
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.upload_limits import MAX_UPLOADS_PER_WORKER, UPLOAD_TIMEOUT_MS
 from grampus.server.bucket.blobs import TieredBlobs
-from grampus.server.maintenance import blob_repair, blob_replication, blob_sender
-from grampus.server.maintenance.blob_repair import BlobRepair
+from grampus.server.maintenance import blob_replication, blob_sender
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
@@ -82,47 +81,6 @@ def without_bucket(here: LocalBlobStore, replica: Any, others: Any, reads: Any) 
     nothing = AsyncMock(return_value=None)
     transfers: Any = SimpleNamespace(local=here, find=nothing, setting=nothing)
     return TieredBlobs(BlobReplicator(here, replica, others, reads), transfers)
-
-
-def gather(here: LocalBlobStore, named: list[str], elsewhere: Elsewhere) -> BlobRepair:
-    reads: Any = Named(named)
-    spread: Any = elsewhere
-    return BlobRepair(here, reads, spread)
-
-
-CONTENTS = [b"blob %d" % number for number in range(7)]
-
-
-@looped
-async def test_only_referenced_and_missing_blobs_are_fetched(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(blob_repair, "PAGE_SIZE", 2)
-    here = LocalBlobStore(tmp_path)
-    there = Elsewhere(here, CONTENTS)
-    mine = {here.put(data) for data in CONTENTS[:3]}
-    named = list(there.has)[1:]
-    one = gather(here, named, there)
-    await one.run_once()
-    assert one.missing == 0
-    assert sorted(there.fetched) == sorted(set(named) - mine)
-    assert all(here.size(hash) > 0 for hash in named)
-    await one.run_once()
-    assert len(there.fetched) == len(set(named) - mine)  # each once
-
-
-@looped
-async def test_blobs_that_no_server_has_are_counted_and_requested_again(tmp_path: Path) -> None:
-    here = LocalBlobStore(tmp_path)
-    there = Elsewhere(here, CONTENTS[:2])
-    gone = content_hash(b"nobody has it")
-    one = gather(here, [*there.has, gone], there)
-    await one.run_once()
-    assert one.missing == 1
-    there.has[gone] = b"nobody has it"
-    await one.run_once()
-    assert one.missing == 0
-    assert there.fetched.count(gone) == 2
 
 
 @looped

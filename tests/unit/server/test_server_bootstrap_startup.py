@@ -88,7 +88,7 @@ def test_the_advice_for_a_copy_replaces_no_server_that_is_not_a_member(tmp_path:
         other = Member(2, "s2", "127.0.0.1", 8490, 8491)
         write_initial_members(folder.path, Members(servers=(other,)), Disk())
         text = str(refusal_of_copy(folder))
-        assert "if it is lost, join with an empty folder" in text
+        assert "if it is lost, join with a new folder" in text
         assert "replace" not in text
 
 

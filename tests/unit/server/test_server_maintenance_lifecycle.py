@@ -61,7 +61,7 @@ async def test_a_joined_server_reports_a_new_address_before_it_has_a_ledger(
         replica = await RaftReplica.open(2, generation, ledger, transport)
         running = group.create_task(replica.run())
         announcing = group.create_task(
-            ServerLifecycle(moved, replica, controller, None).announce_address()
+            ServerLifecycle(moved, replica, controller, None, None).announce_address()
         )
         assert await asked.get() == (moved.me, [(FIRST.host, FIRST.node_port)])
         announcing.cancel()
@@ -81,6 +81,6 @@ async def test_a_joined_server_reports_a_new_address_before_it_has_a_ledger(
 def test_only_a_voter_that_has_caught_up_is_ready(voters, has_started, applied, problem):
     members = SimpleNamespace(conf=(voters, []))
     replica = SimpleNamespace(id=1, members=members, commit_index=10**6, applied_index=applied)
-    lifecycle = ServerLifecycle(None, replica, None, None)
+    lifecycle = ServerLifecycle(None, replica, None, None, SimpleNamespace(problem=str))
     lifecycle._has_caught_up = has_started
     assert lifecycle.membership_problem() == problem

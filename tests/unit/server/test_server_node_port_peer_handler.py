@@ -9,7 +9,14 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from grampus.consensus.members import LEFT_BEHIND, REMOVED, REPLACED, Members, NotMember
+from grampus.consensus.members import (
+    LEFT_BEHIND,
+    REMOVED,
+    REPLACED,
+    Members,
+    NotMember,
+    cause_of_refusal,
+)
 from grampus.consensus.peers.rollback_detector import RollbackDetector
 from grampus.domain.cluster.member import Member
 from grampus.errors import ProtocolError, Refused
@@ -175,11 +182,13 @@ async def test_old_connections_of_a_removed_server_are_ignored(why: str) -> None
     )
     site.desk.on_messages(said, [RaftMessages([raft(B.id)]), StampUpdate(Stamp(1, 1))])
     answers = [await answer(site, said, message) for message in asks()]
+    cause = cause_of_refusal(why)
     assert answers == [
-        Proposed("not-leader", reason=why), ReadIndexed(0), PutSnapshotResponse(False), *[why] * 6,
+        Proposed("not-leader", reason=cause), ReadIndexed(0), PutSnapshotResponse(False),
+        *[cause] * 6,
     ]  # fmt: skip
     assert site.untouched
-    assert site.desk.non_member_reason(said) == why
+    assert site.desk.non_member_reason(said) == cause
     assert site.desk.greet(said)[0] == Goodbye(why)
 
 

@@ -21,7 +21,7 @@ def render_server(view: ServerView) -> bytes:
     status = view.status
     # A lost member has the same name as its replacement.
     members = [member for member in status.members if member.role != "lost"]
-    families = [*_leadership(view), *_membership(status, members)]
+    families = [*_leadership(view), *_membership(status, members), *_files(status)]
     for member in members:
         if member.name == status.server:
             families += _machine(member)
@@ -79,11 +79,23 @@ def _membership(status: ClusterStatus, members: Sequence[MemberStatus]) -> Itera
     lag = GaugeMetricFamily(
         "grampus_member_lag_entries", "Entries that the server lacks.", labels=["server"]
     )
+    lacks = GaugeMetricFamily(
+        "grampus_member_missing_files", "Stored files that the server lacks.", labels=["server"]
+    )
     for member in members:
+        lacks.add_metric([member.name], member.lacks)
         up.add_metric([member.name], member.state in ("leads", "follows", "behind"))
         if member.behind is not None:
             lag.add_metric([member.name], member.behind)
-    yield from (up, lag)
+    yield from (up, lag, lacks)
+
+
+def _files(status: ClusterStatus) -> Iterator[Metric]:
+    for name, text, value in (
+        ("scarce", "Stored files with too few copies.", status.scarce_files),
+        ("lost", "Stored files that no server has.", status.lost_files),
+    ):
+        yield GaugeMetricFamily(f"grampus_{name}_files", text, value)
 
 
 def _machine(me: MemberStatus) -> Iterator[Metric]:

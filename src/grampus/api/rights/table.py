@@ -184,7 +184,7 @@ RULES: dict[str, Rule] = {
     **_rows(ADMIN, On.ALL, "changeMember", "beginCheck", "getCheck", "getSnapshot"),
     **_rows(ADMIN, On.ALL, "getStorage", "setStorage", "unsetStorage", "saveSnapshotToBucket"),
     **_rows(ADMIN, On.ALL, "listHeld", "decideHeld"),
-    **_rows(ADMIN, On.ALL, "getUpkeep", "beginBackup", "beginScrub"),
+    **_rows(ADMIN, On.ALL, "getUpkeep", "beginBackup", "beginScrub", "checkFiles"),
     **_rows(ADMIN, On.ALL, "getExpiry", "setSnapshotAge", "renewAuthority", "getDiagnostics"),
     **_rows(ADMIN, On.ALL, "makeToken", "listTokens", "revokeToken"),
     # Notes and interpreters. Only tasks that run a note get any.

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Annotated, Literal
 
 import msgspec
-from fastapi import Depends, Path, Request, Response
+from fastapi import Depends, Path, Query, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import LedgerCheck
@@ -26,7 +26,9 @@ from grampus.api.schemas.base import time_text
 from grampus.api.schemas.cluster import (
     CheckAnswer,
     ClusterAnswer,
+    FileCheckAnswer,
     LedgerLine,
+    MissingFilesAnswer,
     TokenAnswer,
     TokenLine,
     TokenList,
@@ -121,15 +123,39 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
     " used "
     "again. `replace`: its data folder is lost, and the next server that joins under its name"
     " takes "
-    "its place. `transfer`: the server becomes the leader.",
+    "its place. `transfer`: the server becomes the leader. `remove` and `replace` are refused"
+    " while stored files depend on the server.",
     response_model=ClusterAnswer,
     responses=responses(*WRITES, "not-found", "conflict", "no-quorum", "not-leader"),
 )
 async def change_member(
-    backend: TheBackend, request: Request, name: Name, action: WhichAction
+    backend: TheBackend,
+    request: Request,
+    name: Name,
+    action: WhichAction,
+    accept_loss: Annotated[
+        bool, Query(description="Go on even if the server has the last copy of some files.")
+    ] = False,
 ) -> Response:
-    await record(backend, f"{name} {action.value}")
-    return _status_response(backend, request, await backend.cluster.request(action.value, name))
+    await record(backend, f"{name} {action.value}{' accepting loss' if accept_loss else ''}")
+    status = await backend.cluster.request(action.value, name, accept_loss)
+    return _status_response(backend, request, status)
+
+
+@router.get(
+    "/cluster/files",
+    operation_id="checkFiles",
+    summary="Find stored files that no server has",
+    description="It checks that the files exist. A scrub also reads them.",
+    responses=responses("no-quorum"),
+)
+async def check_files(backend: TheBackend) -> FileCheckAnswer:
+    found = await backend.cluster.check_files()
+    lost, unreachable = (
+        MissingFilesAnswer(count=each.count, owners=list(each.owners))
+        for each in (found.lost, found.unreachable)
+    )
+    return FileCheckAnswer(lost=lost, unreachable=unreachable)
 
 
 @router.post(

@@ -37,7 +37,7 @@ class MemberAnswer(Answer):
         description="Free memory in bytes, averaged over the last minute; null if unknown."
     )
     lacks: int = Field(
-        description="Number of bundles and results that the server still has to fetch from others."
+        description="Number of stored files that the server still has to fetch from others."
     )
     disk: int = Field(
         description="Time in ms. 0: the disk works well. From 2000 on: a write has not returned for"
@@ -49,6 +49,12 @@ class MemberAnswer(Answer):
     )
     clock_offset: int | None = Field(
         None, description="How many ms its clock is ahead of the majority's; null if unknown."
+    )
+    complete: bool = Field(
+        True, description="Whether it has checked that it lacks no file that another server has."
+    )
+    copies_logs: bool = Field(
+        False, description="Whether it has yet to hand over the only copies of some task logs."
     )
 
 
@@ -82,6 +88,24 @@ class ClusterAnswer(Answer):
     conditions: list[ConditionAnswer] = Field(description="As in `GET /api/v1/health`.")
     last_backup: Time | None = Field(
         None, description="When the newest automatic backup was taken; null if there is none."
+    )
+    scarce_files: int | None = Field(
+        None, description="Number of stored files with too few copies; null if unknown."
+    )
+    lost_files: int | None = Field(
+        None, description="Number of stored files that no server has; null if unknown."
+    )
+
+
+class MissingFilesAnswer(Answer):
+    count: int
+    owners: list[str] = Field(description="What they belong to, such as `dataset sales`.")
+
+
+class FileCheckAnswer(Answer):
+    lost: MissingFilesAnswer = Field(description="Every server has said that it lacks these.")
+    unreachable: MissingFilesAnswer = Field(
+        description="Only a server that doesn't respond may have these."
     )
 
 

@@ -8,10 +8,10 @@ from typing import Annotated
 import typer
 
 from grampus.cli.cluster import upkeep
-from grampus.cli.commands.storage import snapshot_to_bucket
+from grampus.cli.commands.storage import describe_incomplete, snapshot_to_bucket
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json
-from grampus.errors import UsageError
+from grampus.errors import Refused, UsageError
 
 Folder = Annotated[
     str | None, typer.Option("--data", metavar="DIR", help="Data folder of the stopped server.")
@@ -49,7 +49,7 @@ def snapshot(
 
     If there are secrets, the key that opens them is written to FILE.key. Store it separately,
     because anyone with both files can read the secrets. If the cluster doesn't have that key, the
-    command writes the snapshot and then fails.
+    command writes the snapshot and then fails. It does the same if a stored file is lost.
 
     Servers also back themselves up twice a day. To restore secrets from those backups, you need the
     key: save it once, with just --key."""
@@ -75,11 +75,6 @@ def snapshot(
             return
         size, lacks_key = save_with_key(client, file)
     held = read_contents(file)
-    if held.missing:
-        note(
-            f"the snapshot lacks {len(held.missing)} blobs, because no reachable server has them:"
-            f" tasks that need them will fail. The first is {held.missing[0]}"
-        )
     count = len(held.blobs)
     among = f", bundles and results: {count}" if count else ""
     note(
@@ -87,7 +82,11 @@ def snapshot(
         f" cluster restore {file} --data DIR (for a cluster, add --name NAME --listen HOST:PORT)"
     )
     if lacks_key:
+        if held.missing:
+            note(describe_incomplete(len(held.missing)))
         refuse_without_key(file)
+    if held.missing:
+        raise Refused(describe_incomplete(len(held.missing)))
 
 
 def recover(

@@ -8,7 +8,8 @@ import typer
 
 from grampus.cli.cluster import upkeep
 from grampus.cli.options import Connect, Format, Output
-from grampus.cli.output import note, print_json, print_table
+from grampus.cli.output import escape, note, print_json, print_table
+from grampus.domain.health.files import TO_BRING_BACK, MissingFiles
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
@@ -32,9 +33,10 @@ def check(
 ) -> None:
     """Compare the servers' ledgers, or check all their files.
 
-    The exit code is 1 unless all ledgers are equal, or all files are intact. The servers also
-    compare their ledgers every 10 minutes and scrub their files every week, and repair the damage
-    that they find. A scrub continues when --wait has passed."""
+    The exit code is 1 unless all ledgers are equal, or all files are intact. It is also 1 if a
+    stored file is lost. The servers also compare their ledgers every 10 minutes and scrub their
+    files every week, and repair the damage that they find. A scrub continues when --wait has
+    passed."""
     from grampus.config import read_duration
 
     try:
@@ -43,9 +45,11 @@ def check(
         raise UsageError(f"--wait {wait}: {error}") from None
     with connect() as client:
         if scrub:
-            if not upkeep.scrub(client, timeout, as_json=output is Format.json):
+            is_intact = upkeep.scrub(client, timeout, as_json=output is Format.json)
+            if not _has_all_files(client) or not is_intact:
                 raise typer.Exit(1)
             return
+        has_all_files = _has_all_files(client)
         scrubs = _describe_scrubs(client) if output is Format.text else {}
         found = _compare(client, timeout)
     if output is Format.json:
@@ -67,8 +71,25 @@ def check(
             )
     if any(each.state == "unclear" for each in found.servers):
         note("no majority has the same ledger, so it is unknown which one is correct")
-    if any(each.state != "same" for each in found.servers):
+    if not has_all_files or any(each.state != "same" for each in found.servers):
         raise typer.Exit(1)
+
+
+def _has_all_files(client: Client) -> bool:
+    """Says which stored files no server can supply."""
+    try:
+        found = client.check_files()
+    except NotFound:  # A server of an earlier release.
+        return True
+    lost, unreachable = (
+        escape(str(MissingFiles(each.count, tuple(each.owners))))
+        for each in (found.lost, found.unreachable)
+    )
+    if found.lost.count:
+        note(f"no server has a copy of {lost}. {TO_BRING_BACK}")
+    if found.unreachable.count:
+        note(f"no server that responds has a copy of {unreachable}. Start those that are down")
+    return not found.lost.count and not found.unreachable.count
 
 
 def _describe_scrubs(client: Client) -> dict[str, str]:

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 def status(connect: Connect, output: Output = Format.text) -> None:
     """Show the leader, the servers, and any problems.
 
-    `can lose` is the number of voters that may still fail before writes are refused. BEHIND is the
-    number of log entries that a server has yet to receive."""
+    `can lose` is the number of voters that may still fail before writes are refused or a stored
+    file is at risk. BEHIND is the number of log entries that a server has yet to receive."""
     with connect() as client:
         found = client.cluster()
         is_counted = output is Format.text and found.leader is not None

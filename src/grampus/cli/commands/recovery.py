@@ -141,7 +141,8 @@ def recover_folder(data: str | None, *, hold: bool = True) -> None:
     note(
         f"{config.data} is now the only member, in history {made.history}. Start it: grampus server"
         f" start --data {config.data} --name {me.name} --listen {me.address}. The servers of the"
-        " old history cannot connect: empty their data folders, and let them join again"
+        " old history cannot connect: let them join again with new folders. Keep their old ones"
+        " until grampus cluster check passes, because they may have the only copy of a file"
     )
     for work in held:
         print_repeated_work(work, str(config.data), hold=True)

@@ -11,6 +11,7 @@ import typer
 
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json, short_size
+from grampus.domain.health.files import count_files
 from grampus.errors import NotFound, Refused, UsageError
 
 if TYPE_CHECKING:
@@ -111,8 +112,6 @@ def snapshot_to_bucket(client: Client, key: Path | None) -> None:
         )
     saved = client.save_snapshot_to_bucket(key)
     print(saved.url)
-    if saved.missing:
-        note(f"the snapshot lacks {saved.missing} blobs: tasks that need them will fail")
     note(
         f"wrote {short_size(saved.size)}. To restore it within 14 days: grampus cluster restore URL"
         f" --data DIR --bucket-credentials FILE{f' --key {key}' if secrets else ''}"
@@ -122,3 +121,12 @@ def snapshot_to_bucket(client: Client, key: Path | None) -> None:
             f"the snapshot was written, but {key} wasn't, because the cluster can't read some of"
             " its secrets. Run `grampus secret unlock`, then repeat this command"
         )
+    if saved.missing:
+        raise Refused(describe_incomplete(saved.missing))
+
+
+def describe_incomplete(missing: int) -> str:
+    return (
+        f"the snapshot was written, but it lacks {count_files(missing)} that no reachable server"
+        " has. Keep your earlier snapshots. To see what is affected: grampus cluster check"
+    )

@@ -58,6 +58,8 @@ def _describe_problem(each: ClusterMember) -> str:
         return f"{each.name} does not respond at {each.address}{why}. Start it first"
     if each.state == "behind":
         return f"{each.name} is {each.behind or 0:,} entries behind. Wait until it has caught up"
+    if not each.complete:
+        return f"{each.name} doesn't have all stored files yet. Wait until it has caught up"
     if each.disk:
         return f"{each.name}: {each.complaint or 'its disk is slow'}. Check that disk first"
     return ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.health.disks import DiskSpace
+from grampus.domain.health.files import FileReport
 from grampus.protocol.vitals import Stopping
 
 
@@ -23,3 +24,4 @@ class MemberHealth(Struct, frozen=True):
     stopped_ms: int = 0
     #: True while it only votes, because its ledger is damaged.
     is_repairing: bool = False
+    files: FileReport | None = None

@@ -14,6 +14,7 @@ from grampus.consensus.members import NotMember
 from grampus.consensus.raft.snapshots import SnapshotInstalled
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.disks import DiskSpace
+from grampus.domain.health.files import FileReport
 from grampus.domain.health.upkeep import UpkeepReport
 from grampus.errors import Diverged
 from grampus.protocol import Stopping, Vitals
@@ -53,6 +54,8 @@ class PeerVitals:
         self.upkeep: Callable[[str], UpkeepReport | None] = lambda start: None
         #: Set by the owner. It returns the health conditions while this server leads.
         self.conditions: Callable[[], list[Condition] | None] = lambda: None
+        #: Set by the owner. It returns `Vitals.files`.
+        self.files: Callable[[], FileReport | None] = lambda: None
         #: See `Vitals.ledger`.
         self.ledger = ""
         self._newest: dict[int, tuple[int, Vitals]] = {}
@@ -70,7 +73,7 @@ class PeerVitals:
         conditions = None if start is None else self._conditions_for_lagging()
         return Vitals(
             now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches, upkeep, self.ledger,
-            conditions,
+            conditions, self.files(),
         )  # fmt: skip
 
     def _conditions_for_lagging(self) -> tuple[Condition, ...] | None:
@@ -140,6 +143,7 @@ class PeerVitals:
             lags=self._lags(id),
             stop=notice,
             stopped_ms=now - stopped_at,
+            files=vitals.files,
         )
 
     def is_heard(self, id: int) -> bool:

@@ -17,6 +17,7 @@ from grampus.consensus.slow_disk import HANGING_S
 from grampus.domain.health.clocks import SET_CLOCK, describe_gap, describe_offset
 from grampus.domain.health.condition import Condition, Unknown
 from grampus.domain.health.disks import hanging_disk, low_disk, slow_disk
+from grampus.domain.health.files import FEW_COPIES, FILES_LOST, judge_files
 from grampus.protocol.vitals import DAMAGED, PLANNED
 
 #: How long a server may be silent before it counts as down, and how long after a planned stop.
@@ -40,6 +41,9 @@ class ClusterView(Struct, frozen=True):
     health: Mapping[str, MemberHealth] = {}
     #: See `Verdict.dispute`.
     clock_dispute: int = 0
+    #: See `ClusterStatus`.
+    scarce_files: int | None = None
+    lost_files: int | None = None
 
     def health_of(self, name: str) -> MemberHealth:
         return self.health.get(name, MemberHealth())
@@ -56,6 +60,8 @@ def server_conditions(view: ClusterView) -> list[Condition]:
         found += _member_conditions(view, row)
     if view.clock_dispute:
         found.append(_clock_dispute(view))
+    lacking = [row.name for row in view.rows if row.lacks]
+    found += judge_files(view.lost_files or 0, view.scarce_files or 0, lacking)
     return found
 
 
@@ -72,6 +78,8 @@ def lasting_conditions(
             may_return = health.stop.kind == PLANNED and health.stopped_ms < RESTART_MS
         is_early = condition.kind == "server_down" and may_return
         yield Unknown(condition.kind, name) if is_early else condition
+    if view.lost_files is None:
+        yield from (Unknown(FILES_LOST), Unknown(FEW_COPIES))
     for name in silent_ms:
         if view.health_of(name).space is None:  # Going down has repaired neither of these.
             yield Unknown("low_disk", name)

@@ -16,11 +16,14 @@ import msgspec
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import MemberChange
 from grampus.consensus.membership.apply_version import KnownVersions, common_version, held_back
+from grampus.consensus.membership.completeness import with_files
 from grampus.consensus.membership.conditions import ClusterView, advice
+from grampus.consensus.membership.file_guard import StoredFiles, require_dispensable
 from grampus.consensus.membership.policy import (
     LEARNER,
     REMOVE,
     VOTER,
+    WAS_REMOVED,
     keeps_majority,
     newcomer_refusal,
     next_step,
@@ -99,6 +102,7 @@ class MembershipController:
         *,
         apply_version: Callable[[], int],
         newest: int,
+        files: StoredFiles,
         load: Callable[[str], MemberLoad | None] = lambda name: None,
         doubt: Callable[[], str] = lambda: "",
         more_advice: Callable[[], list[str]] = list,
@@ -109,6 +113,7 @@ class MembershipController:
         "". `more_advice` returns sentences for the status about workers."""
         self._more_advice = more_advice
         self._load = load
+        self._files = files
         self._doubt = doubt
         self._replica = replica
         self._peers = peers
@@ -151,12 +156,14 @@ class MembershipController:
 
     # --- requests
 
-    async def request_action(self, action: str, name: str = "") -> bytes:
+    async def request_action(
+        self, action: str, name: str = "", accepts_loss: bool = False
+    ) -> bytes:
         """Executes `status`, `remove`, `replace` or `transfer`. Returns the status of the cluster
         afterwards, as JSON.
 
         Raises NotFound, Refused, NotLeader, NoQuorum, OutcomeUnknown."""
-        return (await self.forward(ClusterRequest(action, name))).body
+        return (await self.forward(ClusterRequest(action, name, None, accepts_loss))).body
 
     async def forward(self, request: ClusterRequest) -> ClusterResponse:
         """Handles the request on this server if it leads, otherwise on the leader. Raises the same
@@ -216,12 +223,12 @@ class MembershipController:
                 member = self._find_member(request.name)
                 if member.id == self._replica.id and self._replica.members.voters != (member.id,):
                     return await self._remove_self(request)
-                await self._remove(member)
+                await self._remove(member, request.accepts_loss)
             case "replace":
                 member = self._find_member(request.name)
                 if request.member not in (None, member):
                     raise Refused(f"{member.name} {REPLACED_MEANWHILE}")
-                await self._replace(member)
+                await self._replace(member, request.accepts_loss)
             case "transfer":
                 await self._transfer(self._find_member(request.name))
             case "admit" if request.member is not None:
@@ -254,7 +261,27 @@ class MembershipController:
         lost = self._replica.members.lost
         return next((member for member in found if member.id not in lost), found[0])
 
-    async def _remove(self, member: Member) -> None:
+    async def _remove(self, member: Member, accepts_loss: bool) -> None:
+        await self._check_leaving(member, accepts_loss, self._check_removal)
+        await self._replica.change_members([(REMOVE, member.id)], MemberChange())
+        log.info("server %s is removed", member.name)
+
+    async def _check_leaving(
+        self, member: Member, accepts_loss: bool, check: Callable[[Member], None]
+    ) -> None:
+        """Raises Refused if `check` does, or if stored files depend on the member."""
+        check(member)
+        if accepts_loss or member.id in self._replica.members.lost:
+            return
+        term, members = self._replica.term, self._replica.members
+        await require_dispensable(member, self._files, lambda: self.view().rows)
+        if not self._replica.is_leader or self._replica.term != term:
+            raise NotLeader("this server is no longer the leader: try again")
+        if self._replica.members != members:
+            raise Overloaded("the members have changed meanwhile: try again")
+        check(member)
+
+    def _check_removal(self, member: Member) -> None:
         members = self._replica.members
         if members.voters == (member.id,):
             raise Refused(f"{member.name} is the only voter: a cluster cannot be without one")
@@ -265,8 +292,6 @@ class MembershipController:
                 f"without {member.name} too few voters for a majority would respond: start the"
                 " others first, or replace them; see grampus cluster status"
             )
-        await self._replica.change_members([(REMOVE, member.id)], MemberChange())
-        log.info("server %s is removed", member.name)
 
     async def _check_clock(self) -> None:
         """Transfers leadership if the other servers outvote this leader's clock. Until then,
@@ -333,15 +358,19 @@ class MembershipController:
             )
         return await self.forward(request)
 
-    async def _replace(self, member: Member) -> None:
+    def _check_replacement(self, member: Member) -> None:
         if member.id == self._replica.id:
             raise Refused(f"{member.name} cannot be replaced: it handles this request")
-        members, peer = self._replica.members, self._replica.peer_progress.get(member.id)
+        peer = self._replica.peer_progress.get(member.id)
         if peer is not None and peer[4]:
             raise Refused(
                 f"{member.name} cannot be replaced while it responds, which it did a moment ago:"
                 " stop it first; if it has just ended, try again in some seconds"
             )
+
+    async def _replace(self, member: Member, accepts_loss: bool) -> None:
+        await self._check_leaving(member, accepts_loss, self._check_replacement)
+        members = self._replica.members
         await self._replica.change_members(
             # Nothing changes for Raft: the member keeps its vote until its replacement has caught
             # up.
@@ -386,7 +415,7 @@ class MembershipController:
             await self._replica.change_members([(kind, member.id)], MemberChange((member,)))
             return
         if key_refusal(members, member.key):
-            raise Refused("this folder's server was removed: empty the folder, and join again")
+            raise Refused(WAS_REMOVED)
         if reason := newcomer_refusal(members, member.id, member.name):
             raise Refused(reason)
         await self._replica.change_members([(LEARNER, member.id)], MemberChange((member,)))
@@ -443,18 +472,26 @@ class MembershipController:
             replica.slow_disks,
             peers.vitals.health_of,
         )
+        present = [m for m in members.servers if m.id not in members.lost]
+        health = {m.name: peers.vitals.health_of(m.id) for m in present}
+        reports = {name: each.files for name, each in health.items()}
+        rows = with_files(rows, members, reports, {name: self._load(name) for name in health})
         left = None if replica.leader_id else -1
         if replica.is_leader:
-            left = spare_voters_of_leader(members, replica.id, progress)
-        present = [m for m in members.servers if m.id not in members.lost]
+            incomplete = [int(row.id, 16) for row in rows if not row.complete]
+            left = spare_voters_of_leader(members, replica.id, progress, incomplete)
+        own = self._files.report()
+        scarce = max((report.scarce for report in reports.values() if report), default=0)
         return ClusterView(
             rows=rows,
             voters=len(members.conf[0]),
             leader=None if leader is None else leader.name,
             can_lose=left,
             outgoing=tuple(m.name for m in members.servers if m.id in members.conf[2]),
-            health={m.name: peers.vitals.health_of(m.id) for m in present},
+            health=health,
             clock_dispute=peers.vitals.clock.verdict.dispute,
+            scarce_files=scarce if own.voters else None,
+            lost_files=own.lost if own.voters else None,
         )
 
     def status(self) -> ClusterStatus:
@@ -480,4 +517,6 @@ class MembershipController:
             advice=(*todo, *advice_on_version(rows, version, held)),
             apply_version=version,
             held_back=held,
+            scarce_files=view.scarce_files,
+            lost_files=view.lost_files,
         )

@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from grampus.consensus.members import MAX_MEMBERS, Members
 from grampus.consensus.raft.peer_activity import PeerProgress
+from grampus.domain.health.files import TO_JOIN_AGAIN
 
 VOTER, REMOVE, LEARNER = 0, 1, 2
 MAX_VOTERS = 5
@@ -24,6 +25,7 @@ MAX_LEARNER_LAG = 100
 STATE_REPLICATE = 1
 #: Progress of the leader's peers, by id.
 Progress = Mapping[int, PeerProgress]
+WAS_REMOVED = f"this folder's server was removed. {TO_JOIN_AGAIN}"
 
 
 class MembershipStep(Struct, frozen=True):
@@ -60,7 +62,7 @@ def newcomer_refusal(members: Members, id: int, name: str) -> str:
     if members.find(id) is not None:
         return ""
     if id in members.removed:
-        return "this folder's server was removed: empty the folder, and join again"
+        return WAS_REMOVED
     others = members.named(name)
     if len(others) > 1 or any(other.id not in members.lost for other in others):
         return (

@@ -5,7 +5,7 @@ Advice on what is wrong with a server comes from `conditions`. All functions are
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -14,9 +14,12 @@ from grampus.consensus.members import Members
 from grampus.consensus.membership.apply_version import KnownVersions
 from grampus.consensus.membership.policy import Progress, spare_voters
 from grampus.consensus.slow_disk import HANGING_S
+from grampus.domain.health.files import count_files
 
 #: Programs that support this apply version can stream blobs.
 _STREAMS_VERSION = 11
+#: The states of members that the leader hears.
+RESPONDING = ("leads", "follows", "behind")
 
 
 class MemberLoad(Struct, frozen=True):
@@ -63,6 +66,10 @@ class MemberStatus(Struct, frozen=True):
     free_disk: int | None = None
     sync_ms: float | None = None
     clock_offset: int | None = None
+    #: True if it has checked that it lacks no stored file that another server has.
+    complete: bool = True
+    #: True while it has the only copies of some logs, and the others can take them.
+    copies_logs: bool = False
 
 
 class ClusterStatus(Struct, frozen=True):
@@ -80,8 +87,8 @@ class ClusterStatus(Struct, frozen=True):
     commit: int
     applied: int
     members: tuple[MemberStatus, ...]
-    #: Number of voters that may still fail before the majority is lost; -1 if it is lost already,
-    #: None if this is not known.
+    #: Number of voters that may still fail before no majority is complete; -1 if there is no
+    #: majority at all, None if this is not known.
     can_lose: int | None
     #: Sentences that tell the user what to do, the most urgent first.
     advice: tuple[str, ...]
@@ -89,6 +96,9 @@ class ClusterStatus(Struct, frozen=True):
     apply_version: int = 0
     #: Names of the members that do not support a newer version which others support.
     held_back: tuple[str, ...] = ()
+    #: Stored files with too few copies, and with none; None if this is not known.
+    scarce_files: int | None = None
+    lost_files: int | None = None
 
 
 #: Missing entries from which on the state of a member is `behind`.
@@ -161,9 +171,14 @@ def disk_problem(disk: int) -> str:
     return f"its disk is slow: a write takes {disk / 1000:.1f} s"
 
 
-def spare_voters_of_leader(members: Members, leader: int, progress: Progress) -> int:
-    """Returns `spare_voters` as the leader sees its peers."""
-    return spare_voters(members, {leader, *(id for id, peer in progress.items() if peer[4])})
+def spare_voters_of_leader(
+    members: Members, leader: int, progress: Progress, incomplete: Collection[int] = ()
+) -> int:
+    """Returns `spare_voters` as the leader sees its peers. An `incomplete` one is no spare."""
+    active = {leader, *(id for id, peer in progress.items() if peer[4])}
+    if spare_voters(members, active) < 0:
+        return -1
+    return max(0, spare_voters(members, active.difference(incomplete)))
 
 
 def advice_on_members(rows: Sequence[MemberStatus], voters: int, can_lose: int | None) -> list[str]:
@@ -178,9 +193,11 @@ def advice_on_members(rows: Sequence[MemberStatus], voters: int, can_lose: int |
             sentences.append(f"{row.name} is {row.behind:,} entries behind, and is catching up.")
         elif row.lacks:
             sentences.append(
-                f"{row.name} lacks {row.lacks:,} bundles and results of runs, and fetches them from"
-                " the others."
+                f"{row.name} still lacks {count_files(row.lacks)}. Keep the other servers running"
+                " until it has fetched them."
             )
+        elif not row.complete and row.state in RESPONDING:
+            sentences.append(f"{row.name} is checking its files.")
     waiting = [row.name for row in rows if row.role == "learner" and row.state == "follows"]
     if voters == 1 and waiting:
         sentences.append(
@@ -196,7 +213,7 @@ def advice_on_members(rows: Sequence[MemberStatus], voters: int, can_lose: int |
             "One voter tolerates no failure. Let two more servers join: grampus cluster token, then"
             " grampus server start --join HOST:PORT --token-file FILE"
         )
-    elif can_lose == 0:
+    elif can_lose == 0 and all(row.complete for row in rows if row.state in RESPONDING):
         sentences.append("If one more voter fails, no writes are possible.")
     return sentences
 
@@ -216,8 +233,7 @@ def advice_on_logs(
     if copying := [name for name, report in reports if report is not None and report.copies_logs]:
         sentences.append(
             "Some logs have only one copy, because a server was removed."
-            f" {' and '.join(copying)} will copy them when all servers respond. Remove no other"
-            " server before this sentence is gone."
+            f" {' and '.join(copying)} will copy them when all servers respond."
         )
     return sentences
 

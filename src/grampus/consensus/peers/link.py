@@ -20,6 +20,7 @@ from grampus.consensus.members import (
     FINAL_REFUSALS,
     ROLLED_BACK,
     NotMember,
+    cause_of_refusal,
 )
 from grampus.consensus.peers.duplicate_detector import RUNS_TWICE
 from grampus.consensus.peers.rollback_detector import RollbackDetector
@@ -255,7 +256,7 @@ class PeerLink:
                 if lane == "control":
                     self._on_reachable(self.member.id, True)
                     await self._poll_vitals(connection)
-                reason = await connection.wait_closed()
+                reason = cause_of_refusal(await connection.wait_closed())
                 log.info(
                     "the %s connection to server %s is lost: %s", lane, self.member.name, reason
                 )
@@ -264,9 +265,9 @@ class PeerLink:
                     self._on_refused(error)
                 if isinstance(error.__cause__, ConnectionRefusedError):
                     self._on_reachable(self.member.id, False)
-                if str(error) != self.last_error:
-                    self.last_error = str(error)
-                    log.info("cannot connect to server %s: %s", self.member.name, error)
+                if (reason := cause_of_refusal(str(error))) != self.last_error:
+                    self.last_error = reason
+                    log.info("cannot connect to server %s: %s", self.member.name, reason)
             self._peer_connected.clear()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(wait * random.uniform(0.5, 1.0)):

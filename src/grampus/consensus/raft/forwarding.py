@@ -12,6 +12,7 @@ import contextlib
 from collections.abc import Iterator, Sequence
 
 from grampus.consensus.interfaces import Stopped
+from grampus.consensus.members import cause_of_refusal
 from grampus.consensus.raft.proposals import Proposals
 from grampus.consensus.raft.read_index import ReadIndexRounds
 from grampus.consensus.raft.ready_loop import TICK_MS, ReadyLoop
@@ -166,7 +167,7 @@ class ProposalForwarder:
         """Waits until this server has applied the entry at `index`. Raises NoQuorum if it is no
         longer a member, as it will not apply the entry then."""
         if reason := self._state.removal_reason():
-            raise NoQuorum(f"{reason}; until then, ask another server")
+            raise NoQuorum(f"{cause_of_refusal(reason)}: ask another server")
         await self._read_rounds.wait_until_applied(index)
 
     # --- the leader
@@ -178,7 +179,7 @@ class ProposalForwarder:
             state.check_running()
             if reason := state.removal_reason():
                 # No server accepts requests from a removed one.
-                raise NoQuorum(f"{reason}; until then, ask another server")
+                raise NoQuorum(f"{cause_of_refusal(reason)}: ask another server")
             if state.doubts_leader:
                 # If it never came back, the outcome of a proposal would be unknown.
                 if self._loop.time() >= deadline:

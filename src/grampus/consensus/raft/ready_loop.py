@@ -22,7 +22,7 @@ from grampus_raft import ProposalDropped, RaftError, RaftFatal
 
 from grampus.consensus.interfaces import Listener, Replicated
 from grampus.consensus.log_limits import IsLight, LogLimits
-from grampus.consensus.members import Conf, Members
+from grampus.consensus.members import Conf, Members, cause_of_refusal
 from grampus.consensus.raft.applier import Applier, Committed
 from grampus.consensus.raft.async_log import AsyncLog
 from grampus.consensus.raft.busy_peers import BusyPeers, asks_for_pre_votes
@@ -549,7 +549,7 @@ class ReadyLoop:
     def check_removed(self) -> None:
         """Fails all read barriers if this server is no longer a member: it gets no more commits."""
         if reason := self._state.removal_reason():
-            self._read_rounds.stop(NoQuorum(f"{reason}; until then, ask another server"))
+            self._read_rounds.stop(NoQuorum(f"{cause_of_refusal(reason)}: ask another server"))
             self._state.notify_changed()
 
     def on_applied(

@@ -68,5 +68,5 @@ class Histories:
 
 ABANDONED_HISTORY = (
     "this server has a history that the cluster has left, which was recovered or restored without"
-    " this server; empty its data folder and let it join again"
+    " this server; let it join again with a new data folder"
 )

@@ -7,6 +7,7 @@ because a report will reference it next. A blob that is missing on this server i
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -21,9 +22,11 @@ from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.cluster.copying import NoRoomForCopy, StillCopying
 from grampus.errors import NotFound, Refused, first_error
 from grampus.protocol import (
+    BlobContents,
     BlobPiece,
     BlobSizes,
     GetBlob,
+    GetBlobs,
     HasBlob,
     HasBlobs,
     OpenStream,
@@ -199,14 +202,27 @@ class BlobHandler:
         except TimeoutError:
             raise BucketUnavailable("the server is still reading it from the bucket") from None
 
-    async def answer_batch(self, message: HasBlobs | PutBlobs) -> BlobSizes:
+    async def answer_batch(
+        self, message: HasBlobs | GetBlobs | PutBlobs
+    ) -> BlobSizes | BlobContents:
         """Answers a request of another server for several blobs."""
         if isinstance(message, HasBlobs):
-            return BlobSizes(
-                await on_blob_thread(lambda: [*map(self._blobs.renew, message.hashes)])
-            )
+            size = self._blobs.size if message.only_looks else self._blobs.renew
+            return BlobSizes(await on_blob_thread(lambda: [*map(size, message.hashes)]))
+        if isinstance(message, GetBlobs):
+            return BlobContents(await on_blob_thread(self._read_batch, message.hashes))
         await on_blob_thread(self._blobs.put_many, message.contents)
         return BlobSizes([len(data) for data in message.contents])
+
+    def _read_batch(self, hashes: list[str]) -> list[bytes]:
+        """The receiver notices a damaged blob, and asks for it alone, which has it checked."""
+        contents, room = list[bytes](), PIECE_BYTES
+        for hash in hashes:
+            with suppress(NotFound, OSError), self._blobs.open_unchecked(hash) as file:
+                if os.fstat(file.fileno()).st_size <= room:
+                    contents.append(file.read())
+                    room -= len(contents[-1])
+        return contents
 
     def _answer(self, message: HasBlob | GetBlob | PutBlob, worker: str = "") -> BlobPiece:
         match message:

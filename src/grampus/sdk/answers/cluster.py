@@ -81,12 +81,14 @@ class ClusterMember(Struct, frozen=True, kw_only=True):
     `apply_version`: the newest apply version that it supports; 0 when it does not answer.
     `cpu`: CPU load of its machine in percent, over the last minute; None when unknown.
     `memory`: free memory of its machine in bytes; None when unknown.
-    `lacks`: number of bundles and results that it still has to copy from other servers.
+    `lacks`: number of stored files that it still has to copy from other servers.
     `disk`: state of its disk, in ms. 0: it is fast enough. Below 2000: writes repeatedly take so
         long. From 2000 on: a write has been hanging for so long.
     `free_disk`: free disk space in bytes; None when unknown.
     `sync_ms`: median duration of recent syncs of its log; None when unknown.
     `clock_offset`: how many ms its clock is ahead of the majority's; None when unknown.
+    `complete`: whether it has checked that it lacks no stored file that another server has.
+    `copies_logs`: whether it has yet to hand over the only copies of some task logs.
     """
 
     name: str
@@ -104,6 +106,8 @@ class ClusterMember(Struct, frozen=True, kw_only=True):
     free_disk: int | None = None
     sync_ms: float | None = None
     clock_offset: int | None = None
+    complete: bool = True
+    copies_logs: bool = False
 
 
 class HealthCondition(Struct, frozen=True, kw_only=True):
@@ -135,13 +139,15 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     `term`: Raft's term.
     `commit`, `applied`: index of the newest committed entry of the log, and of the newest one that
         is applied.
-    `can_lose`: how many further voters may fail without loss of the majority. -1: it is lost. None:
-        unknown.
+    `can_lose`: how many further voters may fail while a majority stays complete. -1: there is no
+        majority. None: unknown.
     `advice`: what to do, in sentences for people.
     `apply_version`: the apply version by which entries are applied at present.
     `held_back`: names of the servers that do not support the next apply version, while others do.
     `conditions`: what is wrong with the cluster, as from `health()`.
     `last_backup`: when the newest automatic backup was taken, or None.
+    `scarce_files`, `lost_files`: number of stored files with too few copies, and with none. None:
+        unknown.
     """
 
     cluster: str
@@ -159,6 +165,29 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     held_back: list[str] = []
     conditions: list[HealthCondition] = []
     last_backup: datetime | None = None
+    scarce_files: int | None = None
+    lost_files: int | None = None
+
+
+class MissingFiles(Struct, frozen=True, kw_only=True):
+    """Stored files that are missing.
+
+    `owners`: what they belong to, such as `dataset sales`.
+    """
+
+    count: int = 0
+    owners: list[str] = []
+
+
+class FileCheck(Struct, frozen=True, kw_only=True):
+    """The stored files that no server can supply.
+
+    `lost`: every server has said that it lacks these.
+    `unreachable`: only a server that doesn't respond may have these.
+    """
+
+    lost: MissingFiles
+    unreachable: MissingFiles
 
 
 class LedgerSum(Struct, frozen=True, kw_only=True):

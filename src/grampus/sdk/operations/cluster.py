@@ -20,6 +20,7 @@ from grampus.sdk.answers import (
     ClusterInfo,
     DiagnosedNode,
     ExpiryInfo,
+    FileCheck,
     HealthCondition,
     HeldWork,
     JoinToken,
@@ -40,6 +41,9 @@ from grampus.sdk.operations.base import Operations
 
 _STORAGE = f"{API}/cluster/storage"
 Names = str | Sequence[str]
+
+#: Seconds that a server may take to change the members, and to look for all stored files.
+_CHANGE_S, _FILE_CHECK_S = 15, 300
 
 
 class ClusterOperations(Operations):
@@ -79,14 +83,22 @@ class ClusterOperations(Operations):
         """Returns the servers of the cluster, with leader, state and advice."""
         return self._api.get("/cluster", ClusterInfo)
 
-    def change_member(self, name: str, action: str) -> ClusterInfo:
+    def change_member(self, name: str, action: str, *, accept_loss: bool = False) -> ClusterInfo:
         """Changes the role of a server, and returns the cluster afterwards.
 
         `action`: "remove" takes the server `name` out of the cluster; "replace" declares it lost,
         so that a new server can join under its name and take over its vote; "transfer" makes it the
-        leader."""
+        leader.
+
+        "remove" and "replace" raise Refused while stored files depend on the server, unless you
+        `accept_loss`."""
         path = f"/cluster/members/{segment(name)}/{segment(action)}"
-        return self._api.post(path, ClusterInfo, idempotent=False)
+        query = {"accept_loss": "true"} if accept_loss else None
+        return self._api.post(path, ClusterInfo, query=query, idempotent=False, work=_CHANGE_S)
+
+    def check_files(self) -> FileCheck:
+        """Finds the stored files that no server has."""
+        return self._api.get("/cluster/files", FileCheck, wait=_FILE_CHECK_S)
 
     def begin_check(self) -> LedgerCheck:
         """Starts a comparison of the servers' ledgers: each computes a checksum at the same entry

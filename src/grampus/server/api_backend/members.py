@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -12,6 +12,7 @@ import msgspec
 from grampus.api.backend import LedgerCheck, ServerView
 from grampus.consensus.interfaces import Replica
 from grampus.consensus.membership.status import ClusterStatus, MemberStatus, advice_on_clock
+from grampus.domain.health.files import FileCheck
 from grampus.errors import Refused
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.rpc.subject import WORKER
@@ -49,6 +50,7 @@ class StandaloneCluster:
         apply_version: Callable[[], int],
         snapshots: Snapshots,
         doubt: Callable[[], str],
+        check_files: Callable[[], Awaitable[FileCheck]],
         free_disk: Callable[[], int | None] = lambda: None,
     ) -> None:
         """`address`: of the HTTP API, for status. `doubt` returns why the clock of this node holds
@@ -56,6 +58,7 @@ class StandaloneCluster:
         self._name = name
         self._free_disk = free_disk
         self._doubt = doubt
+        self.check_files = check_files
         self.address = address
         self._identity = identity
         self._replica = replica
@@ -79,7 +82,7 @@ class StandaloneCluster:
     async def revoke(self, what: str, name: str) -> None:
         raise Refused(_ALONE)
 
-    async def request(self, action: str, name: str) -> bytes:
+    async def request(self, action: str, name: str, accepts_loss: bool = False) -> bytes:
         if action != "status":
             raise Refused(_ALONE)
         return msgspec.json.encode(self._status())
@@ -123,7 +126,9 @@ class RaftCluster:
         tokens: JoinTokenAdmin,
         checks: LedgerChecks,
         leader_changes: Callable[[], int],
+        check_files: Callable[[], Awaitable[FileCheck]],
     ) -> None:
+        self.check_files = check_files
         self._controller = controller
         self._leader_changes = leader_changes
         self.begin_check = checks.begin

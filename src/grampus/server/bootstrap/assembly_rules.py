@@ -100,7 +100,7 @@ def foreign_folder_refusal(cluster: str, survey: Survey) -> str:
         return ""
     return (
         f"this folder belongs to cluster {cluster}, but most peers don't: {_clusters(foreign)}."
-        " Nothing was deleted. To join them, start with an empty folder. To return to the old"
+        " Nothing was deleted. To join them, start with a new folder. To return to the old"
         " cluster, bring back the peers' old folders"
     )
 

@@ -14,7 +14,7 @@ from grampus.cluster.join_token import JoinToken
 from grampus.cluster.joining import Newcomer, join
 from grampus.config import Listen
 from grampus.consensus.initial_members import write_initial_members
-from grampus.consensus.members import Members
+from grampus.consensus.members import Members, explain_refusal
 from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
@@ -128,5 +128,5 @@ async def ask_server(
 
 def _accept(answer: Message) -> int:
     if isinstance(answer, Goodbye):
-        raise FolderError(f"the cluster refuses this server: {answer.reason}")
+        raise FolderError(f"the cluster refuses this server: {explain_refusal(answer.reason)}")
     return accept_welcome(CONTROL_FRAME, "the cluster refuses this server")(answer)

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.cluster.credentials import read_credentials
 from grampus.consensus.initial_members import write_initial_members
-from grampus.consensus.members import REMOVED, Members, NotMember
+from grampus.consensus.members import REMOVED, Members, NotMember, explain_refusal
 from grampus.consensus.membership.controller import REPLACED_MEANWHILE
 from grampus.consensus.peers.rollback_detector import forget_stamps, mark_disabled
 from grampus.domain.cluster.member import Member
@@ -101,14 +101,14 @@ class Rejoin:
         loop, known = asyncio.get_running_loop(), self._facts.members
         old = known.find(self._spare.me.id)
         if old is None:
-            raise NotMember(REMOVED)
+            raise NotMember(explain_refusal(REMOVED))
         deadline, obstacles = loop.time() + WAIT_S, dict[str, str]()
         while loop.time() < deadline:
             for server in (each for each in known.servers if each.name != old.name):
                 try:
                     return await self._ask(server, old, identity, tls)
                 except NotFound:
-                    raise NotMember(REMOVED) from None
+                    raise NotMember(explain_refusal(REMOVED)) from None
                 except StorageFailed:
                     raise
                 except GrampusError as error:
@@ -129,7 +129,9 @@ class Rejoin:
         at = (server.host, server.node_port)
         if not self._is_replaced:
             try:
-                await ask_server(at, ClusterRequest("replace", old.name, old), identity, tls)
+                # The blobs stay in this folder, and come back under the new ID.
+                request = ClusterRequest("replace", old.name, old, accepts_loss=True)
+                await ask_server(at, request, identity, tls)
             except Refused as error:
                 if REPLACED_MEANWHILE not in str(error):  # Else an earlier start was admitted.
                     raise

@@ -100,7 +100,7 @@ def steps_after_restore(
     if peers is None:
         steps.append([
             "If the servers ran with --peers, start them all with their usual commands instead, the"
-            " others with empty folders. They need no tokens."
+            " others with new folders. They need no tokens."
         ])  # fmt: skip
     if kept:
         steps.append([
@@ -113,7 +113,7 @@ def steps_after_restore(
 
 def _join_with_secrets(workers: list[str]) -> list[list[str]]:
     steps = [
-        ["Start the other servers with their usual commands and empty folders."],
+        ["Start the other servers with their usual commands and new folders."],
         ["Start ephemeral workers as usual. The old ones exit by themselves."],
     ]
     if workers:
@@ -128,7 +128,7 @@ def _join_with_tokens(me: Member, workers: list[str]) -> list[list[str]]:
     join = f"--join {me.address} --token-file FILE"
     return [
         [
-            "Join more servers, each with an empty folder and a token of its own:",
+            "Join more servers, each with a new folder and a token of its own:",
             "grampus cluster token > FILE",
             f"grampus server start --data EMPTY_DIR --name NAME --listen HOST:PORT {join}",
         ],

@@ -42,7 +42,7 @@ async def check_no_other_cluster(others: Sequence[Listen], name: str) -> None:
     if others:
         log.warning(
             "--init founds a new, empty cluster, because no server in [cluster] servers responds."
-            " If they are only stopped, stop this one and empty its folder. In a start command"
+            " If they are only stopped, stop this one and join with a new folder. In a command"
             " that is run again, use --peers instead of --init"
         )
 

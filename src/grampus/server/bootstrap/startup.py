@@ -79,10 +79,10 @@ def open_folder(path: Path) -> DataFolder:
         # The name in the folder, because the configured one may be a default.
         known = _known_member(path, read_node_id(path))
         advice = (
-            "join with an empty folder"
+            "join with a new folder"
             if known is None
-            else f"run on another server: grampus cluster replace {known.name}, and join with an"
-            " empty folder under that name"
+            else f"run on another server: grampus cluster replace {known.name}, and join with a"
+            " new folder under that name"
         )
         raise FolderError(
             f"{path} is a copy of the folder of a cluster's server, or was restored from a backup:"

@@ -14,11 +14,12 @@ from grampus.clock import SystemClock
 from grampus.cluster.monitor import keep_registered, server_key
 from grampus.cluster.server_side.key_handler import KEYS
 from grampus.config import Listen
-from grampus.consensus.members import LEFT_BEHIND, ROLLED_BACK, NotMember
+from grampus.consensus.members import LEFT_BEHIND, ROLLED_BACK, NotMember, explain_refusal
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.membership.status import BEHIND_ENTRIES
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.domain.cluster.member import Member
+from grampus.domain.health.files import TO_JOIN_AGAIN
 from grampus.errors import GrampusError, NoQuorum
 from grampus.protocol import ClusterRequest
 from grampus.server.bootstrap.identity import ServerIdentity
@@ -39,7 +40,9 @@ class ServerLifecycle:
         replica: RaftReplica,
         controller: MembershipController,
         encryption: ServerTls | None,
+        blob_repair: BlobRepair,
     ) -> None:
+        self._blob_repair = blob_repair
         self._identity = identity
         self._replica = replica
         self._controller = controller
@@ -56,7 +59,7 @@ class ServerLifecycle:
             return "this server is not a voter yet"
         if not self._has_caught_up or replica.commit_index - replica.applied_index > BEHIND_ENTRIES:
             return "this server is catching up"
-        return ""
+        return self._blob_repair.problem()
 
     async def report_ready(
         self, url: str, ready: Callable[[str], None], waits: Callable[[str], None]
@@ -105,7 +108,6 @@ class ServerLifecycle:
 
     async def keep_registered(
         self,
-        blob_repair: BlobRepair,
         problems: Callable[[], dict[str, object]],
         gateway_at: Callable[[str], str | None],
     ) -> None:
@@ -123,7 +125,8 @@ class ServerLifecycle:
             server_key(me.name), about, [(me.host, me.node_port)], lambda: identity.hello(KEYS),
             clock, os.urandom, None if encryption is None else encryption.nodes,
             lambda: {
-                "lacks": blob_repair.missing, "leads": replica.term if replica.is_leader else 0,
+                "lacks": self._blob_repair.report().lacks,
+                "leads": replica.term if replica.is_leader else 0,
                 "gateway": gateway_at(me.host), **problems(),
             },
         )  # fmt: skip
@@ -151,10 +154,7 @@ class ServerLifecycle:
 
 
 def with_advice(reason: str, name: str) -> str:
-    """Returns the reason of a stop, with commands for the user if the folder was rolled back."""
+    """Returns the reason of a stop, with what the user should do."""
     if reason != ROLLED_BACK:
-        return reason
-    return (
-        f"{reason}; run on another server: grampus cluster replace {name}, empty this folder, and"
-        " let it join again"
-    )
+        return explain_refusal(reason)
+    return f"{reason}; run on another server: grampus cluster replace {name}. {TO_JOIN_AGAIN}"

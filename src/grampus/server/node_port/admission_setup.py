@@ -11,6 +11,7 @@ from grampus.clock import Clock
 from grampus.cluster.admission import Admission
 from grampus.cluster.join_handler import JoinHandler
 from grampus.cluster.join_token import PLAIN
+from grampus.consensus.members import explain_refusal
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.membership.policy import newcomer_refusal
 from grampus.consensus.peers.identity_check import key_refusal
@@ -75,7 +76,7 @@ def make_join_handler(
         tls=TlsFolder(identity.folder) if identity.encrypted else None,
         server_secret=identity.secret, propose=propose, find_token=find_token,
         servers=lambda: [member.address for member in replica.members.servers],
-        clock=clock, void=lambda key: key_refusal(replica.members, key),
+        clock=clock, void=lambda key: explain_refusal(key_refusal(replica.members, key)),
         newcomer_refusal=lambda id, name: newcomer_refusal(replica.members, id, name),
         answer_secret=answer_secret,
     )  # fmt: skip

@@ -25,6 +25,7 @@ from grampus.protocol import (
     CheckRelay,
     CopyLogs,
     GetBlob,
+    GetBlobs,
     GetDiagnostics,
     GetListeners,
     Goodbye,
@@ -325,7 +326,7 @@ class _ServerHandler:
         if isinstance(message, OpenStream):
             self._check_member(hello)
             return await self._blobs.open_stream(message, SERVER, hello.node)
-        if isinstance(message, HasBlobs | PutBlobs):
+        if isinstance(message, HasBlobs | GetBlobs | PutBlobs):
             self._check_member(hello)
             return await self._blobs.answer_batch(message)
         if isinstance(message, CopyLogs | ReadLogCopy) and self._logs is not None:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from grampus.consensus.health.peer_vitals import PeerVitals
 from grampus.consensus.interfaces import Stopped
-from grampus.consensus.members import LEFT_BEHIND, NotMember
+from grampus.consensus.members import LEFT_BEHIND, NotMember, cause_of_refusal
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.peers.connections import CLOSE_DELAY_S
 from grampus.consensus.peers.duplicate_detector import DuplicateDetector
@@ -46,7 +46,7 @@ from grampus.server.repair.lending import LedgerLender
 
 _OTHER_HISTORY = (
     "the cluster was recovered and has a history of its own since then, and this server belongs to"
-    " another one: empty the folder of the server that shall not continue, and let it join again"
+    " another one: let the server that shall not continue join again with a new folder"
 )
 _SAME_ID = "this server has the same id: two processes use the same folder or a copy of it"
 Encode = Callable[[list[object]], bytes]
@@ -152,7 +152,7 @@ class PeerHandler:
         """Returns why a server is not a member, or "" for members and for this server."""
         members, me = self._replica.members, self._own_hello
         if reason := members.removal_reason(hello.id):
-            return reason
+            return cause_of_refusal(reason)
         if hello.id == me.id or members.find(hello.id) is not None:
             return ""
         return f"server {hello.node} is not a member of this cluster: it has to be admitted first"
@@ -230,7 +230,7 @@ class PeerHandler:
                 return await self._snapshot(hello, message)
             case ClusterRequest() if self._controller is not None:
                 if reason := self._admission_refusal(hello, message):
-                    raise Refused(reason)
+                    raise Refused(cause_of_refusal(reason))
                 # A joining server may ask any member, which forwards to the leader. Members send
                 # the other requests to the leader themselves.
                 relay = message.action == "admit" or _is_successor(hello, message)

@@ -27,7 +27,7 @@ from grampus.server.task_logs.receiver import COPY_TIMEOUT_S, LogPeers
 log = logging.getLogger("grampus.logs")
 
 #: Time between two looks at the members, and until a repair that failed is tried again, in seconds.
-CHECK_INTERVAL_S, RETRY_AFTER_S = 5.0, 600.0
+CHECK_INTERVAL_S, RETRY_AFTER_S = 1.0, 60.0
 #: Number of streams in one question to the other servers, and the pause after it, in seconds. A
 #: server with a million streams needs some minutes for them, and its other work is not delayed.
 PAGE_SIZE, PAUSE_S = 200, 0.05

@@ -20,13 +20,16 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.health.peer_vitals import PeerVitals
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
+from grampus.consensus.membership.completeness import voters_checksum
 from grampus.consensus.membership.condition_source import ServerConditions
 from grampus.consensus.membership.controller import MembershipController
+from grampus.consensus.membership.file_guard import StoredFiles
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.peers.duplicate_detector import DuplicateDetector
 from grampus.consensus.peers.rollback_detector import RollbackDetector
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.consensus.raft.snapshots import LEDGER_FILE, SnapshotInstalled
+from grampus.domain.health.files import FileReport, MissingFiles
 from grampus.errors import Diverged, FolderError, Outdated
 from grampus.ledger.keys.reader_pool import KeyReaders
 from grampus.ledger.ledger import Ledger
@@ -100,6 +103,19 @@ class SimAudit(Audit):
     def close(self) -> None:
         for reader in self._readers:
             reader.close()
+
+
+class NoFiles:
+    """Implements `StoredFiles` where nobody stores any. `file_copies` simulates them."""
+
+    def __init__(self, replica: RaftReplica) -> None:
+        self._replica = replica
+
+    def report(self) -> FileReport:
+        return FileReport(voters_checksum(self._replica.members))
+
+    async def lost_without(self, server: int) -> MissingFiles:
+        return MissingFiles()
 
 
 class SimServer:
@@ -292,9 +308,11 @@ class SimServer:
         duplicate_detector: DuplicateDetector,
     ) -> None:
         self.replica = self._last_replica = replica
+        files = self._create_files(replica, peers)
+        peers.vitals.files = files.report
         self.membership = MembershipController(
             replica, peers, self.machine.member, CLUSTER, HISTORY,
-            apply_version=lambda: ledger.apply_version, newest=self.program_version,
+            apply_version=lambda: ledger.apply_version, newest=self.program_version, files=files,
         )  # fmt: skip
         self.conditions = ServerConditions(replica, self.membership.view, self._clock.ticks)
         peer_handler = PeerHandler(
@@ -305,6 +323,9 @@ class SimServer:
         self._lane_router = LaneRouter(
             self._create_lane(peer_handler), KeyHandler(keys, MemberDirectory(replica))
         )
+
+    def _create_files(self, replica: RaftReplica, peers: Peers) -> StoredFiles:
+        return NoFiles(replica)
 
     def _create_lane(self, peer_handler: PeerHandler) -> PeerLane:
         return PeerLane(peer_handler, CLUSTER)

@@ -20,6 +20,32 @@ BLOB_TABLES = {
 }
 
 
+#: For each table that refers to blobs: a query for what they belong to, without its list of hashes.
+_OWNERS = {
+    "output": "SELECT 'run ' || run FROM output WHERE blob",
+    "workflow_version": "SELECT 'code of ' || name FROM workflow_version WHERE bundle",
+    "note_version": "SELECT 'note ' || n.path FROM note_version v JOIN note n ON n.id = v.note"
+    " WHERE v.hash",
+    "run_note": "SELECT 'run ' || run FROM run_note WHERE hash",
+    "model_blob": "SELECT 'model ' || model FROM model_blob WHERE hash",
+    "outcome": "SELECT 'run ' || run FROM outcome WHERE hash",
+    "blob_ref": "SELECT 'results or artifacts' FROM blob_ref WHERE hash",
+    "dataset_blob": "SELECT 'dataset ' || name FROM dataset_blob WHERE hash",
+    "partition_blob": "SELECT 'dataset ' || c.name FROM partition_blob b"
+    " JOIN partition_content c ON c.id = b.content WHERE b.hash",
+    "large_param": "SELECT 'run ' || run FROM large_param WHERE hash",
+}
+
+
+def read_blob_owners(db: Database, tables: Sequence[str], hashes: list[str]) -> list[str]:
+    """Returns what the blobs belong to, in words such as `dataset sales`."""
+    marks = ", ".join(f"?{number + 1}" for number in range(len(hashes)))
+    queries = [
+        f"{_OWNERS[table]} IN ({marks})" for table in ("output", "workflow_version", *tables)
+    ]
+    return [row[0] for row in db.query(" UNION ".join(queries), hashes)]
+
+
 def read_referenced_blobs(db: Database, tables: Sequence[str], hashes: list[str]) -> list[str]:
     """Returns those of `hashes` that are still needed. `tables` are those of `BLOB_TABLES` that the
     ledger has."""

@@ -24,7 +24,12 @@ from grampus.ledger.runs.failing import read_failing
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
-from grampus.ledger.runs.queries.blobs import BLOB_TABLES, read_named_blobs, read_referenced_blobs
+from grampus.ledger.runs.queries.blobs import (
+    BLOB_TABLES,
+    read_blob_owners,
+    read_named_blobs,
+    read_referenced_blobs,
+)
 from grampus.ledger.runs.queries.overview.grid import read_grid
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.overview.overview import read_overview
@@ -409,6 +414,9 @@ class RunQueries:
     def named_blobs(self, after: str, limit: int) -> list[str]:
         """Returns all blobs that are still needed, in order, beginning after the hash `after`."""
         return read_named_blobs(self._db, self._blob_tables(), after, limit)
+
+    def blob_owners(self, hashes: list[str]) -> list[str]:
+        return read_blob_owners(self._db, self._blob_tables(), hashes)
 
     def _blob_tables(self) -> list[str]:
         return [table for table, since in BLOB_TABLES.items() if self.has_version(since)]
