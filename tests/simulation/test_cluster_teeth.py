@@ -14,6 +14,7 @@ import pytest
 pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 
 from grampus.consensus.members import MemberChange, Members
+from grampus.consensus.membership import controller
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft import snapshots
 from grampus.consensus.raft.proposals import Proposals
@@ -28,6 +29,7 @@ from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import HardState
 from tests.simulation import cluster_scenarios as scenarios
 from tests.simulation.teeth import Patch, Teeth
+from tests.support.simulators.cluster.file_copies import FileCluster
 from tests.support.simulators.cluster.machine import SimLedger
 from tests.support.simulators.cluster.simulation import run_seed
 from tests.support.simulators.world.disk import SimDisk
@@ -189,6 +191,18 @@ def stores_ids_as_raft_lists_them(patch: Patch) -> None:
         return Members(conf, sound.servers, sound.lost, sound.removed)
 
     patch.setattr(Members, "apply_change", as_listed)
+
+
+# -- what must keep a copy ----------------------------------------------------------------------
+
+
+@bug(FileCluster)
+def judges_servers_by_the_log_alone(patch: Patch) -> None:
+    async def agree(*_: Any) -> None:
+        pass
+
+    patch.setattr(controller, "require_dispensable", agree)
+    patch.setattr(controller, "with_files", lambda rows, *_: rows)
 
 
 @pytest.mark.parametrize("name", TEETH.names())

@@ -133,6 +133,8 @@ class SimMachine:
         self.starts = 0
         #: Error of the wall clock in ms.
         self.skew = 0
+        #: How long it takes to send files to another server, in seconds.
+        self.download_s = 0.0
         #: What the disk reports.
         self.space = DiskSpace(50 << 30, 2 << 30)
         for part in ("ledger", "log"):

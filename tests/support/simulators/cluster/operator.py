@@ -115,7 +115,7 @@ class Operator:
         if kind == "grow" and len(members.servers) < MAX_SERVERS:
             request = ClusterRequest("admit", member=self._cluster.add_machine())
         elif kind == "shrink" and len(members.conf[0]) > 1 and not self.lost_member:
-            request = ClusterRequest("remove", rng.choice(members.servers).name)
+            request = ClusterRequest("remove", self._choose_leaving(members.servers).name)
         elif kind == "transfer":
             request = ClusterRequest("transfer", rng.choice(members.servers).name)
         elif kind == "replace" and self.lost_member is not None:
@@ -127,6 +127,9 @@ class Operator:
             elif len(members.named(name)) == 1:
                 request = ClusterRequest("admit", member=self._cluster.add_machine(name))
         return None if request is None else lambda: _request(membership, request)
+
+    def _choose_leaving(self, servers: tuple[Member, ...]) -> Member:
+        return self._world.rng.choice(servers)
 
     def _plan(self, kind: str, replica: RaftReplica) -> Change | None:
         """Returns a change that is made directly through the leader's replica, or None."""
