@@ -2,7 +2,7 @@
 under partitions, stops and kills in an order that the seed chooses. It needs root and iptables.
 
 Leases grow at their real pace, so the first five minutes have only short faults. The long outage
-follows them, and all faults follow that.
+follows them, and all faults follow that. In the end, every server is replaced.
 """
 
 from __future__ import annotations
@@ -61,6 +61,7 @@ def play(faults: Faults, chance: random.Random, seconds: float) -> Counter[str]:
     ):
         do(fault)
     do_until(seconds, *short, faults.stop_worker, faults.kill_all_servers)
+    do(faults.replace_all_servers)
     print("workers were passed on after", ", ".join(f"{each:.1f} s" for each in faults.detours))
     counts.update(check_all(faults.work))
     return counts

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from datetime import timedelta
 from itertools import pairwise
 
+from grampus.ids import content_hash
 from grampus.sdk.client import Client
 from tests.soak.cluster.workload import DAYS, SECRET, TICK_S, Workload
 from tests.support.processes.node import until
@@ -31,10 +32,20 @@ def check_all(work: Workload) -> Counter[str]:
         _alerts(work, client)
         assert client.pools.show("dwh").used == 0
         check_ledgers(client)
+        check_files(work)
     for log in work.ground.folder.glob("*.log"):
         for word in ("Traceback", "keys and locks", SECRET):
             assert word not in log.read_text(), f"{log} has {word}"
     return counts
+
+
+def check_files(work: Workload) -> None:
+    """Every file that was stored has its bytes, and every one that the ledger names has a copy."""
+    with work.ground.client(60) as client:
+        for path, hash in work.files.items():
+            assert content_hash(client.notes.get(path).content) == hash, path
+        found = client.check_files()
+    assert (found.lost.count, found.unreachable.count) == (0, 0), found
 
 
 def check_ledgers(client: Client) -> None:

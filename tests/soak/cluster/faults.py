@@ -5,6 +5,7 @@ The servers are a, b and c. The workers x and y run everything but the long task
 
 from __future__ import annotations
 
+import shutil
 import signal
 import time
 
@@ -12,6 +13,8 @@ from tests.soak.cluster.workload import Workload
 from tests.support.processes.node import until
 
 SERVERS, WORKERS = "abc", "xyz"
+#: A successor needs half a minute for these files.
+FILES_TO_FETCH, FILE_BYTES, SLOW_MBIT, FAST_MBIT = 40, 1_000_000, 10, 10_000
 
 
 class Faults:
@@ -159,6 +162,34 @@ class Faults:
         self.ground.workers["y"].process.send_signal(signal.SIGSTOP)
         time.sleep(35)
         self.ground.workers["y"].process.send_signal(signal.SIGCONT)
+
+    def replace_all_servers(self) -> None:
+        """Over slow links, and each as soon as the cluster's own commands allow it."""
+        ground = self.ground
+        for _ in range(FILES_TO_FETCH):
+            self.work.add_file(FILE_BYTES)
+        for name in SERVERS:
+            others = ground.others(name)
+            assert self._command(SERVERS, "wait-to-stop", name, "--timeout", "5m") == 0
+            ground.kill_machine(name)
+            shutil.rmtree(ground.folder_of(name))
+            until(lambda: self._command(others, "replace", name, "--yes") == 0)  # noqa: B023
+            self.lan.limit(name, SLOW_MBIT)
+            ground.join(name, others[0])
+            ground.ready(name)
+        assert self._command(SERVERS, "wait-to-stop", SERVERS[0], "--timeout", "5m") == 0
+        for name in SERVERS:
+            self.lan.limit(name, FAST_MBIT)
+
+    def _command(self, servers: str, *words: str) -> int:
+        ground, folder = self.ground, self.ground.folder_of(servers[0])
+        done = ground.cli(
+            "cluster", *words, "--token-file", f"{folder}/token", "--ca", f"{folder}/tls/ca.pem",
+            "--server", ",".join(f"https://{ground.address(name)}" for name in servers),
+            timeout=400,
+        )  # fmt: skip
+        print(done.stderr, end="")
+        return done.returncode
 
     def kill_all_servers(self) -> None:
         for server in SERVERS:

@@ -7,6 +7,7 @@ place). Both are found with locks that the kernel frees when a process ends.
 
 from __future__ import annotations
 
+import os
 import ssl
 import sys
 import urllib.request
@@ -17,6 +18,7 @@ from typing import Any
 from urllib.error import HTTPError
 
 from grampus.errors import Overloaded, ServerUnreachable
+from grampus.ids import content_hash
 from grampus.sdk.client import Client
 from tests.support.fakes.receivers import WebReceiver
 from tests.support.processes.lan import PORT, Machines
@@ -89,6 +91,8 @@ class Workload:
         #: Runs of `main` by idempotency key, and runs that fail on purpose.
         self.keyed: dict[str, str] = {}
         self.failing: list[str] = []
+        #: The hashes of the stored files, by path.
+        self.files: dict[str, str] = {}
 
     def ask(self, question: Callable[[Client], Any]) -> Any:
         """Repeats an idempotent request until some server answers it."""
@@ -129,6 +133,12 @@ class Workload:
         for _ in range(2):
             key = f"main-{len(self.keyed)}"
             self.keyed[key] = self.submit("main", key)
+        self.add_file(100_000)
+
+    def add_file(self, size: int) -> None:
+        path, content = f"files/{len(self.files)}.bin", os.urandom(size)
+        self.ask(lambda client: client.notes.put(path, content, replace=True))
+        self.files[path] = content_hash(content)
 
     def add_failure(self) -> None:
         if (count := len(self.failing)) < MAX_FAILURES:
