@@ -42,6 +42,7 @@ NAMES = (
     "suspended",
     "repairs",
     "damage",
+    "successor",
     "rerun_plans",
     "outdated_dates",
     "period_waits",
@@ -67,6 +68,7 @@ NAMES = (
     "dataset_readers",
 )
 BRIEF = {
+    "successor": ["--files", "2000", "--mb", "200"],
     "damage": ["--mb", "10"],
     "outdated_dates": ["--dates", "50", "--workflows", "20"],
     "rerun_plans": ["--rounds", "1"],

@@ -73,19 +73,25 @@ class Fleet:
         config = load_config({"server": urls, "ca": str(self.ca)}, own)
         self.client = Client(token=self.token, timeout=30.0, config=config)
         for n in range(1, SERVERS):
-            token = self.folder / f"{n}.join"
-            token.write_text(self.client.join_token().token)
-            self._start_server(n, "--join", f"{HOST}:{self.ports[0]}", "--token-file", str(token))
+            self.join(n)
         self.until("three voters", lambda: self.client.cluster().can_lose == 1)
 
+    def join(self, n: int) -> None:
+        token = self.folder / f"{n}.join"
+        token.write_text(self.client.join_token().token)
+        self._start_server(n, "--join", f"{HOST}:{self.ports[0]}", "--token-file", str(token))
+
     def _start_server(self, n: int, *more: str) -> None:
+        self.launch(n, *more)
+        self.servers.wait_for(n, "ready http", PATIENCE)
+
+    def launch(self, n: int, *more: str) -> None:
         self.servers.start(
             n,
             [sys.executable, "-m", "grampus.cli.main", "server", "start", "--name", f"n{n}",
              "--data", f"{self.folder}/{n}", "--listen", f"{HOST}:{self.ports[n]}", *more],
             {"XDG_STATE_HOME": f"{self.folder}/state"},
         )  # fmt: skip
-        self.servers.wait_for(n, "ready http", PATIENCE)
 
     def add_workers(self, count: int, are_instant: bool = False) -> None:
         """Starts the workers, and waits until all have registered."""
