@@ -14,8 +14,8 @@ TO_ACCEPT_LOSS = "To go on anyway, pass --accept-loss"
 #: Begins the refusal of a step that will be safe later. The CLI recognizes it, and waits.
 NOT_YET = "not yet"
 TO_BRING_BACK = (
-    "If you have a former server's data folder, copy the contents of its folder `blobs` into that of"
-    " any server. Otherwise, take the files from a backup, or delete what is affected"
+    "If you have a former server's data folder, copy the contents of its folder `blobs` into that"
+    " of any server. Otherwise, take the files from a backup, or delete what is affected"
 )
 KEEP_FOLDER = (
     "keep the old data folder until grampus cluster check passes and you no longer need its backups"

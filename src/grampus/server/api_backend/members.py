@@ -4,8 +4,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Coroutine
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -50,7 +50,7 @@ class StandaloneCluster:
         apply_version: Callable[[], int],
         snapshots: Snapshots,
         doubt: Callable[[], str],
-        check_files: Callable[[], Awaitable[FileCheck]],
+        check_files: Callable[[], Coroutine[Any, Any, FileCheck]],
         free_disk: Callable[[], int | None] = lambda: None,
     ) -> None:
         """`address`: of the HTTP API, for status. `doubt` returns why the clock of this node holds
@@ -126,7 +126,7 @@ class RaftCluster:
         tokens: JoinTokenAdmin,
         checks: LedgerChecks,
         leader_changes: Callable[[], int],
-        check_files: Callable[[], Awaitable[FileCheck]],
+        check_files: Callable[[], Coroutine[Any, Any, FileCheck]],
     ) -> None:
         self.check_files = check_files
         self._controller = controller
