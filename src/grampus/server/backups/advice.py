@@ -16,7 +16,7 @@ from grampus.storage.data_folder import read_identity
 
 def restore_advice(config: Config) -> str:
     """Returns what to run. It needs no ledger, and never raises."""
-    options = f"--data {shlex.quote(f'{config.data}-restored')} --hold"
+    options = f"--data {shlex.quote(f'{config.data}-restored')}"
     if (backup := _newest_good(config)) is None:
         return (
             f"restore a backup from {config.backup_dir or config.data / FOLDER} if there is one, or"
