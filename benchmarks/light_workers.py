@@ -155,8 +155,8 @@ class LightWorker:
         name = self.name
         return Register(
             name, name, name, name, DEFAULT_GROUP, self.slots, 1, "subreaper", True, name,
-            leased=True, endpoints=16, memory=MEMORY, processors=4000, takes_secrets=True,
-            definitions=DEFINITIONS_VERSION, takes_grants=True,
+            leased=True, endpoints=16, memory=MEMORY, processors=4000,
+            definitions=DEFINITIONS_VERSION,
         )  # fmt: skip
 
     def check_leases(self) -> None:

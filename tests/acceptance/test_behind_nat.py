@@ -2,7 +2,6 @@
 
 import ssl
 import subprocess
-import sys
 import time
 from contextlib import closing, suppress
 
@@ -10,7 +9,6 @@ import httpx
 import pytest
 import websocket
 
-from tests.promises.releases import unpack_program
 from tests.support.processes.lan import NAT_IDLE_S, PORT, SeparateMachines, machines
 from tests.support.processes.node import PATIENCE, until
 from tests.support.processes.workbench_ground import Page
@@ -167,32 +165,18 @@ def logs_of(ground):
     return "".join(each.said() for each in ground.servers.values()).splitlines()
 
 
-def test_a_gang_and_an_older_worker_say_which_address_is_out_of_reach(tmp_path):
-    without_relays = unpack_program("1ab573c", tmp_path)
-    older = ["env", f"PYTHONPATH={without_relays}"]
-    with machines(tmp_path, "ab", "vwx") as ground:
+def test_a_gang_says_which_address_is_out_of_reach(tmp_path):
+    with machines(tmp_path, "ab", "vw") as ground:
         ground.lan.move_away("w", delay_ms=1, nat=True)
-        ground.lan.move_away("x", delay_ms=1, nat=True)
         ground.launch("a", "--init")
         ground.ready("a")
         ground.join("b")
         ground.ready("b")
         ground.worker("v")
         ground.worker("w")
-        ground.worker("x", "--group", "old", prefix=older)
         gang = "workflow: gang\ntasks: {fit: {shell: sleep 600, nodes: 2, timeout: 60s}}\n"
-        program = f"{sys.executable} -m http.server $PORT --bind 127.0.0.1"
         with ground.client() as client:
             run = client.start(ground.write("gang.yaml", gang))
-            client.apply(
-                ground.write("files.yaml", f"service: files\ngroup: old\nshell: {program}")
-            )
-            service = client.service("files")
-            until(lambda: "its worker at 198.19.4.2:8473" in str(service.info()), every=0.5)
-            assert service.info().ready == 0
             until(lambda: "at 198.19.3.2:3" in str(client.explain(run)), every=0.5)
-            # Only the follower gets a way in.
-            ground.lan.let_in("x", "b")
-            service.wait(PATIENCE)
             (warning,) = client.wait(run, PATIENCE).warnings
             assert "at 198.19.3.2:3" in warning.text

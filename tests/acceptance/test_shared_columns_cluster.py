@@ -3,9 +3,7 @@
 import pytest
 
 from tests.acceptance.test_shared_columns import size_of, succeeded
-from tests.promises.releases import unpack_program
 from tests.support.processes.cluster import site
-from tests.support.waiting import until
 
 pytestmark = [pytest.mark.raft, pytest.mark.peers, pytest.mark.timeout(600)]
 
@@ -60,23 +58,3 @@ def test_three_servers_store_a_column_once_for_isolated_tasks(tmp_path):
             three.leader()
         with three.client(timeout=60) as client:
             check(client, run, ROWS)
-
-
-def test_an_earlier_worker_that_joins_later_reads_them(tmp_path):
-    with site(tmp_path) as one:
-        one.grow("a")
-        for name in ("one", "two"):
-            one.worker(name, "--group", name)
-        with one.client(timeout=60) as client:
-            client.secrets.put("token", "correct-horse-battery", workflows="*")
-            client.apply(one.write("frame.py", FLOW % ("old", "frame")))
-            run = client.submit("frame", {"rows": ROWS})
-            until(lambda: client.task(run, "add").state == "SUCCEEDED", 200)
-            old = ["env", f"PYTHONPATH={unpack_program('dd4689c', tmp_path)}"]
-            one.worker("old", "--group", "old", prefix=old)
-            check(client, run, ROWS)
-            # From now on, results stay whole.
-            check(client, later := client.submit("frame", {"rows": ROWS // 4}), ROWS // 4)
-            sizes = {each.stat().st_size for each in one.folder_of("a").glob("blobs/??/*")}
-            are_whole = [client.result_info(each, "make").size in sizes for each in (run, later)]
-            assert are_whole == [False, True]

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 from worker_ground import Scene, play
 
+from grampus.domain.definition.version import DEFINITIONS_VERSION, OLDEST_DEFINITIONS
 from grampus.domain.run import SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Http, Notebook, Python, Shell, Sql
 from grampus.protocol import Kill, Report
@@ -409,7 +410,7 @@ def test_no_repr_shows_a_value(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
-def test_a_warden_that_cannot_keep_secrets_is_replaced_when_it_is_idle(
+def test_a_warden_of_the_previous_release_is_replaced_when_it_is_idle(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def story(scene: Scene) -> None:
@@ -417,7 +418,7 @@ def test_a_warden_that_cannot_keep_secrets_is_replaced_when_it_is_idle(
 
         async def attach_old(*given: object) -> object:
             client = await attach(*given)
-            client.takes_secrets = False
+            client.definitions = OLDEST_DEFINITIONS
             return client
 
         monkeypatch.setattr(WardenClient, "attach", classmethod(attach_old))
@@ -425,14 +426,14 @@ def test_a_warden_that_cannot_keep_secrets_is_replaced_when_it_is_idle(
         await server.until(lambda: any(r.n == 1 for r in server.reports))
         await scene.restart()
         first, second = server.registrations
-        assert (first.instance, first.takes_secrets) == (second.instance, True)
-        assert not second.takes_secrets
+        assert (first.instance, first.definitions) == (second.instance, DEFINITIONS_VERSION)
+        assert second.definitions == OLDEST_DEFINITIONS
         server.send(Kill(server.session, 1, "enough"))
         await server.final(1)
         await server.until(lambda: scene.worker._core.idle)
         await scene.restart()
         third = server.registrations[-1]
         assert third.instance != first.instance
-        assert third.takes_secrets
+        assert third.definitions == DEFINITIONS_VERSION
 
     play(tmp_path, story)

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
+import signal
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -21,7 +23,7 @@ from grampus.storage.data_folder import ENTROPY, WORKER_PARTS, DataFolder
 from grampus.worker.joining import ensure_joined
 from tests.acceptance.test_upgrade import Upgraded, Writers
 from tests.promises.make_folders import PYTHON, YAML
-from tests.promises.releases import install, unpack_program
+from tests.promises.releases import NEWEST, install, unpack_program
 from tests.support.processes.cluster import Site
 from tests.support.processes.node import COMMAND, Ground, until
 
@@ -41,7 +43,6 @@ COMPLETE = {
     "1ccdc8e": 13,
     "6ac7642": 14,
 }
-WITHOUT_DIAGNOSTICS = {"373c609", "09e5bd9", "6317416"}
 
 PROGRAM = """
 import asyncio, os, sys
@@ -188,6 +189,8 @@ def warned():
 """
 RECORDED = """
 import os
+import re
+import signal
 from datetime import date
 from importlib.util import find_spec
 from pathlib import Path
@@ -216,7 +219,7 @@ def called(day: date):
 
 @workflow(dynamic=True)
 def recorded(flag: str):
-    print("today" if find_spec("grampus.tasks.tracebacks") else "earlier release")
+    print("today" if find_spec("grampus.domain.credential_files") else "earlier release")
     made = make()
     file = same(made)[0]
     try:
@@ -288,26 +291,13 @@ def upgraded(tmp_path: Path) -> Iterator[Upgraded]:
         made.end()
 
 
-def too_old_for_diagnostics(upgraded: Upgraded) -> list[str]:
-    with upgraded.client(servers="a") as client:
-        nodes = client.save_diagnostics(upgraded.folder / "diagnostics.tar.gz")
-    return [node.name for node in nodes if "older Grampus" in node.problem]
-
-
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    "release",
-    [
-        pytest.param(each, marks=() if each == RELEASES[-1] else pytest.mark.peers)
-        for each in COMPLETE
-    ],
-)
 def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
-    release: str, upgraded: Upgraded, programs: Path, request: pytest.FixtureRequest
+    upgraded: Upgraded, programs: Path, request: pytest.FixtureRequest
 ) -> None:
     """The first upgraded server goes back once. The worker keeps the program of the release."""
+    release = NEWEST
     released = [*python_of(programs, release), *COMMAND[1:]]
-    old_servers, old_workers = (["c"], ["w"]) if release in WITHOUT_DIAGNOSTICS else ([], [])
     upgraded.three(released)
     prepare(upgraded)
     with upgraded.client() as client:
@@ -332,9 +322,6 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
         upgraded.settled(3)
         with upgraded.client() as client:
             assert client.wait(run, 60).state == "SUCCEEDED"
-        if name == "b":
-            until(lambda: too_old_for_diagnostics(upgraded) == old_servers + old_workers)
-    until(lambda: too_old_for_diagnostics(upgraded) == old_workers)
     with upgraded.client() as client:
         until(lambda: client.cluster().apply_version == newest())
         assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"
@@ -342,3 +329,43 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
         for key, number in writers.done.items():
             assert int(client.kv.get(key).value) >= number > 0
     until(lambda: upgraded.equal("abc"))
+
+
+def test_a_worker_from_before_the_previous_release_is_refused(site: Site, programs: Path) -> None:
+    older = site.launch_worker("older", prefix=python_of(programs, "1ccdc8e")[:-1])
+    until(lambda: "from before 0.7: stop it without --detach" in older.said())
+    older.kill()
+    with site.client() as client:
+        assert "older" not in [each.name for each in client.workers()]
+
+
+def test_a_node_says_how_to_end_the_tasks_of_an_older_warden(
+    tmp_path: Path, programs: Path
+) -> None:
+    ground = Ground(tmp_path)
+    today, ground.base_command = (
+        ground.base_command,
+        [*python_of(programs, "1ccdc8e"), *COMMAND[1:]],
+    )
+    node = ground.start(slots=1)
+    try:
+        node.ready()
+        ground.cli("workflow", "apply", str(ground.write("flows.yaml", YAML)))
+        with ground.client(60) as client:
+            run = client.submit("gate").id
+            until(lambda: client.tasks(run)[0].state == "RUNNING")
+        node.kill()
+        ground.base_command = today
+        code, said = (node := ground.start(slots=1)).ended()
+        node.kill()
+        assert code != 0
+        os.kill(int(re.search(r"from before 0.7 .* `kill (\d+)`", said)[1]), signal.SIGTERM)
+        until(lambda: not ground.wardens())
+        node = ground.start(slots=1).ready()
+        (ground.tmp / "go").touch()
+        with ground.client(60) as client:
+            assert client.wait(run, 60).state == "SUCCEEDED"
+            assert len(client.task(run, "wait").attempts) == 2
+    finally:
+        node.kill()
+        ground.kill_all()

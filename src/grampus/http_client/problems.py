@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from grampus import errors
 from grampus.errors import (
     Compacted,
     ConditionFailed,
+    Forbidden,
     GrampusError,
     InvalidInput,
     Lagging,
@@ -161,8 +161,7 @@ def _specific_error(document: _ProblemDocument, text: str) -> GrampusError | Non
         case "lock-lost":
             return LockLost(text)
         case "forbidden":
-            # A task that outlasts an upgrade has loaded the errors of the previous release.
-            return getattr(errors, "Forbidden", Refused)(text)
+            return Forbidden(text)
         case "lagging":
             return Lagging(text)
         case "not-leader":

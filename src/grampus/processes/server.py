@@ -41,7 +41,6 @@ from grampus.ledger.bucket.queries import read_problems
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.results import decode_answers, encode_answers
-from grampus.ledger.services.queries.services import list_listening
 from grampus.processes.leader_services import LeaderServices
 from grampus.processes.ledger_connections import LedgerConnections
 from grampus.processes.node_token import (
@@ -95,7 +94,6 @@ from grampus.server.node_port.handover import Handover
 from grampus.server.node_port.keep_alive_forwarding import KeepAliveForwarder
 from grampus.server.node_port.leader_client import MemberDirectory, PeerLeaderClient
 from grampus.server.node_port.leader_handler import LeaderHandler
-from grampus.server.node_port.older_relays import OlderRelays
 from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.node_port.peer_listeners import ask_peers
 from grampus.server.repair.ledger_care import LedgerCare
@@ -253,13 +251,6 @@ class ClusterNode:
         self._passages = Passages(own, MemberDirectory(replica).servers, self._group)
         gateway = services.gateway
         self._callbacks = Callbacks(config.data, gateway.verify_relay, gateway.set_callers)
-        if identity.encrypted:
-
-            async def listening(session: int) -> list[int]:
-                return await reads.query(list_listening, session)
-
-            older = OlderRelays(self._callbacks.check, replica, peers, listening, group)
-            services.workers.screen = older.screen
         self._node_port = self._make_node_port()
         services.leadership.wait_out_doubt = replica.wait_out_doubt
         self._keep_alives = KeepAliveForwarder(

@@ -74,7 +74,7 @@ class OfferRelay(Struct, frozen=True, array_like=True, tag="offer-relay"):
 
 
 class CheckRelay(Struct, frozen=True, array_like=True, tag="check-relay"):
-    """The same question from the leader, about a worker of an earlier release."""
+    """The same question from a leader of 0.7, about a worker that can't call back."""
 
     worker: str
     address: str

@@ -52,64 +52,58 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     folder: str = ""
     #: True if attempts have leases: the warden enforces them, and the worker sends Pings.
     leased: bool = False
-    #: Number of endpoints that the worker can run; 0 from a release without endpoints.
+    #: Number of endpoints that the worker can run.
     endpoints: Annotated[int, Meta(ge=0, le=10_000)] = 0
     #: Memory in bytes and processors in thousandths that the worker may use.
     memory: Count = 0
     processors: Count = 0
     #: True if the worker cannot run interpreters of notes, because Jupyter is not installed there.
     lacks_jupyter: bool = False
-    #: True if its attempts can get secrets. Earlier releases would write them to disk.
-    takes_secrets: bool = False
-    #: The newest apply version whose definitions of tasks it can execute; 0 from releases before
-    #: version 5.
+    #: Only servers of 0.7 read this field, and the others that are always True.
+    takes_secrets: bool = True
+    #: The newest apply version whose definitions of tasks it can execute.
     definitions: Count = 0
-    #: True if its warden extends leases as `Sync.leases` says.
-    takes_grants: bool = False
+    takes_grants: bool = True
     #: Numbers of attempts that have succeeded, and whose reports are not acknowledged.
     results: Annotated[tuple[Count, ...], Meta(max_length=MAX_RESULTS)] = ()
     #: HOST:PORT of the servers that did not answer the worker's last try since its last
     #: registration. If the leader is among them, a follower reports that to the leader.
     unreachable: Annotated[tuple[str, ...], Meta(max_length=MAX_UNREACHABLE)] = ()
-    #: True if it understands `OpenBulk`, and a Goodbye of the kind DEPOSED.
-    opens_bulk: bool = False
+    opens_bulk: bool = True
     labels: Annotated[dict[str, str], Meta(max_length=MAX_WORKER_LABELS)] = {}
     #: The host at which other members of a gang reach its machine.
     address: Annotated[str, Meta(max_length=255)] = ""
     #: Random id of its checkpoint directory. Workers that share the directory have the same id.
     checkpoint_folder: Annotated[str, Meta(max_length=64)] = ""
-    #: How it enforces limits: `cgroup v2`, `cgroup v1` or `watched`; "" from earlier releases.
+    #: How it enforces limits: `cgroup v2`, `cgroup v1` or `watched`.
     limits: Annotated[str, Meta(max_length=64)] = ""
     #: True if it can run tasks with `image`.
     runs_images: bool = False
-    #: Memory in bytes and processors in thousandths that tasks can book; 0 from earlier releases.
+    #: Memory in bytes and processors in thousandths that tasks can book.
     task_memory: Count = 0
     task_processors: Count = 0
-    #: See `domain.cluster.site`; "" from earlier releases.
+    #: See `domain.cluster.site`.
     site: Annotated[str, Meta(max_length=255)] = ""
     #: True has the effect of `Drain`, and False undoes it.
     draining: bool = False
     #: True if it answers the requests in `visits`.
     takes_visits: bool = False
-    #: True if it follows `Invocation.pins`.
-    takes_pins: bool = False
+    takes_pins: bool = True
     #: Files that tasks wrote in these times may be incomplete, so the leader warns their runs.
     power_cuts: Annotated[tuple[UnsyncedTime, ...], Meta(max_length=MAX_POWER_CUTS)] = ()
     #: True if it answers `GetDiagnostics`.
     gives_diagnostics: bool = False
-    #: True if it unpacks `Invocation.member_files`.
-    takes_member_files: bool = False
+    takes_member_files: bool = True
     #: Its level (`domain.access.isolation`), and what is missing, with the remedy.
     isolation: str = "none"
-    isolation_gap: str = "it runs an earlier release. Upgrade it"
+    isolation_gap: str = ""
     #: From its `Config.misplaced`.
     misplaced_settings: Annotated[tuple[str, ...], Meta(max_length=MAX_MISPLACED)] = ()
     #: The real path of its folder.
     path: Annotated[str, Meta(max_length=4_096)] = ""
     #: What this connection goes through, such as "server b"; "" if it is direct.
     route: Annotated[str, Meta(max_length=400)] = ""
-    #: True if it calls back the gateways that can't dial its relay.
-    calls_back: bool = False
+    calls_back: bool = True
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

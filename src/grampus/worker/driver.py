@@ -146,7 +146,6 @@ class Worker:
             calls=WorkerCalls(
                 self._request, self._start_task, self._handle_inputs, self._send_health,
                 self._secret_folder, self._on_log_without_launch, self._has_mounts,
-                self._has_read_only,
                 self._isolation,
             ),
         )  # fmt: skip
@@ -561,9 +560,6 @@ class Worker:
     def _secret_folder(self, n: int) -> str:
         warden = self._supervisor.warden
         return folder_of("" if warden is None else warden.instance, n)
-
-    def _has_read_only(self) -> bool:
-        return self._supervisor.warden is not None and self._supervisor.warden.takes_read_only
 
     def _isolation(self) -> str:
         return "" if self._supervisor.warden is None else self._supervisor.warden.isolation

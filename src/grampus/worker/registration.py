@@ -167,10 +167,8 @@ class Registration:
             offer.memory or memory,
             offer.cpu or round(1000 * processors),
             not has_jupyter(),
-            warden.takes_secrets,
-            min(warden.definitions, DEFINITIONS_VERSION),
-            warden.takes_grants,
-            tuple(self._results()[:MAX_RESULTS]),
+            definitions=min(warden.definitions, DEFINITIONS_VERSION),
+            results=tuple(self._results()[:MAX_RESULTS]),
             labels=offer.labels,
             limits=warden.limits,
             task_memory=offer.task_memory(memory),
@@ -180,7 +178,6 @@ class Registration:
             site=self._site,
             draining=self.is_draining,
             runs_images=self._offered_images,
-            takes_member_files=True,
             path=self._path,
             isolation=level.name,
             isolation_gap=". ".join(filter(None, (level.gap, *self._surprises()))),
@@ -239,7 +236,7 @@ class Registration:
                 warden = self._supervisor.warden
                 # The numbers are those of the warden that has registered this session.
                 if warden and warden.instance == self._instance:
-                    if leases and warden.takes_grants:
+                    if leases:
                         warden.send(ExtendLeases(leases))
                     for n in watched:
                         warden.send(WatchStall(n))

@@ -463,10 +463,7 @@ class ServerLink:
             register = replace(
                 self._register(),
                 unreachable=failed[:MAX_UNREACHABLE],
-                opens_bulk=True,
-                takes_pins=True,
                 route=connection.route,
-                calls_back=self._routes is not None,
             )
             register = replace(register, address=register.address or connection.local_host)
             answer = await connection.request(register, REGISTER_TIMEOUT_S)

@@ -82,12 +82,8 @@ class WardenClient(asyncio.Protocol):
         self.slots = 0
         #: How many endpoints it runs beside its slots.
         self.endpoints = 0
-        #: Whether its attempts can get secrets.
-        self.takes_secrets = False
-        #: Whether it can extend leases.
-        self.takes_grants = False
         #: Whether its attempts can see folders at other paths.
-        self.takes_mounts = self.takes_read_only = False
+        self.takes_mounts = False
         self.isolation = self.why_no_isolation = ""
         #: The copy of Grampus from which it runs, or "".
         self.release = ""
@@ -185,12 +181,10 @@ class WardenClient(asyncio.Protocol):
     def _on_ready(self, ready: Ready) -> None:
         self.instance, self.containment = ready.instance, ready.containment
         self.slots, self.running = ready.slots, ready.running
-        self.endpoints, self.takes_secrets = ready.endpoints, ready.takes_secrets
-        self.definitions, self.takes_grants = ready.definitions, ready.takes_grants
+        self.endpoints, self.definitions = ready.endpoints, ready.definitions
         self.limits, self.cgroup = ready.limits, ready.cgroup
         self.isolation, self.why_no_isolation = ready.isolation, ready.why_no_isolation
         self.takes_mounts, self.release = ready.takes_mounts, ready.release
-        self.takes_read_only = ready.takes_read_only
         self._loop.call_soon(self._deliver_early)
 
     @property

@@ -15,7 +15,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from grampus.domain.definition.version import DEFINITIONS_VERSION
+from grampus.domain.definition.version import (
+    DEFINITIONS_VERSION,
+    OLDEST_DEFINITIONS,
+    OLDEST_RELEASE,
+)
 from grampus.errors import GrampusError
 from grampus.system import kept_release
 from grampus.worker.core.journal_state import JournalState
@@ -120,8 +124,14 @@ class WardenSupervisor:
         has_attempts = bool(client.running or state.launched or state.outbox)
         is_current = client.definitions >= DEFINITIONS_VERSION
         is_current = is_current and client.release == kept_release.folder()
-        if not (client.endpoints and client.takes_secrets and is_current) and not has_attempts:
+        if not is_current and not has_attempts:
             return False  # An earlier release has started it, and its attempts are over.
+        if client.definitions < OLDEST_DEFINITIONS:
+            client.detach()
+            raise WardenFailed(
+                f"tasks that a Grampus from before {OLDEST_RELEASE} has started are still running"
+                f" here. End them with `kill {client.pid}`, and start again. They then start over"
+            )
         its = WorkerIdentity(state.name, state.group, client.slots)
         is_as_set = self._containment in ("auto", client.containment)
         if its == self.identity and is_as_set and client.cgroup in ("", self._cgroup):

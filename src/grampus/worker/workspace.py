@@ -75,7 +75,6 @@ class WorkerCalls(NamedTuple):
     secret_folder: Callable[[int], str]
     on_log_without_launch: Callable[[int, str, int], None]
     has_mounts: Callable[[], bool]
-    has_read_only: Callable[[], bool]
     isolation: Callable[[], str]
 
 
@@ -192,7 +191,6 @@ class Workspace:
             transfer,
             self._clock.now,
             calls.has_mounts,
-            calls.has_read_only,
             records,
             self._room,
         )

@@ -283,21 +283,6 @@ def test_other_warnings_about_files_remain(nodes, sent, expected):
     assert GangWarnings(jobs.queries).settle_unmatched(report).warnings == (expected,)
 
 
-@pytest.mark.parametrize("saver", [0, 1])
-def test_an_old_worker_is_named_if_it_misses_the_files_of_a_member(saver):
-    reader = Task("next", Shell("ls {{ tasks.train.files }}"), after=("train",))
-    jobs = Jobs(reader, nodes=2, files=("out",))
-    jobs.book()
-    jobs.finish(saver, SUCCEEDED, files=KeptFiles("a" * 64, 1, 1))
-    jobs.finish(1 - saver, SUCCEEDED)
-    jobs.start("r", 1)
-    (started,) = jobs.of(AttemptStarted)
-    report = Report(started.session, started.n, SUCCEEDED, 0, exit=0, cache="its key")
-    report = GangWarnings(jobs.queries).warn_of_old_worker("a", report)
-    assert ["worker a is too old" in each for each in report.warnings] == [True] * saver
-    assert report.cache == (None if saver else "its key")
-
-
 def test_a_failure_stops_the_others_and_all_start_again():
     jobs = Jobs(nodes=3, retry=Retry(max=1))
     jobs.book()

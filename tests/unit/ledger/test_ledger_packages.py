@@ -8,7 +8,6 @@ import pytest
 from grampus.clock import SystemClock
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.definition.pins import MAX_HASHES, Pin, canonical_pins
-from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.deployments.commands import Deployment, deploy_commands
@@ -17,7 +16,7 @@ from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs import commands as c
 from grampus.ledger.versions import newest
-from grampus.protocol import PinPackages, Report
+from grampus.protocol import PinPackages
 from grampus.scheduler.workers.package_pins import PackagePins, read_scope
 from tests.support.worlds.runs_book import Book, refused
 from tests.support.worlds.services_book import ServiceBook
@@ -126,20 +125,13 @@ def test_a_refresh_replaces_the_replicas_of_a_service():
     assert len(set(book.live.values()) - before) == len(book.live) == 2
 
 
-def test_pins_begin_with_apply_version_10_and_old_workers_then_cause_a_warning():
+def test_pins_begin_with_apply_version_10():
     book = Book(TASK, version=9)
     book.submit("r1")
     book.start("r1")
-    report = Report(book.session, 1, AttemptState.SUCCEEDED, 20)
-
-    def warnings():
-        return PackagePins(None, book.queries, SystemClock()).warn_if_pinned("w1", report).warnings
-
-    assert (read_scope(book.queries, "r1", 0), warnings()) == (None, ())
+    assert read_scope(book.queries, "r1", 0) is None
     book.do(RaiseVersion(11, 10))
-    assert (read_scope(book.queries, "r1", 0).digests, warnings()) == ({}, ())
-    record(book, "r1", "1")
-    assert "w1 is too old" in warnings()[0]
+    assert read_scope(book.queries, "r1", 0).digests == {}
 
 
 @pytest.mark.parametrize(

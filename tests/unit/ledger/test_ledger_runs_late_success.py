@@ -59,7 +59,7 @@ class Pooled(Aging):
 
 def test_only_the_default_lease_grows_with_the_age():
     world = Aging(task("a"), task("b", lease=30_000), task("c", lease=KEEP))
-    world.connect(takes_grants=True)
+    world.connect()
     world.wait(120)
     assert world.leases() == [30_000, 30_000, KEEP]
     world.wait(3480)
@@ -68,18 +68,12 @@ def test_only_the_default_lease_grows_with_the_age():
     assert world.told == [(1, lease)]
     world.change_leader()
     assert world.scheduler.leases.lease(world.session, 1) == lease
-    world.connect(takes_grants=True)
+    world.connect()
     entries = len(world.log)
     world.wait(3 * 3600)
     assert world.leases() == [1_800_000, 30_000, KEEP]
     assert len(world.log) - entries < 10
     assert world.do(GrantLeases(0, world.scheduler.epoch, ((world.session, 1, 40_000),))) == 0
-
-
-def test_the_lease_at_a_released_worker_does_not_grow():
-    world = Aging(task("a"))
-    world.wait(600)
-    assert world.leases() == [30_000]
 
 
 @pytest.mark.parametrize(("has_new_leader", "state"), [(True, "RUNNING"), (False, "FAILED")])

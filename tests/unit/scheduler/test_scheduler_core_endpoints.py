@@ -314,20 +314,6 @@ def test_tasks_that_execute_notebooks_run_where_jupyter_is() -> None:
     assert leader.step(WorkerConnected(2, lacks_jupyter=True)) == {"n2": 1}
 
 
-def test_only_workers_that_can_keep_secrets_get_tasks_with_some() -> None:
-    leader = Leader(worker(1), worker(2))
-    leader.step(WorkerConnected(1), WorkerConnected(2, takes_secrets=True))
-    replica = endpoint("e", service="web")
-    tasks = [
-        *(ReadyTask(f"s{n}", 0, 1, 0, "default", 1, 0, secrets=True) for n in range(3)),
-        msgspec.structs.replace(replica, secrets=True),
-    ]
-    assert leader.place(*tasks) == {"s0": 2, "s1": 2, "e": 2}
-    assert leader.place(ReadyTask("t", 0, 1, 0, "default", 1, 0)) == {"t": 1}, (
-        "tasks without secrets do not wait behind them"
-    )
-
-
 def test_only_workers_that_know_a_definition_get_its_tasks() -> None:
     leader = Leader(worker(1), worker(2))
     leader.step(WorkerConnected(2, definitions=5))
@@ -345,7 +331,7 @@ def test_only_workers_that_know_a_definition_get_its_tasks() -> None:
 
 def test_tasks_with_secrets_wait_while_these_are_locked() -> None:
     leader = Leader(worker(1))
-    leader.step(WorkerConnected(1, takes_secrets=True), SecretsLocked(True))
+    leader.step(WorkerConnected(1), SecretsLocked(True))
     replica = msgspec.structs.replace(endpoint("e", service="web"), secrets=True)
     assert leader.place(
         ReadyTask("s", 0, 1, 0, "default", 1, 0, secrets=True),

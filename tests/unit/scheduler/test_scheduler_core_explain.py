@@ -360,13 +360,9 @@ def test_a_task_says_which_worker_is_too_old_for_it(monkeypatch: pytest.MonkeyPa
     assert world.started == [("r1", 0, 1), ("r2", 0, 1)]
 
 
-def test_a_task_with_secrets_says_what_has_to_be_upgraded_or_unlocked() -> None:
+def test_a_task_with_secrets_says_what_has_to_be_unlocked() -> None:
     world = a_world(Task("a", Shell("x"), env={"TOKEN": "{{ secrets.crm_token }}"}))
-    world.turn()
-    (reason,) = told(world, "r1", "a").tasks[0].reasons
-    assert reason.code == "no-worker"
-    assert "an earlier release of Grampus cannot keep: upgrade w1 of group default" in reason.text
-    world.pending += [WorkerConnected(world.session, takes_secrets=True), SecretsLocked(True)]
+    world.pending += [WorkerConnected(world.session), SecretsLocked(True)]
     world.turn()
     (reason,) = told(world, "r1", "a").tasks[0].reasons
     assert reason.code == "secrets-locked"

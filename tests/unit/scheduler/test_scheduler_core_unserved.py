@@ -13,11 +13,10 @@ from grampus.scheduler.core.inputs import (
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.unserved import find_unserved
 
-ABLE = {"definitions": 11, "takes_secrets": True, "lacks_jupyter": False}
+ABLE = {"definitions": 11, "lacks_jupyter": False}
 #: What a task needs, and how a worker that can't take it differs from ABLE.
 NEEDS = {
     "a newer worker": ({"definitions": 11}, {"definitions": 10}),
-    "secrets": ({"secrets": True}, {"takes_secrets": False}),
     "jupyter": ({"notebook": True}, {"lacks_jupyter": True}),
 }
 

@@ -150,17 +150,15 @@ def test_a_start_whose_report_fails_is_not_forgotten(tmp_path: Path, mood: str) 
     play(tmp_path, scenario)
 
 
-@pytest.mark.parametrize(("is_able", "is_locked"), [(True, False), (False, False), (True, True)])
-def test_a_task_with_secrets_starts_early_where_it_can_get_them(
-    is_able: bool, is_locked: bool
-) -> None:
+@pytest.mark.parametrize("is_locked", [False, True])
+def test_a_task_with_secrets_starts_early_unless_they_are_locked(is_locked: bool) -> None:
     world = World()
-    world.pending += [WorkerConnected(world.session, takes_secrets=is_able)]
+    world.pending += [WorkerConnected(world.session)]
     world.pending += [SecretsLocked(is_locked)]
     world.turn()
     ready = ReadyTask("r", 0, 1, 0, "default", 1, 0, secrets=True)
     starts = start_early(world.scheduler, world.now, None, [ready])
-    assert [start.tasks for start in starts] == ([[(0, 1)]] if is_able and not is_locked else [])
+    assert [start.tasks for start in starts] == ([[(0, 1)]] if not is_locked else [])
 
 
 def test_elements_start_early_only_in_the_first_round() -> None:

@@ -10,6 +10,7 @@ from unittest.mock import ANY, AsyncMock, Mock
 
 import pytest
 
+from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.domain.run import AttemptState
 from grampus.errors import NoQuorum, ProtocolError, Refused, ServerUnreachable
 from grampus.protocol import (
@@ -109,10 +110,14 @@ def a_roster(clock: Clock) -> tuple[WorkerConnections, Office, list[Any]]:
     return roster, office, [Line("w1"), Line("w2")]
 
 
+CURRENT = {"definitions": DEFINITIONS_VERSION}
+
+
 async def register(roster: WorkerConnections, line: Any, leased: bool = False) -> None:
     name = line.greeting.node
     answer = await roster.on_request(
-        line, Register(name, "i", "m", "b", "default", 1, 1, "cgroup", True, leased=leased)
+        line,
+        Register(name, "i", "m", "b", "default", 1, 1, "cgroup", True, leased=leased, **CURRENT),
     )
     assert isinstance(answer, Registered)
 
@@ -154,7 +159,7 @@ async def test_a_worker_can_ask_for_deleted_runs_if_the_server_says_so() -> None
         roster.leadership = Office()
         line: Any = Line("w1")
         answer = await roster.on_request(
-            line, Register("w1", "i", "m", "b", "default", 1, 1, "cgroup", True)
+            line, Register("w1", "i", "m", "b", "default", 1, 1, "cgroup", True, **CURRENT)
         )
         assert isinstance(answer, Registered)
         assert answer.finds_deleted is (finder is not None)
@@ -215,7 +220,11 @@ def test_only_a_worker_without_heartbeats_is_disconnected(
         with pytest.raises(ServerUnreachable):
             await roster.request_worker("w1", ReadLog(7, 1, "r", "t", 1, "stdout", 0, 1), 10.0)
         gone = WorkerGone(7, clock.at - 500)
-        assert office.events == [WorkerConnected(7, offer=ANY), WorkerConnected(8, offer=ANY), gone]
+        assert office.events == [
+            WorkerConnected(7, offer=ANY, **CURRENT),
+            WorkerConnected(8, offer=ANY, **CURRENT),
+            gone,
+        ]
         roster.on_messages(alive, [Load(8, 1, 1)])
         await look(clock, SILENCE_TIMEOUT_MS - 1000)
         assert alive.reason == ""
@@ -373,7 +382,7 @@ def test_a_worker_cannot_send_requests_between_servers(asked: Message) -> None:
         for said in (RaftMessages([b"vote"]), StampUpdate(Stamp(1, 1)), Goodbye("removed")):
             with pytest.raises(ProtocolError, match="a worker cannot send"):
                 roster.on_messages(one, [said])
-        assert office.events == [WorkerConnected(7, offer=ANY)]
+        assert office.events == [WorkerConnected(7, offer=ANY, **CURRENT)]
 
     asyncio.run(scenario())
 
@@ -384,7 +393,7 @@ def test_a_worker_must_register_with_the_name_of_its_hello(name: str) -> None:
         roster, office, (one, _) = a_roster(Clock())
         with pytest.raises(Refused, match="with the name of its Hello"):
             await roster.on_request(
-                one, Register(name, "i", "m", "b", "default", 1, 1, "cgroup", True)
+                one, Register(name, "i", "m", "b", "default", 1, 1, "cgroup", True, **CURRENT)
             )
         assert not office.events
 

@@ -69,7 +69,7 @@ class Machine:
     def __init__(self, folder, stored, has_mounts=True):
         self.folder, self.now, self.count, self.bundle = folder, 0, 0, None
         self.transfer, self.has_mounts = Transfer(folder / "blobs", stored), has_mounts
-        self.since, self.has_read_only, self.unpacked = EVER, True, None
+        self.since, self.unpacked = EVER, None
         self.said = []
         self.restart()
 
@@ -79,7 +79,6 @@ class Machine:
             self.transfer,
             lambda: self.now,
             lambda: self.has_mounts,
-            lambda: self.has_read_only,
         )
 
     def deploy(self, files):

@@ -191,7 +191,7 @@ def test_a_warden_of_another_release_is_kept_only_for_its_attempts(tmp_path):
     supervisor = WardenSupervisor(tmp_path, identity, "auto", health, lambda: state, str, str)
     for release, running, is_kept in [("", [], True), ("/old", [], False), ("/old", [1], True)]:
         warden = SimpleNamespace(
-            instance="i", definitions=999, endpoints=1, takes_secrets=True, slots=1,
+            instance="i", definitions=999, endpoints=1, slots=1,
             containment="", cgroup="", release=release, running=running,
         )  # fmt: skip
         assert supervisor._is_ours(warden) == is_kept

@@ -114,10 +114,9 @@ async def test_only_the_declaration_decides_who_shares(one, repeats):
     assert (shared(first) / "rows").read_bytes() == b"1" + BIG * repeats
 
 
-@pytest.mark.parametrize("lacking", ["has_mounts", "has_read_only"])
 @in_loop
-async def test_without_a_mount_a_change_fails_its_task_and_reaches_nobody(one, lacking):
-    setattr(one, lacking, False)
+async def test_without_a_mount_a_change_fails_its_task_and_reaches_nobody(one):
+    one.has_mounts = False
     content = (await one.write(big=BIG)).content
     vandal, other = [await one.start(content, "read_only") for _ in range(2)]
     (data(vandal) / "big").write_bytes(b"1")

@@ -14,7 +14,6 @@ from grampus.worker.cache.records import Observed
 from grampus.worker.cache.team_paths import on_disk
 from grampus.worker.process.isolation.walls import LANDLOCK, MOUNTS
 from grampus.worker.process.shared_memory import free_shared_memory
-from grampus.worker.process.warden_messages import OLD_WARDEN
 from grampus.worker.teams import gaps, paths, reach, surroundings
 from grampus.worker.teams.folders import TeamFolders, list_teams
 from grampus.worker.teams.levels import find_level
@@ -107,6 +106,6 @@ def test_a_granted_folder_with_programs_is_a_gap(monkeypatch):
     assert "tasks can change /x/tools" in gaps.find_gap(node, Path("/x/worker"))
 
 
-@pytest.mark.parametrize(("why", "fix"), [(OLD_WARDEN, "no tasks"), ("no", "user namespaces")])
+@pytest.mark.parametrize(("why", "fix"), [("no", "user namespaces")])
 def test_the_level_none_names_its_fix(why, fix):
     assert fix in find_level("", why, is_root=False, abi=0, gap=None).gap

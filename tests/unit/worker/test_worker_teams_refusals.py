@@ -3,9 +3,7 @@
 import pytest
 
 from grampus.worker.process.isolation.walls import Walls
-from grampus.worker.process.warden_messages import OLD_WARDEN
 from grampus.worker.teams.folders import TeamFolders
-from grampus.worker.teams.levels import find_level
 from grampus.worker.teams.refusals import with_fix
 from grampus.worker.teams.view import TeamView
 
@@ -61,9 +59,3 @@ def test_fixes(tmp_path, monkeypatch, has_mounts, error, with_mounts, with_landl
     added = with_fix(error, view).removeprefix(error)
     expected = with_mounts if has_mounts else with_landlock
     assert expected in added if expected else not added
-
-
-def test_an_old_warden_only_needs_a_restart():
-    gap = find_level("", OLD_WARDEN, is_root=False, abi=9, gap=None).gap
-    assert "Restart" in gap
-    assert "namespaces" not in gap

@@ -8,3 +8,5 @@ a module of its own because a warden must import as little as possible.
 from __future__ import annotations
 
 DEFINITIONS_VERSION = 15
+#: That of the previous release. Older workers and wardens are refused.
+OLDEST_DEFINITIONS, OLDEST_RELEASE = 14, "0.7"

@@ -444,9 +444,7 @@ class WorkerConnected(Struct, frozen=True):
     session: int
     #: As in `Register`.
     lacks_jupyter: bool = False
-    takes_secrets: bool = False
     definitions: int = 0
-    takes_grants: bool = False
     #: True if it has successes to report. `ResultsTaken` follows when they are committed.
     has_results: bool = False
     offer: Offer = Offer()

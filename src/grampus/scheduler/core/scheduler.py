@@ -187,8 +187,7 @@ class Scheduler:
             self._send_sync(session)
             if self.workers[session].has_results:  # An upload must not block it for long.
                 self._handle_input(now, ResultsTaken(session))
-            if self.workers[session].takes_grants:
-                grants += self.leases.wanted_grants(session, self._uptime)
+            grants += self.leases.wanted_grants(session, self._uptime)
         commands: tuple[SchedulerCommand, ...] = ()
         if not self._leadership_lost:
             commands = () if clock_doubted else self._expire_runs(now)
@@ -311,11 +310,10 @@ class Scheduler:
                     worker.connected, worker.unreachable_since = True, None
                     worker.silent, worker.bookings.offer = False, event.offer
                     worker.lacks_jupyter = event.lacks_jupyter
-                    worker.takes_secrets = event.takes_secrets
                     worker.environments.is_by_team = event.isolation != NONE
                     worker.isolates_fully = event.isolation == FULL
                     worker.definitions = event.definitions
-                    worker.takes_grants, worker.has_results = event.takes_grants, event.has_results
+                    worker.has_results = event.has_results
                     self.leases.on_connected(event.session)
                     self._send_sync(event.session)
             case ResultsTaken():

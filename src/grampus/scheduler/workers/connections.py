@@ -20,13 +20,13 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from functools import partial
 from typing import Protocol
 
 from grampus.clock import Clock
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.monitor import CPU_CHANGE_PERCENT, MEMORY_CHANGE_PART
 from grampus.domain.cluster.pace import SMALL_CLUSTER
+from grampus.domain.definition.version import OLDEST_DEFINITIONS, OLDEST_RELEASE
 from grampus.domain.health.clocks import worker_clock_condition
 from grampus.domain.health.condition import Condition
 from grampus.errors import NoQuorum, ProtocolError, Refused, ServerUnreachable
@@ -197,8 +197,6 @@ class WorkerConnections:
         #: the workers when leadership ends.
         self.leadership: LeadershipInterface
         #: Called for each worker that is registered here, and for each that is sent to the leader.
-        #: Gets the name and each `Health` of a worker that doesn't call back, and what records it.
-        self.screen: Callable[[str, Health, Callable[[Health], None]], None] | None = None
         self.on_registered: Callable[[Register], None] = lambda worker: None
         self.on_redirected: Callable[[Register], None] = lambda worker: None
         #: Returns `Registered.api`.
@@ -208,7 +206,7 @@ class WorkerConnections:
         self._sessions: dict[Peer, int] = {}
         #: Bulk connections by worker name.
         self._bulk: dict[str, Peer] = {}
-        #: Control connections of the workers that understand `OpenBulk`, by name.
+        #: Control connections by worker name, on which `OpenBulk` is sent.
         self._opens_bulk: dict[str, Peer] = {}
         #: Set when a bulk connection that was requested is open, by worker name.
         self._bulk_opened: dict[str, asyncio.Event] = {}
@@ -235,8 +233,6 @@ class WorkerConnections:
         self._takes_visits: set[int] = set()
         self._visit_pacing = VisitPacing()
         self._gives_diagnostics: set[int] = set()
-        self._ignores_pins: set[int] = set()
-        self._ignores_member_files: set[int] = set()
         self._gangs = gangs
         #: The last `Ping.skew`, by session.
         self._skews: dict[int, int] = {}
@@ -284,11 +280,6 @@ class WorkerConnections:
                     reports.extend((each, message.ago(each)) for each in message.reports)
                 case Report():
                     reports.append((message, 0))
-                case Health() if (
-                    self.screen and message.session == session and self._needs_port(message)
-                ):
-                    record = partial(self._record_health, connection)
-                    self.screen(self._names[message.session], message, record)
                 case Health():
                     reports.extend((each, 0) for each in self._health_reports(message))
                 case Synced():
@@ -312,14 +303,7 @@ class WorkerConnections:
 
     def _warn(self, report: Report) -> Report:
         """Adds the warnings that the worker can't give by itself."""
-        session = report.session
-        if session in self._ignores_pins and self._pins is not None:
-            report = self._pins.warn_if_pinned(self._names[session], report)
-        if self._gangs is None:
-            return report
-        if session in self._ignores_member_files:
-            report = self._gangs.warn_of_old_worker(self._names[session], report)
-        return self._gangs.settle_unmatched(report)
+        return report if self._gangs is None else self._gangs.settle_unmatched(report)
 
     def on_acknowledged(self, session: int, numbers: list[int]) -> None:
         """Handles final reports that are committed. The owner gives it to the report writer."""
@@ -347,13 +331,6 @@ class WorkerConnections:
         if known is None or _is_significant(known, load):
             self._known_loads[session] = load
             self.leadership.add_inputs([LoadMeasured(session, load.cpu, load.memory)])
-
-    def _needs_port(self, health: Health) -> bool:
-        worker = self._registrations.get(health.session)
-        return worker is not None and not worker.calls_back
-
-    def _record_health(self, connection: Peer, health: Health) -> None:
-        self._report_writer.add(connection, [(each, 0) for each in self._health_reports(health)])
 
     def _health_reports(self, health: Health) -> list[ReportHealth]:
         now = self._clock.now()
@@ -418,8 +395,6 @@ class WorkerConnections:
             self._definitions.pop(session, None)
             self._takes_visits.discard(session)
             self._gives_diagnostics.discard(session)
-            self._ignores_pins.discard(session)
-            self._ignores_member_files.discard(session)
             self._boots.pop(session, None)
             self._skews.pop(session, None)
             self._results.pop(session, None)
@@ -439,6 +414,11 @@ class WorkerConnections:
         hello = connection.greeting
         if not isinstance(hello, Hello) or hello.node != message.name or hello.lane != "control":
             raise Refused("a worker must register on the control lane, with the name of its Hello")
+        if message.definitions < OLDEST_DEFINITIONS:
+            raise Refused(
+                f"worker {message.name} or its warden runs a Grampus from before {OLDEST_RELEASE}:"
+                " stop it without --detach, install this release there, and start it again"
+            )
         if not await self.leadership.wait_open():
             self.on_redirected(message)
             return RedirectToLeader(self._directory.leader())
@@ -464,8 +444,7 @@ class WorkerConnections:
         self._control[answer] = connection
         self._sessions[connection] = answer
         self._names[answer] = message.name
-        if message.opens_bulk:
-            self._opens_bulk[message.name] = connection
+        self._opens_bulk[message.name] = connection
         self.heartbeats.add(connection, message.leased)
         self._boots[answer] = message.name, message.boot
         self._registrations[answer] = message
@@ -474,14 +453,6 @@ class WorkerConnections:
             self._takes_visits.add(answer)
         if message.gives_diagnostics:
             self._gives_diagnostics.add(answer)
-        if message.takes_pins:
-            self._ignores_pins.discard(answer)
-        else:
-            self._ignores_pins.add(answer)
-        if message.takes_member_files:
-            self._ignores_member_files.discard(answer)
-        else:
-            self._ignores_member_files.add(answer)
         self._results[answer] = set(message.results)
         # The next load is passed on even if it is the same as the last one: a request to make an
         # environment may be lost with the old connection.
@@ -495,9 +466,8 @@ class WorkerConnections:
             message.name, message.group, message.slots, message.containment,
         )  # fmt: skip
         connected = WorkerConnected(
-            answer, message.lacks_jupyter, message.takes_secrets, message.definitions,
-            message.takes_grants, bool(message.results), offer_of(message),
-            message.isolation,
+            answer, message.lacks_jupyter, message.definitions, bool(message.results),
+            offer_of(message), message.isolation,
         )  # fmt: skip
         self.leadership.add_inputs([connected])
         self.on_registered(message)
@@ -608,7 +578,7 @@ class WorkerConnections:
 
     def disconnect_all(self, reason: str) -> None:
         """Ends all registrations, so that the workers register at the new leader. In a large
-        cluster the connections stay open as standby connections, if the workers know about that."""
+        cluster the connections stay open as standby connections."""
         kept = set(self._opens_bulk.values()) if self._cluster_size() > SMALL_CLUSTER else set()
         leaving, self._control = self._control, {}
         self._sessions.clear()
@@ -621,8 +591,6 @@ class WorkerConnections:
         self._definitions.clear()
         self._takes_visits.clear()
         self._gives_diagnostics.clear()
-        self._ignores_pins.clear()
-        self._ignores_member_files.clear()
         self._boots.clear()
         self._skews.clear()
         self._results.clear()

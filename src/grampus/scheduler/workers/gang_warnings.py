@@ -6,14 +6,12 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from grampus.domain.flow.elements import element_index, task_index
-from grampus.domain.graph import references_of
 from grampus.domain.run import AttemptState
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.training.gang_files import UNMATCHED, unmatched_by_all
 from grampus.domain.training.outcome import KeptFiles
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.protocol import Report
 
 _MAX_REMEMBERED = 4096
@@ -51,26 +49,6 @@ class GangWarnings:
         warnings = [f"did not keep {line}" for line in unmatched_by_all(texts)]
         warnings += [each for each in own if not each.endswith(UNMATCHED)]
         return replace(report, warnings=within_limits(warnings))
-
-    def warn_of_old_worker(self, worker: str, report: Report) -> Report:
-        """Takes a report from a worker that only unpacks the files of a gang's first member."""
-        if report.exit is None or (found := self._find(report)) is None:
-            return report
-        run, graph, index, _ = found
-        warnings = []
-        for name in references_of(graph.tasks[index]).folders if graph.gangs else ():
-            members = read_member_files(self._queries, run, name)
-            if members.archives:
-                warnings.append(
-                    f"got only the files of member 0 of {name}, because worker {worker} is too old"
-                    " to fetch the others: install the newest Grampus there"
-                )
-            elif members.doubt:
-                warnings.append(members.doubt)
-        if not warnings:
-            return report
-        # Its cache key stands for the files of all members.
-        return replace(report, warnings=within_limits((*warnings, *report.warnings)), cache=None)
 
     def _find(self, report: Report) -> tuple[str, Graph, int, int] | None:
         """Returns the run, its graph, the task's index and the attempt's number."""

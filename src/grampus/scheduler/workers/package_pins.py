@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import asyncio
 
-from msgspec.structs import replace
-
 from grampus.clock import Clock
 from grampus.domain.definition.pins import Pins, agrees_with
 from grampus.domain.flow.elements import task_index
-from grampus.domain.run_warnings import within_limits
 from grampus.domain.values.export import is_export
 from grampus.errors import NotFound, Refused
 from grampus.ledger.apply_versions import PACKAGE_VERSION
@@ -27,7 +24,7 @@ from grampus.ledger.packages.queries import (
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.protocol import PackagesPinned, PinPackages, PinScope, Report
+from grampus.protocol import PackagesPinned, PinPackages, PinScope
 
 
 def read_scope(queries: RunQueries, run: str, index: int) -> PinScope | None:
@@ -91,16 +88,3 @@ class PackagePins:
             return found
         yields = asked.may_yield and not agrees_with(asked.pins or (), preferred)
         return None if yields else asked.pins
-
-    def warn_if_pinned(self, worker: str, report: Report) -> Report:
-        """Adds a warning to the report of a worker that is too old to follow its task's pins."""
-        sql = "SELECT run, task FROM attempt WHERE session = ? AND n = ?"
-        attempt = self._queries.database.one(sql, (report.session, report.n))
-        scope = None if attempt is None else read_scope(self._queries, *attempt)
-        if scope is None or not scope.digests:
-            return report
-        text = (
-            f"may have run with other package versions than the pinned ones, because worker"
-            f" {worker} is too old for pins: install the newest Grampus there"
-        )
-        return replace(report, warnings=within_limits((text, *report.warnings)))

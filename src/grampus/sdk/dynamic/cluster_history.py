@@ -84,9 +84,7 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
 class ClusterHistory:
     def __init__(self, spec: Spec, is_legacy: bool = False) -> None:
         self._spec, self._pid = spec, os.getpid()
-        self.folders = OwnFolders(spec.bundle or "", spec.scratch)
-        if hasattr(spec, "source"):  # A task that 0.4.0 has started lacks both fields.
-            self.folders = self.folders._replace(source=spec.source)
+        self.folders = OwnFolders(spec.bundle or "", spec.scratch, source=spec.source)
         self.is_legacy = is_legacy
         self.runs_batches = True
         if not attempt_addresses():

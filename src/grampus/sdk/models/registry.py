@@ -28,6 +28,7 @@ from grampus.domain.model import (
 from grampus.domain.validation.model import check_alias, check_model_name
 from grampus.errors import InvalidInput, NotFound, Problem, Refused, VersionMismatch
 from grampus.http_client.author import author
+from grampus.http_client.problems import MissingFiles
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers.lineage import Descendant, Lineage, ServedPeriod
 from grampus.sdk.answers.models import AddedModel, ModelInfo, ModelUpdate, ModelVersion
@@ -231,11 +232,8 @@ class Models:
         for _ in range(MAX_UPLOADS):
             try:
                 return self._api.post(path, AddedModel, body, headers=headers)
-            except Refused as error:
-                # A task that outlasts an upgrade raises the MissingFiles of the previous release.
-                if (missing := getattr(error, "missing", None)) is None:
-                    raise
-                upload_parts(self._transport, parts, missing, on_progress)
+            except MissingFiles as error:
+                upload_parts(self._transport, parts, error.missing, on_progress)
             except NotFound as error:
                 if "there is nothing at" in str(error):
                     raise VersionMismatch(

@@ -227,8 +227,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         from grampus.sdk.publishing.server import for_cluster
 
         called = []
-        # After an upgrade, a running task may still have the `Loaded` of an earlier release.
-        if loaded.starts or getattr(loaded, "declared_in", None):
+        if loaded.starts or loaded.declared_in:
             from grampus.sdk.publishing.sub_workflows import find_callees
 
             called = find_callees(loaded)

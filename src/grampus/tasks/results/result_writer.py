@@ -76,7 +76,7 @@ def _files_of(spec: Spec, folder: str) -> CarriedFiles:
             for name, status in walk(str(path))
         )
 
-    source = getattr(spec, "source", "")  # A task that 0.4.0 has started lacks it.
+    source = spec.source
     own = filter(None, (spec.bundle, folder if spec.task.cwd is None else None))
     return CarriedFiles({**dict.fromkeys(own, OWN), spec.scratch: RECEIVED}, travels)
 

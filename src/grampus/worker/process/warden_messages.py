@@ -177,12 +177,11 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     #: confirms the worker.
     lease: int | None = None
     #: As `warm`, but the module has to be imported by the interpreter that `argv` names: that of an
-    #: environment of the task. Wardens of earlier releases ignore it.
+    #: environment of the task.
     warm_elsewhere: WarmModule | None = None
     #: A process with a `spec` gets the values through the descriptor that GRAMPUS_SECRETS names.
     #: Others have them in `env` already.
     secrets: LaunchSecrets | None = None
-    #: Sent only to wardens whose `Ready.definitions` is at least 8.
     reuse: SharedProcess | None = None
     #: Only for booked attempts, which get GRAMPUS_STOP. Sent only to wardens whose
     #: `Ready.limits` is set.
@@ -206,10 +205,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     walls: Walls | None = None
     #: What `hide_data` hides from an attempt without a team.
     hidden: HiddenPaths | None = None
-    #: Like `mounts`, at paths inside those. The attempt can't change these folders. Sent only to
-    #: wardens whose `Ready.takes_read_only` is set.
+    #: Like `mounts`, at paths inside those. The attempt can't change these folders.
     read_only: tuple[tuple[str, str], ...] = ()
-    #: Sent only to wardens whose `Ready.definitions` is at least 13.
     step: RunStep | None = None
 
     def __repr__(self) -> str:
@@ -255,7 +252,7 @@ class KeepAliveConfirmed(Struct, frozen=True, array_like=True, tag="confirmed"):
 
 class ExtendLeases(Struct, frozen=True, array_like=True, tag="extend"):
     """Gives running attempts longer leases, which the leader has committed. Attempts that were
-    already fenced are ended all the same. Sent only if `Ready.takes_grants` is set."""
+    already fenced are ended all the same."""
 
     #: Number and lease in ms of each attempt.
     leases: list[tuple[int, int]]
@@ -291,9 +288,6 @@ class KnownAttempt(Struct, frozen=True, array_like=True):
     shim: int = 0
 
 
-OLD_WARDEN = "its warden is of an earlier release"
-
-
 class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     """The first message of the warden on a connection: its instance and its attempts.
 
@@ -306,15 +300,14 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     #: Number of slots with which it was started.
     slots: int
     running: list[KnownAttempt]
-    #: How many endpoints it runs beside its slots; 0 from a release without endpoints.
+    #: How many endpoints it runs beside its slots.
     endpoints: int = 0
-    #: Whether attempts can get secrets.
-    takes_secrets: bool = False
+    #: Only workers of 0.7 read this field, and the others that are always True.
+    takes_secrets: bool = True
     #: As in `protocol.Register`. The worker reports no higher number than the warden, because forks
     #: of the warden execute Python tasks.
     definitions: int = 0
-    #: Whether it knows `ExtendLeases`.
-    takes_grants: bool = False
+    takes_grants: bool = True
     #: How it limits attempts: `cgroup v2`, `cgroup v1` or `watched`; "" if it cannot.
     limits: str = ""
     #: The setting `cgroup` with which it was started.
@@ -327,9 +320,8 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     unused: bool = False
     #: How it isolates teams (`isolation.walls`), or else why it can't.
     isolation: str = ""
-    why_no_isolation: str = OLD_WARDEN
-    #: Whether it knows `Launch.read_only`.
-    takes_read_only: bool = False
+    why_no_isolation: str = ""
+    takes_read_only: bool = True
 
 
 class KeptSecrets(Struct, frozen=True, array_like=True, tag="secrets"):

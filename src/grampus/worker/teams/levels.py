@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from grampus.domain.access.isolation import FILES, FULL, NONE
 from grampus.worker.process.isolation.walls import MOUNTS
-from grampus.worker.process.warden_messages import OLD_WARDEN
 
 #: What teams can do before each version of Landlock's ABI.
 _LANDLOCK_GAPS = {3: "truncate each other's files", 6: "signal each other", 9: "use all sockets"}
@@ -20,8 +19,6 @@ class Level(NamedTuple):
 
 def find_level(method: str, why_not: str, *, is_root: bool, abi: int, gap: str | None) -> Level:
     """The first two are from the warden's `Ready`, and `gap` from `gaps.py`."""
-    if not method and why_not == OLD_WARDEN:
-        return Level(NONE, f"{why_not}. Restart the worker while it runs no tasks or services")
     if not method:
         return Level(NONE, f"{why_not}. {_NAMESPACES}")
     if method != MOUNTS:

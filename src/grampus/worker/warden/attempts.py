@@ -208,10 +208,9 @@ class WardenAttempts:
         ]
         ready = Ready(
             self._instance, self._containment.name, len(self._slots), inventory, MAX_ENDPOINTS,
-            takes_secrets=True, definitions=DEFINITIONS_VERSION, takes_grants=True,
+            definitions=DEFINITIONS_VERSION,
             limits=self._homes.kind, cgroup=self._homes.setting,
             takes_mounts=isinstance(self._containment, PidNamespace), release=kept_release.folder(),
-            takes_read_only=True,
             isolation=self._isolation, why_no_isolation=self._why_no_isolation,
         )  # fmt: skip
         return [ready, Trouble(self._reported_trouble)] if self._reported_trouble else [ready]

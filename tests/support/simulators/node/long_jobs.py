@@ -24,7 +24,6 @@ class LongJobs(WorkerFleet):
     def __init__(self, seed: int, folder: Path) -> None:
         super().__init__(seed, folder)
         self.disk.program_version = newest()
-        self.machines["w3"].takes_grants = False
 
     def _end_faults(self) -> None:
         super()._end_faults()

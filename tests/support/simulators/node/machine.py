@@ -77,7 +77,6 @@ class Machine:
         #: one of an older release.
         self.endpoints = 1
         #: False for a release whose leases do not grow.
-        self.takes_grants = True
 
     def boot_id(self) -> str:
         return f"{self.prefix}boot{self.boots}"

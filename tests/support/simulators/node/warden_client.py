@@ -25,7 +25,7 @@ class SimWardenClient:
     containment = "simulated"
     limits = "watched"
     cgroup = release = ""
-    takes_secrets, takes_mounts, takes_layers = True, False, False
+    takes_mounts = False
     isolation = why_no_isolation = ""
     definitions = DEFINITIONS_VERSION
 
@@ -42,7 +42,6 @@ class SimWardenClient:
         self.instance = warden.instance
         self.slots = warden.slots
         self.endpoints = warden.machine.endpoints
-        self.takes_grants = warden.machine.takes_grants
         self.closed = asyncio.Event()
         self._on_notices = notice
         self._on_warden_lost = gone

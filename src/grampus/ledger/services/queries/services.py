@@ -176,20 +176,6 @@ def _rejections(queries: RunQueries) -> dict[str, str]:
     return found
 
 
-def list_listening(queries: RunQueries, session: int) -> list[int]:
-    """Returns the numbers of a session's live attempts that take requests on a port."""
-    sql = (
-        "SELECT a.n, r.workflow, r.version FROM attempt a JOIN run r ON r.id = a.run"
-        " WHERE a.session = ? AND a.ended IS NULL AND a.task = 0"
-    )
-    found = []
-    for n, workflow, version in list(queries.database.query(sql, (session,))):
-        graph = queries.graph(workflow, version)
-        if graph is not None and (endpoint := graph.tasks[0].endpoint) and endpoint.port:
-            found.append(n)
-    return found
-
-
 def list_endpoints(queries: RunQueries) -> list[EndpointView]:
     """Returns all endpoints that answer and are in use."""
     if not queries.has_version(SERVICE_VERSION):

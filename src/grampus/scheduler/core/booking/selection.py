@@ -23,7 +23,6 @@ def suits_line(worker: WorkerCapacity, line: BookedLine) -> bool:
         worker.group == wanted.group
         and worker.definitions >= wanted.definitions
         and worker.slots >= line.slots
-        and (worker.takes_secrets or not wanted.secrets)
         and (worker.isolates_fully or not wanted.needs_isolation)
         and (not wanted.spark or bookings.newest_replica(wanted.spark) > 0)
         and not (needs.labels and missing_labels(bookings.offer.labels, needs.labels))

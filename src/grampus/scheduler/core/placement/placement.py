@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 
-from grampus.domain.airflow.waiting import MIN_WAITERS, max_waiters
+from grampus.domain.airflow.waiting import max_waiters
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
-from grampus.ledger.apply_versions import DEFERRAL_VERSION
 from grampus.scheduler.core.inputs import HomeFound, LiveAttempt, PartialLine, ReadyTask
 from grampus.scheduler.core.placement.bookings import Bookings
 from grampus.scheduler.core.placement.worker_environments import WorkerEnvironments
@@ -26,8 +25,6 @@ TINY_ATTEMPT_MS, ELEMENTS_AHEAD_PER_SLOT, MAX_ELEMENTS_AHEAD = 5, 31, 512
 _ELEMENTS_AHEAD_VERSION = 8
 #: If the oldest attempt of a worker runs for longer than this, in ms, no attempt counts as short.
 MAX_SHORT_AGE_MS = 200
-#: Workers of earlier releases have room for this many Airflow tasks without a slot.
-_MAX_OLD_WAITERS = 128
 
 
 class WorkerCapacity:
@@ -76,12 +73,9 @@ class WorkerCapacity:
         self.held_slots = 0
         #: True if it cannot run notebook servers and interpreters.
         self.lacks_jupyter = False
-        #: True if its attempts can get secrets.
-        self.takes_secrets = self.isolates_fully = False
-        #: The newest apply version whose definitions it knows; 0 for those before version 5.
+        self.isolates_fully = False
+        #: The newest apply version whose definitions it knows.
         self.definitions = 0
-        #: True if it can extend the leases of its attempts.
-        self.takes_grants = False
         #: True until the successes that it had at its registration are committed. It gets no
         #: attempts meanwhile, because they may be for the very tasks that it has finished.
         self.has_results = False
@@ -171,8 +165,6 @@ class WorkerCapacity:
 
     @property
     def max_waiters(self) -> int:
-        if self.definitions < DEFERRAL_VERSION:
-            return min(max(self.slots, MIN_WAITERS), _MAX_OLD_WAITERS)
         return max_waiters(self.slots, self.bookings.memory)
 
     @property
@@ -220,19 +212,12 @@ def suitable_workers(
         able = [worker for worker in able if worker.has_home(line.home)]
     if line.needs_isolation:
         able = [worker for worker in able if worker.isolates_fully]
-    if line.secrets:
-        able = with_secrets(able)
     return with_jupyter(able, group) if line.needs_jupyter else able
 
 
 def with_definitions(workers: Iterable[WorkerCapacity], version: int) -> list[WorkerCapacity]:
     """Returns those of `workers` that know the definitions of an apply version."""
     return [worker for worker in workers if worker.definitions >= version]
-
-
-def with_secrets(workers: Iterable[WorkerCapacity]) -> list[WorkerCapacity]:
-    """Returns those of `workers` whose attempts can get secrets."""
-    return [worker for worker in workers if worker.takes_secrets]
 
 
 def with_jupyter(

@@ -26,7 +26,6 @@ from grampus.scheduler.core.placement.placement import (
     is_waiter,
     with_definitions,
     with_jupyter,
-    with_secrets,
 )
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.endpoints import waits_for_room
@@ -53,7 +52,6 @@ from grampus.scheduler.core.waiting_reasons.workers import (
     no_worker,
     plural,
     secrets_locked,
-    takes_no_secrets,
     too_old,
     unavailable_reason,
 )
@@ -105,8 +103,6 @@ def explain_placement(
         yield waits_for_isolation(task.group)
     elif task.secrets and scheduler.secrets_locked:
         yield secrets_locked()
-    elif task.secrets and not (available := with_secrets(available)):
-        yield takes_no_secrets(group, task)
     elif task.endpoint is not None and not _meets_booked(scheduler, entry, available):
         reason = waits_for_room(group, available, task, task.endpoint)
         if reason.code == "starting" and entry and not with_room(scheduler, entry, available):

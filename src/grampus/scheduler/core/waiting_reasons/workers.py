@@ -72,20 +72,6 @@ def secrets_locked() -> Reason:
     return Reason(code="secrets-locked", text=text)
 
 
-def takes_no_secrets(group: list[WorkerCapacity], task: TaskStatus) -> Reason:
-    """Explains that only workers of an earlier release take tasks now."""
-    able = sorted((each for each in group if each.takes_secrets), key=lambda each: each.name)
-    old = sorted(each.name for each in group if each.connected and not each.takes_secrets)
-    text = (
-        f"uses secrets, which an earlier release of Grampus cannot keep: upgrade"
-        f" {listed(old, MAX_NAMES)} of group {task.group}"
-    )
-    if able:
-        details = [f"{worker.name} {unavailable_reason(worker)}" for worker in able]
-        text += f"; {listed(details, MAX_NAMES)}"
-    return Reason(code="no-worker", text=text, names=tuple(old[:MAX_NAMES]))
-
-
 def too_old(group: list[WorkerCapacity], task: TaskStatus) -> Reason:
     """Explains that the release of all workers that take tasks now cannot read the definition."""
     able = sorted(

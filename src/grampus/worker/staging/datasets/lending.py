@@ -53,7 +53,6 @@ class DatasetLending:
         transfer: BlobTransfer,
         now: Callable[[], int],
         has_mounts: Callable[[], bool],
-        has_read_only: Callable[[], bool] = bool,
         records: Path | None = None,
         room: DiskRoom | None = None,
     ) -> None:
@@ -62,7 +61,6 @@ class DatasetLending:
         self.copies = Copies(folder.absolute() / "datasets" / "copies", now, records)
         self._fixed = folder.resolve() / FIXED_FOLDERS
         self._transfer, self._has_mounts, self._now = transfer, has_mounts, now
-        self._has_read_only = has_read_only
         self._room = room or DiskRoom(transfer)
         self._room.stores.add(self.copies)
         transfer.disk.stores.append(self.copies.list_idle)
@@ -120,7 +118,7 @@ class DatasetLending:
 
     def _is_protected(self, part: Part) -> bool:
         """Returns True if it gets a read-only mount."""
-        return part.is_read_only and part.state.shown == WORK_PATH and self._has_read_only()
+        return part.is_read_only and part.state.shown == WORK_PATH
 
     async def _fill(self, part: Part) -> None:
         key, state = part.given.key, part.state
