@@ -109,6 +109,7 @@ class Ledger:
         self._revision: int = meta["revision"]
         self._version: int = meta["apply_version"]
         self._members: bytes = meta.get("members", b"")
+        self._history: str = meta.get("history") or ""
         self._handlers = versions.handlers(min(self._version, self._newest))
         if self._version > self._newest:
             raise FolderError(
@@ -327,7 +328,7 @@ class Ledger:
             self._set("history", history)
             self._set("revision", self._revision + skip)
             if skip:
-                forget_history(self._db, self._revision + skip)
+        self._members, self._history = members, history
         self._members = members
         self._revision += skip
         return self._applied, self.applied_term
@@ -335,8 +336,8 @@ class Ledger:
     @property
     def history(self) -> str:
         """The id of the cluster history that this ledger belongs to; "" before a cluster was
-        founded."""
-        return str(self._meta("history") or "")
+        founded. Can be read on any thread."""
+        return self._history
 
     @property
     def earlier_histories(self) -> int:
@@ -368,6 +369,7 @@ class Ledger:
         finally:
             copy.close()
         return meta["applied_index"], meta["applied_term"], meta.get("members", b"")
+        self._history: str = meta.get("history") or ""
 
     def copy_with_checksums(self, path: Path) -> int:
         """Like `snapshot`, but returns only the index. Raises Damaged if an index of the ledger

@@ -7,7 +7,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
+from contextlib import closing
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -110,3 +112,12 @@ def test_a_stranger_who_reads_for_ever_is_told_of_once_and_the_wal_recovers(
     assert fill(ledger, 41, 1_000) <= grown
     stranger.close()
     ledger.close()
+
+
+def test_a_starting_node_reads_the_history_while_the_log_uses_the_connection(tmp_path) -> None:
+    for is_new in (True, False):
+        with closing(Ledger(tmp_path / "ledger.db")) as ledger:
+            if is_new:
+                ledger.begin_history(b"members", "h1")
+            with mock.patch.object(ledger, "_db", None):
+                assert (ledger.history, ledger.earlier_histories) == ("h1", 0)
