@@ -106,7 +106,7 @@ def find_closed_name(rights: Rights, key: bytes, is_prefix: bool = False) -> str
         names = team_names_below(caller.teams, key)
         return next((each for each in names if not caller.may(_common_role(rights), each)), "")
     name = name_of_key(key).text
-    is_closed = is_of_team(caller.teams, name) and not caller.may(_common_role(rights), name)
+    is_closed = not caller.may(_common_role(rights), name) and is_of_team(caller.teams, name)
     return name if is_closed else ""
 
 

@@ -8,7 +8,6 @@ the history exceeds its limits (`limits`).
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable
 from typing import Protocol
 
@@ -73,7 +72,7 @@ class Keyspace:
         self.has_shares = version >= SHARE_VERSION
         self._look = _LOOK if self.has_shares else _LOOK_WITHOUT_ACCOUNT
         #: The bytes by which this entry has changed each account.
-        self._charges = Counter[str]()
+        self._charges: dict[str, int] = {}
         self._loaded = False
         self._bytes = self._rows = self._row_bytes = self._compacted = 0
         self._history: list[tuple[object, ...]] = []
@@ -201,7 +200,7 @@ class Keyspace:
     def _charge(self, account: str, size: int) -> None:
         self._bytes += size
         if account:
-            self._charges[account] += size
+            self._charges[account] = self._charges.get(account, 0) + size
 
     def _store_charges(self) -> None:
         for account, size in self._charges.items():
