@@ -328,8 +328,8 @@ class Ledger:
             self._set("history", history)
             self._set("revision", self._revision + skip)
             if skip:
+                forget_history(self._db, self._revision + skip)
         self._members, self._history = members, history
-        self._members = members
         self._revision += skip
         return self._applied, self.applied_term
 
@@ -369,7 +369,6 @@ class Ledger:
         finally:
             copy.close()
         return meta["applied_index"], meta["applied_term"], meta.get("members", b"")
-        self._history: str = meta.get("history") or ""
 
     def copy_with_checksums(self, path: Path) -> int:
         """Like `snapshot`, but returns only the index. Raises Damaged if an index of the ledger
