@@ -190,7 +190,7 @@ async def settings(api):
 
 async def keys(api):
     session = (await api.call("openSession", {"name": "s", "ttl": 3_600_000}))["session"]
-    multiply(api, "cluster_session", "true", 9900, id=counting(10**6), instance="i{}")
+    multiply(api, "cluster_session", "true", 8900, id=counting(10**6), instance="i{}", account="u")
     await api.call("putKey", b"x", key="k", session=session)
     owners = counting(10**6)
     for key in (lambda n: place_key(f"lock{n}", owners(n)), lambda n: MEMBERS + b"m/%d" % n):
