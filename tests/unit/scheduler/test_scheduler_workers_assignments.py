@@ -10,10 +10,21 @@ import pytest
 
 from grampus.domain.large_params import set_large_aside
 from grampus.domain.model import manifest_hash
-from grampus.domain.workflow import Action, Http, Python, Score, Shell, Sleep, Task, Workflow
+from grampus.domain.workflow import (
+    Action,
+    Http,
+    Notebook,
+    Python,
+    Score,
+    Shell,
+    Sleep,
+    Task,
+    Workflow,
+)
 from grampus.errors import SecretMissing, VaultLocked
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.keys.queries import KeyQueries
+from grampus.ledger.notes.commands import ANY, SaveNote
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definition
 from grampus.protocol import Invocation, ModelFiles
 from grampus.scheduler.core.decisions import SendAssign
@@ -126,6 +137,18 @@ def test_a_secret_without_a_choice_reaches_only_earlier_workflows(tmp_path) -> N
         (made,) = invocations(book, task, vault=vault)
         assert made.secrets == ({"secrets.a": "aaaaaaaa"} if is_earlier else {})
         assert ("grampus secret allow a --for" in made.refusal) != is_earlier
+
+
+def test_a_secret_without_a_choice_reaches_runs_of_earlier_notebooks(tmp_path) -> None:
+    book = VaultBook()
+    vault = book.vault(tmp_path)
+    asyncio.run(vault.put_secret("a", "aaaaaaaa", by="ann"))
+    book.do(SaveNote(1, "old.ipynb", "hash", 1, ANY, "", "ann"))
+    book.do(AddPerson(1, "anna"))
+    book.do(SaveNote(1, "new.ipynb", "hash", 1, ANY, "", "ann"))
+    tasks = [Task("", Notebook(path), secrets=("a",)) for path in ("old.ipynb", "new.ipynb")]
+    old, new = invocations(book, *tasks, vault=vault)
+    assert (old.secrets, new.secrets) == ({"secrets.a": "aaaaaaaa"}, {})
 
 
 def test_nothing_is_assigned_while_the_secrets_are_locked() -> None:

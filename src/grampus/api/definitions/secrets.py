@@ -32,12 +32,12 @@ from grampus.domain.secrets.named_values import (
 from grampus.domain.secrets.secret_names import may_have_secrets, secret_names
 from grampus.domain.secrets.url_passwords import find_hidden, has_password, restore_passwords
 from grampus.domain.templates.template import references_in
-from grampus.domain.workflow import Approve, Http, Sql, Workflow
+from grampus.domain.workflow import Approve, Http, Notebook, Sql, Workflow
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.run_list import RunFilter
-from grampus.ledger.vault.queries import ItemView, is_earlier, list_items
+from grampus.ledger.vault.queries import ItemView, is_earlier, is_earlier_note, list_items
 
 #: Maximum number of remarks in a note.
 MAX_REMARKS = 5
@@ -113,7 +113,7 @@ async def describe_secrets(
         is_team = await backend.reads.query(has_users)
         if is_team:
             for_notes &= {each.name for each in items if each.scope == FOR_NOTES}
-        earlier = await backend.reads.query(is_earlier, workflow.name)
+        earlier = await backend.reads.query(_is_earlier, workflow)
         with few_suggestions():
             of_notes = {name for name in names if ".".join(name.split(".")[:2]) in for_notes}
             remarks += _missing(workflow.name, sorted(names - of_notes), items, earlier, is_team)
@@ -124,6 +124,14 @@ async def describe_secrets(
         remarks += [*_passwords(workflow), *_secret_values(workflow)]
     more = len(remarks) - MAX_REMARKS
     return "\n".join([*remarks[:MAX_REMARKS], *([f"and {more} more such remarks"] * (more > 0))])
+
+
+def _is_earlier(queries: RunQueries, workflow: Workflow) -> bool:
+    """Returns True if its name is earlier, or if only earlier notebooks in it use secrets."""
+    users = (task.action for task in workflow.tasks if secret_names(task).names)
+    return is_earlier(queries, workflow.name) or all(
+        isinstance(each, Notebook) and is_earlier_note(queries, each.path or "") for each in users
+    )
 
 
 def _missing(

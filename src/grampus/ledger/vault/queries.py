@@ -6,7 +6,10 @@ from __future__ import annotations
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.access.notes import NoteRights, owner_of_note
+from grampus.domain.access.roles import Grant, Role
 from grampus.ledger.access.queries import has_users
+from grampus.ledger.access.scopes import read_scope
 from grampus.ledger.apply_versions import ACCESS_VERSION, CHOICE_VERSION, VAULT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -116,6 +119,17 @@ def is_earlier_note(queries: RunQueries, path: str) -> bool:
     """Like `is_earlier`, for a notebook."""
     sql = "SELECT 1 FROM note WHERE path = ? AND deleted IS NULL AND is_earlier"
     return not _has_limits(queries) or queries.database.one(sql, (path,)) is not None
+
+
+def runs_earlier_note(queries: RunQueries, run: str, path: str) -> bool:
+    """Like `is_earlier`, for a task that runs a notebook. That counts only if the run's author may
+    change it: through `env` and params, they decide what the task does."""
+    if not _has_limits(queries):
+        return True
+    author = Grant(Role.AUTHOR, read_scope(queries, run).pattern)
+    # Only its owner, or an admin, can have started a notebook in a home.
+    rights = NoteRights((author,), owner_of_note(path))
+    return rights.may_write(path) and is_earlier_note(queries, path)
 
 
 def list_keys(queries: RunQueries) -> list[KeyView]:

@@ -79,7 +79,7 @@ from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_before_resume
-from grampus.ledger.vault.queries import is_earlier
+from grampus.ledger.vault.queries import is_earlier, runs_earlier_note
 from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles, Register
 from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
@@ -226,7 +226,7 @@ class AssignmentBuilder:
                 chosen = setup_in(run.params).scopes if is_interpreter(run.workflow) else {}
                 used = replace(used, scopes=tuple(sorted(chosen.items())))
             try:
-                secrets = self._secrets_for(run.workflow, order.run, used)
+                secrets = self._secrets_for(run.workflow, used, self._is_earlier(run, order))
             except VaultLocked:
                 return None
             except (SecretMissing, TooLarge) as error:
@@ -444,10 +444,17 @@ class AssignmentBuilder:
         """Call it after each change of the vault, before the next assignment is built."""
         self._secrets.clear()
 
-    def _secrets_for(self, workflow: str, run: str, used: SecretNames) -> dict[str, str]:
+    def _is_earlier(self, run: RunContext, order: SendAssign) -> bool:
+        if is_earlier(self._queries, run.workflow, order.run):
+            return True
+        action = run.graph.task(order.index).action
+        path = action.path if isinstance(action, Notebook) else None
+        return path is not None and runs_earlier_note(self._queries, order.run, path)
+
+    def _secrets_for(self, workflow: str, used: SecretNames, earlier: bool) -> dict[str, str]:
         """Returns the values of the secrets that a task uses, and no others. They are kept for the
         next attempt, because reading and decrypting takes longer than all the rest of `build`."""
-        key = workflow, used, is_earlier(self._queries, workflow, run)
+        key = workflow, used, earlier
         values = self._secrets.get(key)
         if values is None:
             if len(self._secrets) >= _MAX_CACHED_SECRETS:
