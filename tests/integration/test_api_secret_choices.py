@@ -7,8 +7,12 @@ import json
 import msgspec
 import pytest
 
+from grampus.domain.access.roles import Grant, Role
 from grampus.domain.airflow import requests as r
+from grampus.http_client.transport import USER_AGENT
+from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession2
+from grampus.ledger.vault.queries import runs_earlier_note
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, begin_task, one_task, upgrade
 from tests.integration.test_api_airflow_tasks import dag
@@ -161,5 +165,46 @@ def test_kernels(tmp_path, note, gets_it):
             "POST", "/interpreters", {"note": note, "setup": {"secrets": ["a"]}}
         )
         assert answer.is_success if gets_it else "secret allow a" in answer.text, answer.text
+
+    play(tmp_path, scenario)
+
+
+def test_a_client_that_always_sends_the_star_chooses_nothing(tmp_path):
+    async def scenario(node):
+        root, old = await upgrade(node), {"headers": {"User-Agent": "grampus/10"}}
+        for path, body, _ in CREDENTIALS[1:]:
+            await root.do("PUT", f"{path}workflows=*", body, **old)
+        await add_user(node, "ada", "author", "etl_*")
+        for path, body, _ in CREDENTIALS[1:]:
+            await root.do("PUT", f"{path}workflows=*", body, **old)
+        assert await limited(root) == [True] * len(CREDENTIALS[1:])
+        await root.do("PUT", "/secrets/a?workflows=etl_*", VALUE, **old)
+        assert "0.8" in (await root.send("PUT", "/secrets/a?workflows=*", VALUE, **old)).text
+        await root.do("PUT", "/secrets/a?workflows=*", VALUE, headers={"User-Agent": USER_AGENT})
+
+    play(tmp_path, scenario)
+
+
+def test_runs_of_notebooks(tmp_path):
+    """Whoever may only read an earlier notebook could take its secrets through `env` or params."""
+    gets_it = {
+        "etl/old.ipynb": True, "shared/old.ipynb": True, "home/ada/old.ipynb": True,
+        "hr/old.ipynb": False, "etl/new.ipynb": False,
+    }  # fmt: skip
+
+    async def scenario(node):
+        root = await upgrade(node)
+        await root.do("PUT", "/secrets/a", VALUE)
+        for path in list(gets_it)[:-1]:
+            await root.do("PUT", f"/notes/{path}?replace=true", NOTEBOOK)
+        ada = await add_user(node, "ada", "author", "etl_*")
+        await node.proposer.propose(GrantRole(1, "ada", Grant(Role.VIEWER, "*")))
+        await ada.do("PUT", "/notes/etl/new.ipynb?replace=true", NOTEBOOK)
+        for path, expected in gets_it.items():
+            definition = one_task("etl_note", {"type": "notebook", "path": path}, secrets=["a"])
+            run = await ada.do("POST", "/runs:trial", {"definition": definition})
+            assert await node.reads.query(runs_earlier_note, run["id"], path) is expected, path
+            if not path.startswith(("home", "hr")):
+                assert ("secret allow a" not in str(await ada.apply(definition))) is expected
 
     play(tmp_path, scenario)

@@ -58,9 +58,9 @@ from grampus.http_client.problems import (
 )
 from grampus.system.portable import BINARY, IS_WINDOWS, NO_FOLLOW
 
-#: Has the apply version of the definitions that it can read. Earlier releases send `grampus` or
-#: nothing.
-USER_AGENT = "grampus/10"
+#: Has the apply version of the definitions that it can read. Earlier releases send
+#: `grampus/10`, `grampus` or nothing.
+USER_AGENT = "grampus/15"
 #: Total time for which one request waits for overloaded servers by default.
 MAX_OVERLOAD_WAIT_MS = 30_000
 #: Maximum of a single wait, even if `Retry-After` is longer.
