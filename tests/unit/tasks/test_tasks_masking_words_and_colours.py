@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import io
 import json
 
@@ -31,6 +32,14 @@ MASKS = Masks(VALUES)
 )  # fmt: skip
 def test_a_short_value_is_masked_as_a_word(line):
     assert MASKS.mask_text(line.format("tiger7")) == line.format("******")
+
+
+@pytest.mark.parametrize("user", ["", "a:", "me:", "etl:"])
+@pytest.mark.parametrize("password", ["t?ger", "tiger7", "tiger77"])
+def test_a_short_password_is_masked_in_a_basic_header(user, password):
+    masks, encoded = Masks({"secrets.a": password}), base64.b64encode(f"{user}{password}".encode())
+    assert masks.mask(b"Basic " + encoded).count(b"*") >= 6
+    assert masks.for_data().mask(encoded) == encoded
 
 
 def test_other_words_and_sequences_stay():

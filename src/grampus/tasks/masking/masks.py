@@ -27,6 +27,7 @@ from grampus.tasks.masking.secret_forms import (
     forms_of,
     plain_forms_of,
     result_forms_of,
+    short_base64_of,
     words_of,
 )
 from grampus.tasks.masking.words import LOOK_BEHIND, Word
@@ -60,7 +61,9 @@ class _FormIndex:
         forms = sorted(frozenset[bytes]().union(*each_forms))
         self.forms = tuple(forms)
         short = {word for _, text in texts if is_short(text) for word in words_of(text)}
-        self.words = tuple(map(Word, sorted(short)))
+        encoded = {form for _, text in texts if is_short(text) for form in short_base64_of(text)}
+        short |= encoded
+        self.words = tuple(Word(form, is_whole=form not in encoded) for form in sorted(short))
         self.all_forms = (*forms, *sorted(short))
         self.long_forms = tuple(form for form in self.all_forms if len(form) >= _SHORT)
         reaches = *(len(form) - 1 for form in forms), *(len(word) + LOOK_BEHIND for word in short)

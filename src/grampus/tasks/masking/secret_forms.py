@@ -28,6 +28,8 @@ from grampus.domain.secrets.secret import (
 
 #: Shorter forms are searched for only as whole words, because they also occur by chance.
 MIN_FORM_BYTES = 8
+#: The base64 of a value of five bytes has this many characters. Fewer occur by chance.
+_MIN_BASE64_BYTES = 6
 #: Programs break base64 into lines of 76 (base64, MIME) or 64 characters (OpenSSL, PEM).
 _BASE64_LINES = (76, 64)
 #: Values up to this size, in bytes, are also found where a line of base64 ends inside of them.
@@ -70,9 +72,16 @@ def forms_of(text: str) -> frozenset[bytes]:
 
 
 def words_of(text: str) -> frozenset[bytes]:
-    """Returns the forms of a short value, which count only as whole words. Its base64 is none."""
+    """Returns the forms of a short value, which count only as whole words."""
     written = _written(text.strip(), _SAFE_IN_URLS_OF_LINES)
     return frozenset(filter(None, written))
+
+
+def short_base64_of(text: str) -> frozenset[bytes]:
+    """Returns the base64 of a short value, as in the Basic header that `curl -v` prints."""
+    data = text.strip().encode("utf-8", "surrogatepass")
+    forms = (_base64(data, before) for before in range(3))
+    return frozenset(form for form in forms if len(form) >= _MIN_BASE64_BYTES)
 
 
 def plain_forms_of(text: str) -> frozenset[bytes]:

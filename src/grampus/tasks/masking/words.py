@@ -15,15 +15,16 @@ _STARS = bytes(byte if byte in b"\r\n" else ord("*") for byte in range(256))
 
 
 class Word:
-    def __init__(self, form: bytes) -> None:
+    def __init__(self, form: bytes, is_whole: bool = True) -> None:
+        """Unless `is_whole`, it is also masked within other words."""
         self.form = form
         self.is_like_sequence = _LIKE_SEQUENCE.fullmatch(form) is not None
         # The pattern begins with the word, because a search for a fixed text is many times faster.
         text = pattern = re.escape(form)
-        if re.match(rb"\w", form):
+        if is_whole and re.match(rb"\w", form):
             allowed = b"".join(b"|(?<=%s%s)" % (each, text) for each in _BEFORE)
             pattern += rb"(?:(?<!\w%s)%s)" % (text, allowed)
-        if re.match(rb"\w", form[-1:]):
+        if is_whole and re.match(rb"\w", form[-1:]):
             pattern += rb"(?!\w)"
         self._pattern = re.compile(pattern)
 
