@@ -91,7 +91,7 @@ def test_what_cannot_be_a_secret_is_refused_and_not_repeated(
 
 
 def test_put_says_for_what_results_are_not_searched(typed: Type) -> None:
-    for value, is_told in ((b"Wint3r!2026", False), (b"2026-12-24", True)):
+    for value, is_told in ((b"Wint3r!2026", False), (b"2026-12-24", True), (b"tiger7", True)):
         code, _, err = typed(value, "secret", "put", "crm")
         assert (code, "results of tasks are not searched for it" in err) == (0, is_told)
         code, _, err = typed(value, "connection", "put", "dw", DATABASE)

@@ -13,7 +13,7 @@ from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, escape, note, print_json, print_table
 from grampus.cli.secret_input import AS_ARGUMENT, read_secret
 from grampus.domain.secrets.choice import EARLIER_NAMES
-from grampus.domain.secrets.secret import is_searched_in_results, is_short
+from grampus.domain.secrets.secret import is_searched_in_results
 from grampus.errors import UsageError
 
 if TYPE_CHECKING:
@@ -193,10 +193,10 @@ def report(what: str, name: str, workflows: str | None, created: bool, output: F
 def note_unsearched(values: Iterable[str]) -> None:
     """Prints a message on stderr if results of tasks are not searched for a stored value, because
     it is too simple."""
-    if not all(is_short(each) or is_searched_in_results(each) for each in values):
+    if not all(map(is_searched_in_results, values)):
         note(
-            "results of tasks are not searched for it, because a short text of only letters, or"
-            " without any, may be there by chance: no task should return it. In logs it is hidden"
+            "results of tasks are not searched for it, because such a short or simple text may be"
+            " there by chance. Logs mask it, but no task should return it"
         )
 
 

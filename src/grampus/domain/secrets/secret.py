@@ -104,6 +104,8 @@ def is_searched_in_results(text: str) -> bool:
     text = text.strip()
     if len(text.encode("utf-8", "surrogatepass")) >= _MIN_LONG_BYTES:
         return True
+    if is_short(text):
+        return False
     has_letter = any(character.isalpha() for character in text)
     return has_letter and any(not (each.isalpha() or each.isspace()) for each in text)
 
