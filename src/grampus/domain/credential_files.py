@@ -10,13 +10,14 @@ from fnmatch import translate
 
 #: Hidden files and folders, at any depth.
 _HIDDEN = (
-    ".env", ".env.*", ".env-*", ".env_*", ".*.env", ".envrc", ".netrc", ".pgpass", ".my.cnf",
-    ".pypirc", ".npmrc", ".s3cfg", ".boto", ".htpasswd", ".databrickscfg", ".*credentials*",
-    ".*secret*", ".*token*", ".aws", ".azure", ".git", ".gnupg", ".kaggle", ".kube", ".ssh",
+    ".env", ".env.*", ".env-*", ".env_*", ".env~", ".*.env", ".envrc", ".netrc", ".pgpass",
+    ".my.cnf", ".pypirc", ".npmrc", ".s3cfg", ".boto", ".htpasswd", ".databrickscfg",
+    ".*credentials*", ".*secret*", ".*token*", ".aws", ".azure", ".git", ".gnupg", ".kaggle",
+    ".kube", ".ssh",
 )  # fmt: skip
 _EXAMPLES = (".env.example", ".env.sample", ".env.template")
 #: What counts below any hidden folder, such as `.streamlit/secrets.toml`.
-_BELOW_HIDDEN = ("*secret*", "*credentials*", "token")
+_BELOW_HIDDEN = ("*secret*", "*credentials*", "token", "stored_tokens")
 #: What counts directly below one hidden folder.
 _PAIRS = (".docker/config.json", ".config/gcloud", ".config/gh", ".config/rclone")
 

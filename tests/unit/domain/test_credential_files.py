@@ -21,6 +21,7 @@ CREDENTIALS = {
     "app/.streamlit/secrets.toml": "app/.streamlit/secrets.toml",
     "app/.docker/config.json": "app/.docker/config.json",
     "app/.config/gh/hosts.yml": "app/.config/gh", "app/.hub/token": "app/.hub/token",
+    "app/.hub/stored_tokens": "app/.hub/stored_tokens", "app/.env~": "app/.env~",
 }  # fmt: skip
 HARMLESS = ["app/token", "app/secrets.py", "app/config.json", "app/.env.example", "app/.hydra/a"]
 
