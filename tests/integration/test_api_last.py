@@ -40,8 +40,11 @@ def test_last_is_only_your_own_for_a_change(tmp_path):
 
         dates = {"workflow": "etl_a", "first": "2026-01-01", "last": "2026-01-02"}
         await anna.do("POST", "/backfills", dates)
-        assert await is_refused(ben, "POST", "/backfills/last/cancel")
+        for other in (ben, root):
+            assert await is_refused(other, "POST", "/backfills/last/cancel")
         await ben.get("/backfills/last")
         await anna.do("POST", "/backfills/last/cancel")
+        await root.do("POST", "/backfills", dates | {"first": "2026-02-01", "last": "2026-02-02"})
+        await root.do("POST", "/backfills/last/cancel")
 
     play(tmp_path, scenario)

@@ -70,6 +70,7 @@ from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.workflow import Schedule, Wait, Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import run_id
+from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
 from grampus.ledger.backfills.apply import MAX_TICKS
 from grampus.ledger.backfills.commands import (
@@ -125,9 +126,10 @@ async def find_backfill(
         raise NotFound(
             "there is no backfill yet" if id == "last" else f"there is no backfill {id[:60]}"
         )
-    (backfill,), user = found, rights.caller.user
+    (backfill,) = found
     rights.require(backfill.workflow)
-    if id == "last" and rights.role is not Role.VIEWER and user not in ("", backfill.author):
+    is_guess = id == "last" and rights.role is not Role.VIEWER
+    if is_guess and backfill.author != rights.caller.name and await backend.reads.query(has_users):
         raise Refused(f"`last` is {backfill.id}, which you didn't start: name a backfill by its ID")
     return backfill
 
