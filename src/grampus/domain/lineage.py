@@ -72,3 +72,5 @@ class SourceRun(Struct, frozen=True, omit_defaults=True):
     #: The versions that they have added.
     wrote: tuple[str, ...] = ()
     inputs: tuple[SourceInput, ...] = ()
+    #: For a private run, since apply version 15: the homes of its notebooks, such as `home/anna`.
+    homes: tuple[str, ...] = ()

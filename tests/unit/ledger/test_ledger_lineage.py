@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.model import ModelOrigin
 from grampus.domain.run import Value
-from grampus.domain.workflow import Shell, StepwiseUpdate, Task, Workflow
+from grampus.domain.workflow import Notebook, Shell, StepwiseUpdate, Task, Workflow
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.commands import RaiseVersion
@@ -28,6 +28,7 @@ from grampus.ledger.runs.commands import (
     CancelRun,
     DeleteRun,
     SubmitRun,
+    SubmitTrial,
     pack_definition,
 )
 from grampus.ledger.services.commands import ControlUpdate, DeleteService, ScaleService, StopService
@@ -130,6 +131,35 @@ def test_roles_hide_runs_and_all_before_them(book):
     assert ([each.run for each in found.runs], found.hidden) == (["fit"], 2)
     assert not list_descendants(book.queries, "load", visible)
     assert not list_descendants(book.queries, "fit", Visible(("w",)))
+
+
+@pytest.mark.parametrize(
+    ("path", "is_trial", "readers"),
+    [
+        ("home/ann/a.ipynb", True, ["ann"]),
+        ("home/ann/a.ipynb", False, ["ann", "bo", ""]),
+        ("shared/a.ipynb", True, ["ann", "bo", ""]),
+    ],
+)
+def test_a_private_run_stays_private_after_it_is_deleted(book, path, is_trial, readers):
+    trace(book)
+    packed = pack_definition(Workflow("note", (Task("a", Notebook(path)),)).content())
+    if is_trial:
+        book.do(SubmitTrial(41, "own", "note", 2, packed, b"{}", "own", 0, 1))
+    else:
+        book.do(
+            ApplyWorkflow(41, "note", packed), SubmitRun(41, "own", "note", 1, b"{}", "own", 0, 1)
+        )
+    book.do(replace(add_command("n", "one"), origin=ModelOrigin("own", "note", "a", 1)))
+    trace(book)
+    book.do(CancelRun(50, "own", "ann"))
+    assert book.do(DeleteRun(51, "own")) == "deleted"
+
+    def sees(visible):
+        return bool(read_lineage(book.queries, "n", 1, visible).runs)
+
+    assert sees(ALL_NAMES)
+    assert [each for each in ("ann", "bo", "") if sees(Visible(("*",), home=each))] == readers
 
 
 def test_a_run_says_whether_models_may_come_from_it(book):

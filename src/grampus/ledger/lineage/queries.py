@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.records import owner_of
-from grampus.domain.lineage import SourceInput, SourceRun
+from grampus.domain.lineage import SourceRun
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.handlers import MAX_READS
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -75,6 +75,7 @@ def read_lineage(queries: RunQueries, model: str, version: int, visible: Visible
         hidden = queries.hidden_runs([each.run for each in sources], visible)
         for each in sources:
             is_visible = visible.has(each.workflow) and each.run not in hidden
+            is_visible &= all(map(visible.has_home_of, each.homes))
             if is_visible and (not each.feeds or each.feeds in shown):
                 shown[each.run] = _visible_part(each, visible)
         existing = [run for run in shown if db.one("SELECT 1 FROM run WHERE id = ?", (run,))]
@@ -93,12 +94,7 @@ def _visible_part(run: SourceRun, visible: Visible) -> SourceRun:
     def seen(versions: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(each for each in versions if visible.has(owner_of(each.partition("@")[0])))
 
-    def is_seen(source: SourceInput) -> bool:
-        if source.kind == "folder":
-            return visible.has_home_of(source.name)
-        return source.kind != "artifact" or visible.has(source.experiment)
-
-    inputs = tuple(filter(is_seen, run.inputs))
+    inputs = tuple(i for i in run.inputs if i.kind != "artifact" or visible.has(i.experiment))
     return msgspec.structs.replace(
         run, models=seen(run.models), datasets=seen(run.datasets), wrote=seen(run.wrote),
         inputs=inputs,

@@ -14,13 +14,14 @@ from msgspec.structs import replace
 from grampus.domain.flow.elements import element_index
 from grampus.domain.lineage import MAX_RUNS, MAX_TASKS, Relation, SourceRun, SourceTask
 from grampus.domain.model import ModelOrigin
+from grampus.domain.note_path import HOME, area_of
 from grampus.domain.schedules.awaited_tick import awaited_tick
 from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.references import TemplateError
-from grampus.domain.workflow import Wait
+from grampus.domain.workflow import Notebook, Wait
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import LINEAGE_VERSION
+from grampus.ledger.apply_versions import LINEAGE_VERSION, PRIVATE_LINEAGE_VERSION
 from grampus.ledger.lineage.calls import contributing_calls, reused_calls
 from grampus.ledger.lineage.commands import RecordLineage
 from grampus.ledger.lineage.handlers import MAX_READS
@@ -146,7 +147,7 @@ def _read_run(
         return None
     source = SourceRun(
         link.run, workflow, version, created, link.relation, feeds, commit or "", branch or "",
-        bool(dirty),
+        bool(dirty), homes=_find_homes(queries, workflow, version),
     )  # fmt: skip
     tasks = _contributing(graph, link.tasks)
     if graph.is_dynamic:
@@ -154,6 +155,16 @@ def _read_run(
     labels = set(map(graph.label, calls if graph.is_dynamic else tasks))
     datasets = DatasetUses(queries, link.run, labels, trainer)
     return _Run(queries, graph, source, request, tasks, calls, datasets)
+
+
+def _find_homes(queries: RunQueries, workflow: str, version: int) -> tuple[str, ...]:
+    """Returns the homes that make a trial private. Its definition is deleted with its run."""
+    view = queries.workflow(workflow, version)
+    if view is None or not (view.trial and queries.has_version(PRIVATE_LINEAGE_VERSION)):
+        return ()
+    actions = (task.action for task in view.definition.tasks)
+    paths = (each.path for each in actions if isinstance(each, Notebook) and each.path)
+    return tuple(sorted({area_of(path) for path in paths if path.startswith(f"{HOME}/")}))
 
 
 def _contributing(graph: Graph, names: tuple[str, ...]) -> list[int]:
