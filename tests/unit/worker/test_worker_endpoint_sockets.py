@@ -180,6 +180,14 @@ def test_every_socket_at_its_port_counts(addresses: list[str], is_exposed: bool)
     assert listener.is_exposed == is_exposed
 
 
+def test_a_port_at_another_address_is_found_by_the_first_check() -> None:
+    listener = Listener(os.getppid())
+    with socket.create_server(("::", 0), family=socket.AF_INET6) as server:
+        record = EndpointRecord(None, 1_000, None, None, "", server.getsockname()[1])
+        assert "nothing listens" in asyncio.run(probe(record, listener, explain=False))
+    assert listener.is_exposed
+
+
 def test_an_open_port_is_reported_at_once_even_if_the_program_is_not_ready() -> None:
     state = HealthState(EndpointRecord("/", 1_000, None, None, ""))
     assert not state.apply_check("status 503", 50)

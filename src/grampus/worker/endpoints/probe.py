@@ -66,9 +66,8 @@ async def _ask(
                 raise ForeignListener(text)
             return "" if endpoint.http is None else await _get(sock, endpoint, listener)
     except ConnectionRefusedError:
+        await asyncio.to_thread(listener.search, port)  # It may listen at another address.
         others = await asyncio.to_thread(listener.find_ports) if explain else []
-        if port in others:  # It listens at another address.
-            await asyncio.to_thread(listener.search, port)
         text = f"nothing listens at {LOOPBACK}:{port}, the port in PORT"
         return f"{text}; the program listens on {_listed(others)}" if others else text
     except TimeoutError:
