@@ -80,7 +80,7 @@ def test_a_service_of_an_earlier_release_goes_on_and_is_listed_until_it_is_corre
     book.publish("open 1")
     book.publish("open 2")
     book.do(RaiseVersion(book.at, EXPOSURE_VERSION))
-    assert list_exposed(book.queries) == ["web"]
+    assert (list_exposed(book.queries), book.service().note) == (["web"], REFUSAL)
 
     def serves_after_a_restart():
         book.do(RestartService(book.at, "web", "ann"))

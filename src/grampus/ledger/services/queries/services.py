@@ -13,7 +13,7 @@ import msgspec
 
 from grampus.domain.model import ModelReference
 from grampus.domain.run import TaskState
-from grampus.domain.service import ReplicaState, revision_text
+from grampus.domain.service import EXPOSED, ReplicaState, revision_text
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
@@ -31,6 +31,7 @@ from grampus.ledger.models.followed import (
 )
 from grampus.ledger.models.rejections import Definitions, list_rejections, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.exposure import REFUSAL
 from grampus.ledger.services.queries.exposure import why_stopped
 from grampus.ledger.services.queries.preflights import (
     compares_answers,
@@ -424,7 +425,7 @@ def _replica(queries: RunQueries, row: tuple[Any, ...]) -> ReplicaView:
         state, reason = ReplicaState.MOVING, f"worker {worker} is draining"
         since = started if draining_since is None else max(started, draining_since)
     elif is_live and ready:
-        state, since, reason = ReplicaState.READY, changed, health
+        state, since, reason = ReplicaState.READY, changed, health.replace(EXPOSED, REFUSAL)
     elif is_live:
         state = ReplicaState.UNHEALTHY if has_answered else ReplicaState.STARTING
         since, reason = changed or started, health or "does not respond yet"
