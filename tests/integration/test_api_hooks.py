@@ -17,6 +17,7 @@ from grampus.api.http import request_guard
 from grampus.api.routes.workflows import deliveries
 from grampus.clock import SystemClock
 from grampus.domain.schedules.event_schedule import MAX_EVENT_BYTES
+from grampus.ledger.restores.commands import MarkRestored
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.topics import publishing
 
@@ -147,6 +148,22 @@ def test_a_token_opens_one_hook_and_nothing_else(tmp_path: Path) -> None:
         problem_of(await post(node, "orders", b"", bearer), 401, "unauthorized")
         assert (await node.client.delete(f"{HOOKS}/orders")).status_code == 204
         problem_of(await node.client.delete(f"{HOOKS}/orders"), 404, "not-found")
+
+    play_staffed(tmp_path, scenario)
+
+
+def test_a_restored_hook_takes_no_events_until_it_is_released(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        token = (await node.client.put(f"{HOOKS}/orders", json={})).json()["token"]
+        bearer, held = {"Authorization": f"Bearer {token}"}, "/api/v1/cluster/held"
+        await node.app.state.shared.backend.propose(MarkRestored(1, True))
+        refusal = problem_of(await post(node, "orders", b"", bearer), 503, "not-ready")
+        assert refusal["detail"].endswith("grampus cluster held release hook/orders")
+        problem_of(await post(node, "orders", b"", {}), 401, "unauthorized")
+        answer = await node.client.post(f"{held}/cancel", json={"ids": ["hook/orders"]})
+        assert problem_of(answer, 409, "conflict")["detail"].endswith("webhook delete orders")
+        await node.client.post(f"{held}/release", json={"all": True})
+        assert (await post(node, "orders", b"", bearer)).status_code == 202
 
     play_staffed(tmp_path, scenario)
 

@@ -27,7 +27,7 @@ export function Held() {
         <p>
           Some runs or backfills may have done their work already, so they wait until{" "}
           {isAdmin ? "you release or cancel them." : "an admin releases or cancels them."}
-          {hasUsers && " Users wait too. Disable those who have left, and release the others."}
+          {hasUsers && " Users and webhooks wait too. Release those that should still have access."}
         </p>
         <ProblemText error={error} />
         {items
@@ -44,7 +44,7 @@ export function Held() {
             body={{ all: true }}
             confirm={{
               title: "Release everything that is held?",
-              text: "Work that the original cluster has finished will run a second time, and all users get their access back.",
+              text: "Work that the original cluster has finished will run a second time, and all users and webhooks get their access back.",
               action: "Release all",
             }}
           />

@@ -8,6 +8,8 @@ from grampus.ledger.access.logins import LogIn, LogInByProvider, SetPassword, Us
 from grampus.ledger.access.queries import read_table
 from grampus.ledger.restores.commands import DecideHeld, MarkRestored
 from grampus.ledger.restores.queries import count_held_users, list_held_users
+from grampus.ledger.topics.commands import DeleteHook, PutHook
+from grampus.ledger.topics.queries import list_hooks
 from tests.unit.ledger.test_ledger_logins import BROWSER, CLI, CODE, row, team
 
 
@@ -29,7 +31,7 @@ def working(book):
 
 
 def held(book):
-    found = list_held_users(read_table(book.queries), 5)
+    found = list_held_users(read_table(book.queries), list_hooks(book.queries), 5)
     assert count_held_users(book.queries) == len(found)
     return {each.id: each.access for each in found}
 
@@ -70,3 +72,12 @@ def test_a_restore_without_a_hold_lets_everybody_in():
     book = restored(hold=False)
     assert not held(book)
     assert {"ci", "sso", "n"} <= working(book)
+
+
+def test_webhooks_are_held_until_they_are_released_or_deleted():
+    book = restored(hold=False)
+    hooks = [PutHook(4, name, "token", b"t", "", "anna") for name in ("anna", "gone", "orders")]
+    book.do(*hooks, MarkRestored(4, True))
+    assert held(book)["hook/orders"] == "webhook of anna"
+    book.do(DecideHeld(5, "hook/anna", True, "admin"), DeleteHook(5, "gone", "admin"), hooks[1])
+    assert set(held(book)) == {"anna", "bo", "group:g", "hook/orders"}

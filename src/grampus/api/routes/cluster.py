@@ -111,7 +111,7 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
     if held := await backend.reads.query(list_held):
         advice.append(f"work is held after a restore ({len(held)}): grampus cluster held")
     if users := await backend.reads.query(count_held_users):
-        advice.append(f"users are held after a restore ({users}): grampus cluster held")
+        advice.append(f"users or webhooks are held after a restore ({users}): grampus cluster held")
     return advice
 
 

@@ -1,4 +1,4 @@
-"""Routes for the runs, backfills and users that are held after a restore."""
+"""Routes for the runs, backfills, users and webhooks that are held after a restore."""
 
 from __future__ import annotations
 
@@ -15,14 +15,18 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.upkeep import HeldLine, HeldList, HeldRequest
+from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ledger.restores.commands import DecideHeld, EndHold
 from grampus.ledger.restores.queries import Held, list_held, list_held_users
+from grampus.ledger.topics.queries import list_hooks
 
 router = new_router("/api/v1", wait_until_current, tags=["cluster"])
 
 #: Number of decisions in one log entry.
 BATCH = 50
+#: By kind, the command to use instead of `cancel`.
+_KEEP_OUT = {"user": "user disable", "group": "user revoke", "webhook": "webhook delete"}
 
 
 def _line(held: Held) -> HeldLine:
@@ -30,7 +34,8 @@ def _line(held: Held) -> HeldLine:
 
 
 async def _read_held(state: AppState) -> list[Held]:
-    users = list_held_users(await state.access.table(), state.backend.clock.now())
+    hooks = await state.backend.reads.query(list_hooks)
+    users = list_held_users(await state.access.table(), hooks, state.backend.clock.now())
     return [*await state.backend.reads.query(list_held), *users]
 
 
@@ -67,10 +72,10 @@ async def decide_held(
         )
     chosen = [each for each in held.values() if asked.all or each.id in asked.ids]
     if not release and (users := [held[id] for id in asked.ids if held[id].access]):
-        command = "disable" if users[0].kind == "user" else "revoke"
+        name, kind = users[0].id, users[0].kind
         raise Refused(
-            f"{users[0].id} is a {users[0].kind}, so nothing was changed. To keep them out:"
-            f" grampus user {command} {quote(users[0].id)}"
+            f"{name} is a {kind}, so nothing was changed. To end their access:"
+            f" grampus {_KEEP_OUT[kind]} {quote(name.removeprefix(HOOK_TOPICS))}"
         )
     changed: list[HeldLine] = []
     for start in range(0, len(chosen), BATCH):

@@ -8,10 +8,10 @@ from grampus.api.schemas.base import Answer, Request
 
 
 class HeldLine(Answer):
-    """A run, backfill, user or group that is held after a restore."""
+    """A run, backfill, user, group or webhook that is held after a restore."""
 
     id: str
-    kind: str = Field(description="`run`, `backfill`, `user` or `group`.")
+    kind: str = Field(description="`run`, `backfill`, `user`, `group` or `webhook`.")
     workflow: str
     tick: str | None = Field(description="The planned tick of a run that a schedule has started.")
     access: str = Field(description="The roles of a user or group, and their tokens and logins.")
@@ -24,7 +24,8 @@ class HeldList(Answer):
 class HeldRequest(Request):
     ids: list[str] = Field([], max_length=1000, description="IDs, and names of users.")
     all: bool = Field(
-        False, description="Take everything that is held, instead of `ids`. `cancel` skips users."
+        False,
+        description="Everything that is held, instead of `ids`. `cancel` takes only work.",
     )
 
 

@@ -20,8 +20,8 @@ Hold = Annotated[
     bool,
     typer.Option(
         "--hold/--no-hold",
-        help="Hold unfinished runs, due ticks and users until you decide with `grampus cluster"
-        " held` (the default).",
+        help="Hold unfinished runs, due ticks, users and webhooks until you decide with `grampus"
+        " cluster held`.",
     ),
 ]
 

@@ -15,8 +15,9 @@ if TYPE_CHECKING:
     from grampus.sdk.answers.upkeep import HeldWork
 
 CHECK_USERS = (
-    "Repeat what has changed since the snapshot (grampus user disable, user revoke, token revoke),"
-    " and let the others in: grampus cluster held release NAME, or --all"
+    "Repeat what has changed since the snapshot (grampus user disable, user revoke, token revoke,"
+    " webhook delete), and let the others in: grampus cluster held release NAME. Use --all only"
+    " when you have decided about the held work, because it releases that too."
 )
 
 
@@ -33,7 +34,7 @@ def held(
     ] = Action.list,
     ids: Annotated[
         list[str] | None,
-        typer.Argument(metavar="ID", help="IDs of runs or backfills, or user names."),
+        typer.Argument(metavar="ID", help="Runs, backfills, users or webhooks, as listed."),
     ] = None,
     everything: Annotated[
         bool, typer.Option("--all", help="Release everything that is held, or cancel all work.")
@@ -82,5 +83,5 @@ def _print_held(found: list[HeldWork]) -> None:
         print_table(("ID", "KIND", "WORKFLOW", "TICK"), work)
         note("held runs count as active, so a schedule may skip its ticks until you decide")
     if users := [(each.id, each.access) for each in found if each.access]:
-        print_table(("USER", "ACCESS"), users)
+        print_table(("NAME", "ACCESS"), users)
         note(CHECK_USERS)

@@ -60,11 +60,11 @@ def print_repeated_work(work: RepeatedWork, folder: str, *, hold: bool) -> None:
         ]
         print_table(("DATASET", "VERSION", "WRITTEN"), versions)
     if work.users:
-        note("These users and tokens come back, even if they were disabled or revoked since:")
-        print_table(("USER", "ACCESS"), [(each.name, each.access) for each in work.users])
+        note("This access comes back, even if it was taken away since:")
+        print_table(("NAME", "ACCESS"), [(each.name, each.access) for each in work.users])
     if work.users and hold:
         note(
-            "None of them works until you release it. After the start, use the node's token:"
+            "None of it works until you release it. After the start, use the node's token:"
             f" export GRAMPUS_TOKEN_FILE={quote(str(Path(folder, 'token')))}"
         )
         note(CHECK_USERS)

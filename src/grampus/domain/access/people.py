@@ -42,7 +42,7 @@ def check_user_name(name: str) -> str:
 
 
 def explain_hold(who: str) -> str:
-    """Returns the refusal for a user or `group:NAME` that is held after a restore."""
+    """Returns the refusal for a user, `group:NAME` or `hook/NAME` that is held after a restore."""
     return (
         f"this cluster was restored, and {who} is held until an admin has checked their access. Ask"
         f" one to run, with the node's token: grampus cluster held release {quote(who)}"

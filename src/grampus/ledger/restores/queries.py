@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
 from grampus.domain.access.people import TokenKind, is_group
 from grampus.domain.access.table import AccessTable
+from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.ledger.apply_versions import HELD_USER_VERSION, RESTORE_VERSION
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.topics.queries import HookView
 from grampus.storage.sqlite import Database
 
 #: SQL condition for a backfill that is held.
@@ -31,15 +35,15 @@ class UnfinishedRun(Struct, frozen=True):
 
 
 class Held(Struct, frozen=True):
-    """A run, backfill, user or group that waits for an admin's decision."""
+    """A run, backfill, user, group or webhook that waits for an admin's decision."""
 
     id: str
-    #: `run`, `backfill`, `user` or `group`.
+    #: `run`, `backfill`, `user`, `group` or `webhook`.
     kind: str
     workflow: str
     #: The planned tick of a run, in wall ms.
     tick: int | None
-    #: The roles of a user or group, and the tokens and logins that work after a release.
+    #: The roles, tokens and logins that work after a release. It is "" for work.
     access: str = ""
 
 
@@ -71,8 +75,8 @@ def list_held(queries: RunQueries) -> list[Held]:
     return [Held(*row) for row in (*runs, *backfills)]
 
 
-def describe_users(table: AccessTable, now: int) -> list[Held]:
-    """Returns everybody who has access, or will once they are released."""
+def describe_users(table: AccessTable, hooks: Sequence[HookView], now: int) -> list[Held]:
+    """Returns the users, groups and webhooks that have access, or will once they are released."""
     ways_in: dict[str, list[str]] = {}
     for token in table.tokens.values():
         if token.ended is None and token.expires > now and token.kind is not TokenKind.CODE:
@@ -83,16 +87,21 @@ def describe_users(table: AccessTable, now: int) -> list[Held]:
             roles = ", ".join(map(str, table.grants_of(name))) or "no role"
             access = "; ".join([roles, *sorted(set(ways_in.get(name, ())))])
             found.append(Held(name, "user", "", None, access))
-    return found + [
+    found += [
         Held(name, "group", "", None, ", ".join(map(str, grants)))
         for name, grants in table.grants.items()
         if is_group(name)
     ]
+    return found + [
+        Held(HOOK_TOPICS + each.name, "webhook", "", None, f"webhook of {each.author}")
+        for each in hooks
+    ]
 
 
-def list_held_users(table: AccessTable, now: int) -> list[Held]:
-    users = describe_users(table, now) if table.held else []
-    return [each for each in users if each.id in table.held]
+def list_held_users(table: AccessTable, hooks: Sequence[HookView], now: int) -> list[Held]:
+    hooks = [each for each in hooks if each.held]
+    found = describe_users(table, hooks, now) if table.held or hooks else []
+    return [each for each in found if each.kind == "webhook" or each.id in table.held]
 
 
 def count_held_users(queries: RunQueries) -> int:
@@ -102,6 +111,7 @@ def count_held_users(queries: RunQueries) -> int:
     count: int = queries.database.value(
         "SELECT count(*) FROM held_user h LEFT JOIN person p USING (name) WHERE NOT p.disabled"
         " OR (p.name IS NULL AND EXISTS (SELECT 1 FROM access WHERE who = h.name))"
+        f" OR h.name GLOB '{HOOK_TOPICS}*'"
     )
     return count
 

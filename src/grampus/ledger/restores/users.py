@@ -1,9 +1,10 @@
-"""Holds the users of a restored snapshot, because some may have left since, or lost a token."""
+"""Holds the users and webhooks of a restored snapshot, because some may have lost access since."""
 
 from __future__ import annotations
 
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.people import TokenKind
+from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.ledger.access.changes import announce
 from grampus.ledger.access.people import raise_stamp
 from grampus.ledger.access.rows import has_users
@@ -13,6 +14,7 @@ from grampus.ledger.restores.commands import DecideHeld, MarkRestored
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Handler, Subject, after, around
+from grampus.ledger.topics.commands import DeleteHook
 
 
 def hold_users(tx: RunTransaction, command: MarkRestored, answer: object) -> None:
@@ -27,6 +29,15 @@ def hold_users(tx: RunTransaction, command: MarkRestored, answer: object) -> Non
     announce(tx, command.at, NODE_USER)
 
 
+def hold_hooks(tx: RunTransaction, command: MarkRestored, answer: object) -> None:
+    if command.hold:
+        tx.db.execute("INSERT OR IGNORE INTO held_user SELECT ? || name FROM hook", (HOOK_TOPICS,))
+
+
+def forget_hook(tx: RunTransaction, command: DeleteHook, answer: object) -> None:
+    tx.db.execute("DELETE FROM held_user WHERE name = ?", (HOOK_TOPICS + command.name,))
+
+
 def release_user(handler: Handler, tx: RunTransaction, command: DecideHeld) -> object:
     sql = "DELETE FROM held_user WHERE name = ? RETURNING 1"
     if not (command.release and tx.db.one(sql, (command.name,))):
@@ -36,5 +47,11 @@ def release_user(handler: Handler, tx: RunTransaction, command: DecideHeld) -> o
 
 
 HELD_USERS = Subject(
-    HELD_USER_VERSION, wraps=[after(hold_users, MarkRestored), around(release_user, DecideHeld)]
+    HELD_USER_VERSION,
+    wraps=[
+        after(hold_users, MarkRestored),
+        after(hold_hooks, MarkRestored),
+        after(forget_hook, DeleteHook),
+        around(release_user, DecideHeld),
+    ],
 )

@@ -8,10 +8,12 @@ from typing import Any
 
 from msgspec import Struct
 
+from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
 from grampus.ledger.apply_versions import (
     DELIVERY_VERSION,
+    HELD_USER_VERSION,
     KEPT_EVENT_VERSION,
     LOG_VERSION,
     TOPIC_VERSION,
@@ -34,6 +36,8 @@ class HookView(Struct, frozen=True):
     refused: int = 0
     refused_at: int | None = None
     refusal: str = ""
+    #: 1 while it waits for an admin's release after a restore.
+    held: int = 0
 
 
 class WaitingEvent(Struct, frozen=True):
@@ -52,10 +56,12 @@ class WaitingEvent(Struct, frozen=True):
 
 
 def _select_hooks(queries: RunQueries) -> str:
-    refusals = ", refused, refused_at, refusal" if queries.has_version(DELIVERY_VERSION) else ""
-    return (
-        f"SELECT name, scheme, token, secret, created, author, received, events{refusals} FROM hook"
-    )
+    columns = "name, scheme, token, secret, created, author, received, events"
+    if queries.has_version(DELIVERY_VERSION):
+        columns += ", refused, refused_at, refusal"
+    if queries.has_version(HELD_USER_VERSION):
+        columns += f", '{HOOK_TOPICS}' || name IN (SELECT name FROM held_user)"
+    return f"SELECT {columns} FROM hook"
 
 
 def list_hooks(queries: RunQueries) -> list[HookView]:

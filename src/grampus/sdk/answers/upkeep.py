@@ -8,10 +8,10 @@ from msgspec import Struct
 
 
 class HeldWork(Struct, frozen=True):
-    """A run, backfill, user or group that is held after a restore."""
+    """A run, backfill, user, group or webhook that is held after a restore."""
 
     id: str
-    #: `run`, `backfill`, `user` or `group`.
+    #: `run`, `backfill`, `user`, `group` or `webhook`.
     kind: str
     workflow: str
     #: The planned tick of a run that a schedule has started.

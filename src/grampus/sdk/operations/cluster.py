@@ -222,7 +222,7 @@ class ClusterOperations(Operations):
             return msgspec.json.decode(summary.read(), type=list[DiagnosedNode])
 
     def held(self) -> list[HeldWork]:
-        """Returns the runs, backfills, users and groups that are held after a restore."""
+        """Returns the runs, backfills, users and webhooks that are held after a restore."""
         return self._api.items("/cluster/held", HeldWork)
 
     def release_held(self, ids: Sequence[str] | None) -> list[HeldWork]:

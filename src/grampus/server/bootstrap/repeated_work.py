@@ -22,7 +22,7 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.schedules import read_schedules
 from grampus.ledger.runs.views import ScheduleView
-from grampus.ledger.topics.queries import waiting_schedules
+from grampus.ledger.topics.queries import list_hooks, waiting_schedules
 from grampus.scheduler.starts.tick_calendar import has_time_zone
 
 _ALL = 2**31
@@ -54,7 +54,7 @@ class RestoredDataset(Struct, frozen=True):
 
 
 class RestoredUser(Struct, frozen=True):
-    #: A user, or `group:NAME`.
+    #: A user, `group:NAME` or `hook/NAME`.
     name: str
     #: Their roles, tokens and logins.
     access: str
@@ -97,6 +97,7 @@ def mark_ledger(ledger: Ledger, now: int, *, hold: bool) -> RepeatedWork:
     db, graphs = ledger.database, GraphCache()
     queries, schedules = RunQueries(db, graphs), read_schedules(db, graphs, _ALL, "", ALL_NAMES)
     sql = "SELECT id, workflow, state FROM backfill WHERE ended IS NULL ORDER BY seq"
+    users = describe_users(read_table(queries), list_hooks(queries), now)
     found = RepeatedWork(
         runs=unfinished_runs(db),
         ticks=[due for view in schedules if (due := _due_ticks(view, now))],
@@ -106,7 +107,7 @@ def mark_ledger(ledger: Ledger, now: int, *, hold: bool) -> RepeatedWork:
             RestoredDataset(each.name, each.latest.version, _time(each.latest.at))
             for each in list_datasets(queries)
         ],
-        users=[RestoredUser(e.id, e.access) for e in describe_users(read_table(queries), now)],
+        users=[RestoredUser(each.id, each.access) for each in users],
     )
     _apply(ledger, MarkRestored(now, hold))
     return found

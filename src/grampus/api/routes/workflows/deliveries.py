@@ -35,6 +35,7 @@ from grampus.auth.webhooks import (
     check_token,
     event_key,
 )
+from grampus.domain.access.people import explain_hold
 from grampus.domain.schedules.event_request import read_request
 from grampus.domain.schedules.event_schedule import (
     HOOK_TOPICS,
@@ -174,6 +175,9 @@ async def _newest_hook(shared: AppState, request: Request, name: str) -> HookVie
 
 async def _deliver(backend: Backend, hook: HookView, request: Request, body: bytes) -> Response:
     """Publishes the event of a sender that has been checked."""
+    if hook.held:
+        retry = {"Retry-After": str(RETRY_AFTER_S)}
+        raise HttpProblem("not-ready", explain_hold(HOOK_TOPICS + hook.name), retry)
     headers = request.headers
     if headers.get("x-github-event") == "ping":
         # GitHub sends this event once, when a user creates the hook there.
