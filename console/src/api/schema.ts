@@ -144,6 +144,15 @@ export interface components {
             /** @default * */
             workflows: string;
         };
+        AllowRequest: {
+            /**
+             * @default secret
+             * @enum {string}
+             */
+            kind: "secret" | "connection" | "variable" | "airflow-connection";
+            name: string;
+            workflows: string[];
+        };
         AnswerRequest: {
             approve: boolean;
             /** @default {} */
@@ -169,7 +178,7 @@ export interface components {
             pattern: string | null;
             role: ("guest" | "viewer" | "operator" | "author" | "admin") | null;
             /** @enum {string} */
-            state: "valid" | "expired" | "revoked" | "disabled" | "resting";
+            state: "valid" | "expired" | "revoked" | "disabled" | "resting" | "held";
             user: string;
         };
         ApiTokenList: {
@@ -568,7 +577,9 @@ export interface components {
             last_backup?: string | null;
             leader: string | null;
             led: number;
+            lost_files?: number | null;
             members: components["schemas"]["MemberAnswer"][];
+            scarce_files?: number | null;
             server: string;
             term: number;
         };
@@ -642,6 +653,8 @@ export interface components {
                 [key: string]: string;
             };
             kind: string;
+            /** @default false */
+            limited: boolean;
             locked: boolean;
             name: string;
             revision: number;
@@ -1130,6 +1143,10 @@ export interface components {
             line: number | null;
             message: string;
         };
+        FileCheckAnswer: {
+            lost: components["schemas"]["MissingFilesAnswer"];
+            unreachable: components["schemas"]["MissingFilesAnswer"];
+        };
         FileCounts: {
             /** @default 0 */
             added: number;
@@ -1282,6 +1299,7 @@ export interface components {
             http: string | null;
         };
         HeldLine: {
+            access: string;
             id: string;
             kind: string;
             tick: string | null;
@@ -1699,6 +1717,10 @@ export interface components {
             behind: number | null;
             clock_offset?: number | null;
             complaint: string;
+            /** @default true */
+            complete: boolean;
+            /** @default false */
+            copies_logs: boolean;
             cpu: number | null;
             disk: number;
             free_disk?: number | null;
@@ -1748,6 +1770,10 @@ export interface components {
         MissingDatasetParts: {
             format: number;
             missing: string[];
+        };
+        MissingFilesAnswer: {
+            count: number;
+            owners: string[];
         };
         ModelAliasAnswer: {
             alias: string;
@@ -1921,7 +1947,7 @@ export interface components {
             pattern: string | null;
             role: ("guest" | "viewer" | "operator" | "author" | "admin") | null;
             /** @enum {string} */
-            state: "valid" | "expired" | "revoked" | "disabled" | "resting";
+            state: "valid" | "expired" | "revoked" | "disabled" | "resting" | "held";
             token: string;
             user: string;
         };
@@ -3065,6 +3091,8 @@ export interface components {
             author: string;
             /** Format: date-time */
             changed: string;
+            /** @default false */
+            limited: boolean;
             locked: boolean;
             name: string;
             revision: number;
@@ -3129,6 +3157,8 @@ export interface components {
             drain: number | null;
             /** @default false */
             exclusive: boolean;
+            /** @default false */
+            exposed: boolean;
             /** @default null */
             gate: string | null;
             /** @default null */
@@ -4005,6 +4035,8 @@ export interface components {
             changed: string;
             /** @enum {string} */
             kind: "variable" | "connection";
+            /** @default false */
+            limited: boolean;
             locked: boolean;
             name: string;
             revision: number;

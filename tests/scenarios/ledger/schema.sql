@@ -253,7 +253,8 @@ CREATE TABLE cluster_result (
 CREATE TABLE cluster_session (
     id INTEGER PRIMARY KEY, instance TEXT NOT NULL UNIQUE, name TEXT NOT NULL,
     ttl INTEGER NOT NULL, opened INTEGER NOT NULL, acked INTEGER NOT NULL, keys INTEGER NOT NULL
-, user TEXT, revoked INTEGER NOT NULL DEFAULT 0);
+, user TEXT, revoked INTEGER NOT NULL DEFAULT 0, account TEXT NOT NULL DEFAULT '');
+CREATE INDEX cluster_session_of_account ON cluster_session (account);
 
 CREATE TABLE data (
     name TEXT NOT NULL, tick INTEGER NOT NULL, revision INTEGER NOT NULL, run TEXT NOT NULL,
@@ -460,6 +461,11 @@ CREATE TABLE expiry_notice (
 ) WITHOUT ROWID;
 CREATE INDEX expiry_notice_by_time ON expiry_notice (at);
 
+CREATE TABLE exposed_program (
+    service TEXT NOT NULL REFERENCES service (name) ON DELETE CASCADE, program TEXT NOT NULL,
+    PRIMARY KEY (service, program)
+);
+
 CREATE TABLE failing (
     workflow TEXT PRIMARY KEY, run TEXT NOT NULL, since INTEGER NOT NULL
 ) WITHOUT ROWID;
@@ -511,6 +517,8 @@ CREATE TABLE heartbeat_failure (
 
 CREATE TABLE held_run (run TEXT PRIMARY KEY) WITHOUT ROWID;
 
+CREATE TABLE held_user (name TEXT PRIMARY KEY) WITHOUT ROWID;
+
 CREATE TABLE hook (
     name TEXT PRIMARY KEY, scheme TEXT NOT NULL, token BLOB NOT NULL, secret TEXT NOT NULL,
     created INTEGER NOT NULL, author TEXT NOT NULL, received INTEGER, events INTEGER NOT NULL
@@ -532,6 +540,8 @@ CREATE TABLE kept_tick (
 CREATE INDEX kept_tick_by_event ON kept_tick (schedule, is_due, event);
 CREATE INDEX kept_tick_by_time ON kept_tick (at);
 
+CREATE TABLE key_share (account TEXT PRIMARY KEY, bytes INTEGER NOT NULL) WITHOUT ROWID;
+
 CREATE TABLE keyspace (
     id INTEGER PRIMARY KEY CHECK (id = 1), bytes INTEGER NOT NULL, rows INTEGER NOT NULL,
     row_bytes INTEGER NOT NULL, compacted INTEGER NOT NULL
@@ -540,7 +550,7 @@ CREATE TABLE keyspace (
 CREATE TABLE kv (
     key BLOB PRIMARY KEY, value BLOB NOT NULL, created INTEGER NOT NULL, modified INTEGER NOT NULL,
     version INTEGER NOT NULL, session INTEGER NOT NULL
-) WITHOUT ROWID;
+, account TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
 CREATE INDEX kv_of_session ON kv (session) WHERE session != 0;
 
 CREATE TABLE kv_history (
@@ -639,7 +649,7 @@ CREATE TABLE note (
     version INTEGER NOT NULL, revision INTEGER NOT NULL, hash TEXT NOT NULL, size INTEGER NOT NULL,
     created INTEGER NOT NULL, saved INTEGER NOT NULL, author TEXT NOT NULL, tag TEXT NOT NULL,
     deleted INTEGER
-, origin INTEGER NOT NULL DEFAULT 0, executable INTEGER NOT NULL DEFAULT 0);
+, origin INTEGER NOT NULL DEFAULT 0, executable INTEGER NOT NULL DEFAULT 0, is_earlier INTEGER NOT NULL DEFAULT 0);
 CREATE INDEX note_by_folder ON note (folder, path) WHERE deleted IS NULL;
 CREATE UNIQUE INDEX note_by_path ON note (path) WHERE deleted IS NULL;
 CREATE INDEX note_deleted ON note (deleted, id) WHERE deleted IS NOT NULL;
@@ -891,7 +901,7 @@ CREATE TABLE run (
     tasks INTEGER NOT NULL, remaining INTEGER NOT NULL, failed INTEGER NOT NULL,
     round INTEGER NOT NULL, expires INTEGER, expired INTEGER NOT NULL,
     alone INTEGER NOT NULL DEFAULT 0
-, ruled INTEGER NOT NULL DEFAULT 0, hard INTEGER NOT NULL DEFAULT 0, edits INTEGER NOT NULL DEFAULT 0, open_rounds INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
+, ruled INTEGER NOT NULL DEFAULT 0, hard INTEGER NOT NULL DEFAULT 0, edits INTEGER NOT NULL DEFAULT 0, open_rounds INTEGER NOT NULL DEFAULT 0, is_earlier INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
 CREATE INDEX run_by_end ON run (ended) WHERE ended IS NOT NULL;
 CREATE UNIQUE INDEX run_by_seq ON run (seq);
 CREATE INDEX run_by_state ON run (state, seq);
@@ -1130,6 +1140,8 @@ CREATE INDEX trial_run_by_trial ON trial_run (trial);
 
 CREATE TABLE unlinked (below INTEGER PRIMARY KEY) STRICT;
 
+CREATE TABLE vault_for_all (name TEXT PRIMARY KEY) WITHOUT ROWID;
+
 CREATE TABLE vault_item (
     name TEXT NOT NULL, scope TEXT NOT NULL, kind TEXT NOT NULL, fields BLOB NOT NULL,
     key TEXT NOT NULL, sealed BLOB NOT NULL, stamp INTEGER NOT NULL, changed INTEGER NOT NULL,
@@ -1175,7 +1187,7 @@ CREATE TABLE version_origin (
 ) WITHOUT ROWID;
 
 CREATE TABLE version_scope (
-    workflow TEXT NOT NULL, version INTEGER NOT NULL, pattern TEXT NOT NULL, user TEXT NOT NULL, is_trusted INTEGER NOT NULL DEFAULT 0,
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, pattern TEXT NOT NULL, user TEXT NOT NULL, is_trusted INTEGER NOT NULL DEFAULT 0, has_all_keys INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (workflow, version),
     FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
 ) WITHOUT ROWID;
@@ -1197,7 +1209,7 @@ CREATE TABLE worker_size (
 CREATE TABLE workflow (
     name TEXT PRIMARY KEY, version INTEGER NOT NULL, paused INTEGER NOT NULL,
     deleted INTEGER NOT NULL, applied_at INTEGER NOT NULL
-, numbered INTEGER NOT NULL DEFAULT 0, has_endpoint INTEGER NOT NULL DEFAULT 0, paused_until INTEGER) WITHOUT ROWID;
+, numbered INTEGER NOT NULL DEFAULT 0, has_endpoint INTEGER NOT NULL DEFAULT 0, paused_until INTEGER, is_earlier INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
 
 CREATE TABLE workflow_deletion (
     workflow TEXT PRIMARY KEY, version INTEGER NOT NULL, at INTEGER NOT NULL
