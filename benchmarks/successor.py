@@ -64,15 +64,20 @@ def store(fleet: Fleet, source: Path, hashes: list[str]) -> None:
 
 def time_rsync(source: Path, target: Path) -> tuple[float, float]:
     """Returns the seconds without and with a sync."""
-    began = time.monotonic()
+    began, before = time.monotonic(), os.times()
     subprocess.run(["rsync", "-a", f"{source}/", target], check=True)
-    copied = time.monotonic()
+    copied, after = time.monotonic(), os.times()
+    cpu = (
+        after.children_user + after.children_system - before.children_user - before.children_system
+    )
+    print(f"processor time: {cpu:.1f} s in rsync")
     flush(target)
     return copied - began, time.monotonic() - began
 
 
 def time_successor(fleet: Fleet, hashes: list[str]) -> float:
     fleet.join(SERVERS)
+    before = [fleet.cpu(n) for n in range(SERVERS + 1)]
     began, blobs = time.monotonic(), fleet.folder / str(SERVERS) / "blobs"
     missing = sorted(hashes, reverse=True)
 
@@ -82,7 +87,10 @@ def time_successor(fleet: Fleet, hashes: list[str]) -> float:
         return not missing
 
     fleet.until("all files", has_all, 0.05)
-    return time.monotonic() - began
+    took = time.monotonic() - began
+    *senders, own = (fleet.cpu(n) - cpu for n, cpu in enumerate(before))
+    print(f"processor time: {own:.1f} s in the successor, {sum(senders):.1f} s in the others")
+    return took
 
 
 def main(argv: Sequence[str] | None = None) -> None:
@@ -111,11 +119,11 @@ def main(argv: Sequence[str] | None = None) -> None:
             elections = fleet.client.cluster().term - term
         finally:
             fleet.servers.stop()
-    print(f"{options.files:,} files, {options.mb:,} MB")
-    for what, seconds in (("rsync", plain), ("rsync and sync", synced), ("successor", took)):
-        print(f"{what:16}{seconds:6.1f} s {options.mb / seconds:6.0f} MB/s")
-    print(f"ratio to rsync: {plain / took:.2f}, and with sync {synced / took:.2f}", end="")
-    print(f" (target {MIN_RATIO}); elections: {elections}")
+        print(f"{options.files:,} files, {options.mb:,} MB")
+        for what, seconds in (("rsync", plain), ("rsync and sync", synced), ("successor", took)):
+            print(f"{what:16}{seconds:6.1f} s {options.mb / seconds:6.0f} MB/s")
+        print(f"ratio to rsync: {plain / took:.2f}, and with sync {synced / took:.2f}", end="")
+        print(f" (target {MIN_RATIO}); elections: {elections}", flush=True)
 
 
 if __name__ == "__main__":
