@@ -33,7 +33,8 @@ def choose_successor(found: ClusterInfo) -> ClusterMember:
             f"no drill now: an update of Grampus is under way, and {names} still runs the older"
             " version. Finish the update first"
         )
-    if (found.can_lose or 0) < 1:
+    # A drill stops no server, so one that is still fetching files is no obstacle.
+    if (found.can_lose or 0) < 1 and all(each.complete for each in voters):
         raise Refused(
             "no drill now: if one more voter fails, no writes are possible. See grampus cluster"
             " status"
@@ -58,8 +59,6 @@ def _describe_problem(each: ClusterMember) -> str:
         return f"{each.name} does not respond at {each.address}{why}. Start it first"
     if each.state == "behind":
         return f"{each.name} is {each.behind or 0:,} entries behind. Wait until it has caught up"
-    if not each.complete:
-        return f"{each.name} doesn't have all stored files yet. Wait until it has caught up"
     if each.disk:
         return f"{each.name}: {each.complaint or 'its disk is slow'}. Check that disk first"
     return ""
