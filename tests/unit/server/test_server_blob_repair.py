@@ -16,12 +16,11 @@ from grampus.errors import ServerUnreachable
 from grampus.ids import content_hash
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import GetBlob, GetBlobs
-from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.scheduler.workers.blob_handler import PIECE_BYTES, BlobHandler
 from grampus.server.maintenance import blob_repair, blob_survey
 from grampus.server.maintenance.blob_fetcher import BlobFetcher
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
-from grampus.server.maintenance.blob_sender import PIECE_BYTES
 from grampus.server.maintenance.blob_survey import BlobSurvey
 from grampus.storage.blob_store import LocalBlobStore
 from tests.support.looped import looped

@@ -14,7 +14,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from grampus.consensus.peers.connections import Peers
 from grampus.errors import GrampusError
 from grampus.protocol import BlobContents, GetBlobs
-from grampus.server.maintenance.blob_sender import PIECE_BYTES, PIECE_TIMEOUT_S
+from grampus.scheduler.workers.blob_handler import PIECE_BYTES
+from grampus.server.maintenance.blob_sender import PIECE_TIMEOUT_S
 from grampus.server.maintenance.blob_survey import Wanted
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
