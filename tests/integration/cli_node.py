@@ -25,6 +25,7 @@ from grampus.cli import main as cli
 from grampus.clock import SystemClock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.interfaces import Listener
+from grampus.domain.health.files import FileCheck
 from grampus.domain.run import FINAL_RUN, AttemptState, TaskState, Value
 from grampus.errors import NoQuorum, Refused
 from grampus.ledger import versions
@@ -74,10 +75,13 @@ class NoCluster:
         #: Addresses of other servers.
         self.others: list[str] = []
 
-    async def request(self, action: str, name: str) -> bytes:
+    async def request(self, action: str, name: str, accepts_loss: bool = False) -> bytes:
         if action == "status":
             return self._status()
         raise Refused("there is no cluster")
+
+    async def check_files(self) -> FileCheck:
+        return FileCheck()
 
     def _status(self) -> bytes:
         members = [

@@ -180,8 +180,10 @@ def test_a_refused_storage_action_changes_nothing(client, connect, given, proble
 def test_a_snapshot_in_the_bucket_needs_the_key_of_any_secret(client, capsys, kind):
     client.secrets.list.return_value, client.connections.list.return_value = [], []
     client.save_snapshot_to_bucket.return_value = BucketSnapshot("s3://b/1", 5, 2)
-    snapshot_to_bucket(client, None)
-    assert "lacks 2 blobs" in capsys.readouterr().err
+    with pytest.raises(Refused, match="was written, but it lacks 2 stored files"):
+        snapshot_to_bucket(client, None)
+    assert capsys.readouterr().out == "s3://b/1\n"
+    client.save_snapshot_to_bucket.return_value = BucketSnapshot("s3://b/1", 5, 0)
     (items := getattr(client, kind).list()).append(SimpleNamespace(locked=False))
     with pytest.raises(UsageError, match="add --key"):
         snapshot_to_bucket(client, None)

@@ -1,0 +1,36 @@
+"""`cluster remove` and `cluster replace` wait for copies, and ask before they lose a file."""
+
+from math import inf
+from unittest.mock import Mock
+
+import pytest
+
+from grampus.cli.cluster import membership
+from grampus.domain.health.files import NOT_YET, TO_ACCEPT_LOSS
+from grampus.errors import Refused
+
+WAIT = Refused(f"{NOT_YET}: d still lacks 2 stored files. Keep a running, and try again")
+LOSS = Refused(f"a may have the only copy of 1 stored file (model m). {TO_ACCEPT_LOSS}")
+
+
+def give_up(*answers, deadline=inf, may_ask=False):
+    """Returns for each request whether it has accepted a loss."""
+    client = Mock(**{"change_member.side_effect": [*answers, None]})
+    membership._give_up(client, "a", "remove", deadline, may_ask=may_ask, accept_loss=False)
+    return [call.kwargs["accept_loss"] for call in client.change_member.mock_calls]
+
+
+def test_it_waits_for_copies_until_the_deadline(capsys):
+    assert give_up(WAIT, WAIT) == [False] * 3
+    assert capsys.readouterr().err == "waiting, because d still lacks 2 stored files\n"
+    with pytest.raises(Refused, match="Keep a running"):
+        give_up(WAIT, deadline=0)
+
+
+def test_only_a_person_who_was_told_accepts_a_loss(monkeypatch, capsys):
+    monkeypatch.setattr(membership, "confirm", confirm := Mock())
+    with pytest.raises(Refused, match="--accept-loss"):
+        give_up(LOSS)
+    assert give_up(LOSS, may_ask=True) == [False, True]
+    assert "(model m)" in capsys.readouterr().err
+    confirm.assert_called_once_with("Lose these files for good?", yes=False)
