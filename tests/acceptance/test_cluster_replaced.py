@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from grampus.consensus.members import REMOVED, REPLACED
+from grampus.consensus.members import REMOVED, REPLACED, explain_refusal
 from grampus.errors import GrampusError, NotFound
 from grampus.sdk.client import Client
 from tests.support.ports import free_ports
@@ -99,7 +99,7 @@ def test_its_successor_is_there_when_it_goes_on(ground: Site, role: str) -> None
         code, said = ghost.goes_on_and_ends()
         assert (code, "Traceback" in said) == (4, False), said
         # The one that it has read in its log, or the one that it was told.
-        assert any(why in said.splitlines()[-1] for why in (REMOVED, REPLACED)), said
+        assert any(explain_refusal(x) in said.splitlines()[-1] for x in (REMOVED, REPLACED)), said
         # It has brought about no election.
         after = client.cluster()
         assert (after.leader, after.term) == (before.leader, before.term)
@@ -120,7 +120,7 @@ def test_who_was_removed_while_it_was_off_is_told_so_at_its_start(ground: Site) 
         before = client.cluster()
         code, said = ground.launch(name).ended()
         assert (code, "Traceback" in said) == (4, False), said
-        assert REMOVED in said.splitlines()[-1], said
+        assert explain_refusal(REMOVED) in said.splitlines()[-1], said
         after = client.cluster()
         assert (after.leader, after.term) == (before.leader, before.term)
         assert [member.name for member in after.members] == sorted(rest)
@@ -148,7 +148,7 @@ def test_nobody_counts_its_vote_although_no_successor_is_there(ground: Site) -> 
             until(ask)
         code, said = ghost.node.ended()
         assert (code, "Traceback" in said) == (4, False), said
-        assert REPLACED in said.splitlines()[-1], said
+        assert explain_refusal(REPLACED) in said.splitlines()[-1], said
         ground.launch(dies).ready()
         succeed(ground, name)
         # What was asked of the one that was left may have happened since.
