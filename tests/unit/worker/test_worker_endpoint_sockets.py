@@ -188,6 +188,13 @@ def test_a_port_at_another_address_is_found_by_the_first_check() -> None:
     assert listener.is_exposed
 
 
+def test_says_that_a_program_has_the_right_port_at_the_wrong_address() -> None:
+    with socket.create_server(("::1", 0), family=socket.AF_INET6) as server:
+        record = EndpointRecord(None, 1_000, None, None, "", server.getsockname()[1])
+        problem = asyncio.run(probe(record, Listener(os.getppid())))
+    assert problem.endswith("on another address, such as ::1. Make it listen on 127.0.0.1")
+
+
 def test_an_open_port_is_reported_at_once_even_if_the_program_is_not_ready() -> None:
     state = HealthState(EndpointRecord("/", 1_000, None, None, ""))
     assert not state.apply_check("status 503", 50)

@@ -68,6 +68,8 @@ async def _ask(
     except ConnectionRefusedError:
         await asyncio.to_thread(listener.search, port)  # It may listen at another address.
         others = await asyncio.to_thread(listener.find_ports) if explain else []
+        if port in others:
+            return f"its port is on another address, such as ::1. Make it listen on {LOOPBACK}"
         text = f"nothing listens at {LOOPBACK}:{port}, the port in PORT"
         return f"{text}; the program listens on {_listed(others)}" if others else text
     except TimeoutError:
