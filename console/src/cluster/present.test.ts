@@ -19,6 +19,7 @@ const member = (name: string, fields: Partial<Member> = {}): Member => ({
   state: "follows",
   behind: 0,
   complaint: "",
+  copies_logs: false,
   complete: true,
   apply_version: 2,
   cpu: 3,
