@@ -111,6 +111,8 @@ def test_alerts_and_webhooks(tmp_path):
         await refusal(root, "POST", "/secrets:allow", choice | {"workflows": ["a", "b"]})
         await root.do("POST", "/secrets:allow", choice | {"workflows": ["old"]})
         assert "is not for etl_new" in await refusal(root, "POST", "/workflows", new)
+        await root.do("POST", "/secrets:allow", choice | {"workflows": ["etl_*"]})
+        await root.do("POST", "/workflows", new)
         uses = one_task("etl_b", {"type": "shell", "command": "x"}, env={"A": "{{ secrets.a }}"})
         assert "grampus secret allow a --for" in str(await root.apply(uses))
 
