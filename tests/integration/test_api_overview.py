@@ -18,7 +18,7 @@ from grampus.cli.submit.definition import job_task, with_kept_files
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.run import AttemptState
 from grampus.errors import Overloaded
-from grampus.ledger.restores.commands import MarkRestored
+from grampus.ledger.restores.commands import DecideHeld, MarkRestored
 from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.sdk.models.scoring import score_workflow
@@ -101,6 +101,7 @@ def test_jobs_and_held_work_are_shown_to_those_who_may_see_them(tmp_path: Path) 
             await submit(bob, "hr_job", "train", "--seed", str(number))
         await submit(ann, "ml_sweep", "train", "--lr={lr}", each=("lr=1",))
         await node.proposer.propose(MarkRestored(1, True))
+        await node.proposer.propose(DecideHeld(2, "ann", True, "root"))
 
         hers = await ann.get("/overview")
         assert [each["job"] for each in hers["jobs"]] == [
@@ -111,7 +112,8 @@ def test_jobs_and_held_work_are_shown_to_those_who_may_see_them(tmp_path: Path) 
         everyone = await root.get("/overview")
         assert [each["job"]["by"] for each in everyone["jobs"]].count("bob") == MAX_JOBS_OF_USER
         assert everyone["jobs"][-1]["id"] == first
-        assert (hers["held"], everyone["held"]) == (3, 4 + MAX_JOBS_OF_USER)
+        # An admin also counts bob, whom nobody has released.
+        assert (hers["held"], everyone["held"]) == (3, 5 + MAX_JOBS_OF_USER)
 
     play(tmp_path, scenario)
 

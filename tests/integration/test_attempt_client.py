@@ -73,7 +73,7 @@ def models(**options):
 
 
 def dynamic_workflow():
-    history = cluster_history.ClusterHistory(SimpleNamespace(bundle="", scratch=""))
+    history = cluster_history.ClusterHistory(SimpleNamespace(bundle="", scratch="", source=""))
     with closing(history._transport):
         history.store(b"a")
 

@@ -17,6 +17,7 @@ from grampus.api.routes.workflows import trials
 from grampus.api.run_notifier import RunNotifier
 from grampus.api.schemas.cluster import TokenRequest
 from grampus.api.schemas.runs.runs import StartRequest, TrialRequest
+from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.service import WORKBENCH, service_path
 from grampus.domain.workflow import Notebook, Task, Workflow
 from grampus.errors import InvalidInput, VersionMismatch
@@ -127,7 +128,7 @@ def test_an_older_version_needs_rights_on_the_private_notes_that_the_newest_lack
         return Workflow("w", tuple(Task(f"t{n}", Notebook(path=x)) for n, x in enumerate(paths)))
 
     monkeypatch.setattr(note_access, "has_users", lambda queries: True)
-    older = SimpleNamespace(workflow=running("home/ada/a", "home/ada/b", "shared/c"))
+    older = SimpleNamespace(definition=running("home/ada/a", "home/ada/b", "shared/c"))
     newest = SimpleNamespace(definition=running("home/ada/b"))
-    queries = Mock(graph=lambda name, version: older, workflow=lambda name: newest)
-    assert note_access._find_unpublished_notes(queries, "w", 1) == ["home/ada/a"]
+    queries = Mock(workflow=lambda name, version=None, visible=None: older if version else newest)
+    assert note_access._find_unpublished_notes(queries, "w", 1, ALL_NAMES) == ["home/ada/a"]

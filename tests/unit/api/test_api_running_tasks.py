@@ -212,7 +212,7 @@ def test_what_an_attempt_may_use_without_users(method, path, only_reads, expecte
 
 def with_variable(scopes):
     items = [SimpleNamespace(scope=scope, kind=kind) for scope, kind in scopes.items()]
-    backend = backend_with(sealed_items=items, has_version=True)
+    backend = backend_with(sealed_items=items, has_version=True, is_earlier=True)
     backend.vault.read_variable = lambda name, scope: "value"
     return backend
 

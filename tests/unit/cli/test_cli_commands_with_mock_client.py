@@ -202,7 +202,9 @@ def test_only_locked_variables_are_deleted_and_only_if_unchanged(
     client.secrets.list.return_value = client.connections.list.return_value = []
     rows = [("a", "variable", True), ("b", "variable", False), ("c", "connection", True)]
     client.variables.list.return_value = [
-        SimpleNamespace(name=name, kind=kind, locked=locked, workflows="w", revision=7)
+        SimpleNamespace(
+            name=name, kind=kind, locked=locked, workflows="w", revision=7, limited=False
+        )
         for name, kind, locked in rows
     ]
     client.variables.delete.side_effect = [Refused("replaced"), None]

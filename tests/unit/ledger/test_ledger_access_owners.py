@@ -98,7 +98,7 @@ def test_disabling_a_user_ends_only_their_own_invitations(team):
 def test_the_scheduler_learns_the_owners_of_unfinished_runs_when_they_change(team):
     loader = OwnerLoader(team.ledger.database)
     team.ledger.database.execute(
-        "INSERT OR REPLACE INTO version_scope VALUES ('w', 1, '', 'ben', 0)"
+        "INSERT OR REPLACE INTO version_scope VALUES ('w', 1, '', 'ben', 0, 0)"
     )
 
     def news():

@@ -28,7 +28,9 @@ def world(monkeypatch):
     monkeypatch.setattr(cluster_history, "AttemptClient", lambda *_: world)
     monkeypatch.setattr(cluster_history, "warn", world.warn)
     monkeypatch.setattr(cluster_history, "_exit", leave)
-    world.history = cluster_history.ClusterHistory(SimpleNamespace(bundle="", scratch=""))
+    world.history = cluster_history.ClusterHistory(
+        SimpleNamespace(bundle="", scratch="", source="")
+    )
     return world
 
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from math import inf
+from typing import TYPE_CHECKING
 
 from grampus.consensus.membership.completeness import is_complete, voters_checksum
 from grampus.consensus.peers.connections import Peers
-from grampus.consensus.raft.replica import RaftReplica
 from grampus.domain.health.files import FileCheck, FileReport, MissingFiles, count_files
 from grampus.errors import GrampusError
 from grampus.protocol import BlobSizes, HasBlobs
@@ -24,6 +24,9 @@ from grampus.server.maintenance.blob_fetcher import BlobFetcher
 from grampus.server.maintenance.blob_survey import BlobSurvey, Findings
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
+
+if TYPE_CHECKING:
+    from grampus.consensus.raft.replica import RaftReplica
 
 log = logging.getLogger("grampus.blobs")
 
