@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from grampus.domain.service import EXPOSED, ReplicaState
+from grampus.domain.service import EXPOSED, WORKBENCH, ReplicaState
 from grampus.domain.workflow import Shell, StepwiseUpdate
 from grampus.ledger.apply_versions import EXPOSURE_VERSION
 from grampus.ledger.commands import RaiseVersion
@@ -73,6 +73,15 @@ def test_a_service_that_says_it_is_exposed_runs_without_a_note():
     service = book.publish("open", exposed=True)
     assert (service.ready, service.note, list_exposed(book.queries)) == (2, "", [])
     assert (book.publish("open").rejected, book.serving()) == (REFUSAL, [1, 1])
+
+
+def test_the_notebook_server_is_never_rejected():
+    book = ServiceBook()
+    book.apply(WORKBENCH)
+    book.settle(WORKBENCH)
+    book.tell(next(iter(book.live)), True, EXPOSED)
+    service = book.service(WORKBENCH)
+    assert (service.ready, service.stopped, service.note) == (1, False, "")
 
 
 def test_a_service_of_an_earlier_release_goes_on_and_is_listed_until_it_is_corrected():
