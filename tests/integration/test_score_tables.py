@@ -74,17 +74,19 @@ def test_csv_files_as_people_save_them(folder: Path) -> None:
     text(folder, "plain.csv", 'b,"a",note\n2,1,"x, ""y""\nz"\n\n4,3,007\n')
     text(folder, "excel.csv", "\ufeffa;b;größe\r\n1,5;2;\r\nNA;4;x\r\n".encode())
     text(folder, "unicode.txt", "a\tb\r\n1\t2\r\n".encode("utf-16"))
+    text(folder, "unmarked.csv", "a,b\n1,2\n".encode("utf-16-le"))
     text(folder, "sep.csv", "sep=|\r\na|b\r\n1|2\r\n")
     text(folder, "spaces.csv", "a, b\n1, 2\n3, 4")
     text(folder, "packed.csv.gz", gzip.compress(b"a,b\n1,2\n"))
     text(folder, "empty.csv", "a,b\n")
-    assert score(folder)["rows"] == 9
+    assert score(folder)["rows"] == 10
     out = folder / "out"
     assert (out / "plain.csv").read_text() == ('b,a,note,Y\n2,1,"x, ""y""\nz",21\n4,3,007,43\n')
     assert (out / "excel.csv").read_bytes().decode() == (
         "\ufeffa;b;größe;Y\r\n1,5;2;;21,5\r\nNA;4;x;\r\n"
     )
     assert (out / "unicode.txt").read_bytes().decode() == "\ufeffa\tb\tY\r\n1\t2\t21\r\n"
+    assert (out / "unmarked.csv").read_bytes() == b"a,b,Y\n1,2,21\n"
     assert (out / "sep.csv").read_bytes() == b"a|b|Y\r\n1|2|21\r\n"
     assert (out / "spaces.csv").read_text() == "a,b,Y\n1,2,21\n3,4,43\n"
     assert gzip.decompress((out / "packed.csv.gz").read_bytes()) == b"a,b,Y\n1,2,21\n"

@@ -1,8 +1,9 @@
 """Turns the bytes of files that people save into text, and says why a file can't be read.
 
 UTF-8, UTF-16 and UTF-32 are accepted, with or without a byte-order mark, because their first bytes
-tell them apart. A legacy code page is never guessed, because its bytes match several texts. Python
-files stay bytes, because workers import them unchanged; `python_fault` checks them.
+tell them apart. A file that may be binary needs the mark, because packed numbers begin with the
+same zeros. A legacy code page is never guessed, because its bytes match several texts. Python files
+stay bytes, because workers import them unchanged; `python_fault` checks them.
 """
 
 from __future__ import annotations
@@ -14,12 +15,10 @@ import re
 import tokenize
 from collections.abc import Iterator
 from contextvars import ContextVar
-from json import detect_encoding as encoding_of
+from json import detect_encoding
 from pathlib import Path
 
 from grampus.errors import InvalidInput, Problem
-
-__all__ = ["decode_text", "display_path", "encoding_of", "python_fault", "to_text", "working_in"]
 
 _BEYOND_ASCII = re.compile(rb"[\x80-\xff]")
 _LINE_ENDS = re.compile("\r\n?")
@@ -45,10 +44,19 @@ def display_path(path: str) -> str:
         return path
 
 
-def to_text(data: bytes, errors: str = "strict", *, is_whole: bool = True) -> str:
+def encoding_of(data: bytes, *, needs_mark: bool = False) -> str:
+    """Returns the name of a codec that also removes the byte-order mark."""
+    found = detect_encoding(data)
+    return "utf-8" if needs_mark and found.endswith(("-le", "-be")) else found
+
+
+def to_text(
+    data: bytes, errors: str = "strict", *, is_whole: bool = True, needs_mark: bool = False
+) -> str:
     """Returns the text without its byte-order mark. Raises UnicodeDecodeError. Unless `data` is the
     whole file, it may end within a character."""
-    return codecs.getincrementaldecoder(encoding_of(data))(errors).decode(data, is_whole)
+    decoder = codecs.getincrementaldecoder(encoding_of(data, needs_mark=needs_mark))
+    return decoder(errors).decode(data, is_whole)
 
 
 def decode_text(data: bytes, file: str) -> str:

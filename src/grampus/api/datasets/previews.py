@@ -32,7 +32,7 @@ def preview_file(path: str, file: IO[bytes]) -> Preview:
         return _preview_parquet(path, file)
     is_whole, refusal = not file.read(1), f"{path} has no preview, because it isn't"
     try:
-        text = to_text(head, is_whole=is_whole)
+        text = to_text(head, is_whole=is_whole, needs_mark=True)
     except UnicodeDecodeError:
         raise Refused(f"{refusal} Parquet, or text in the encoding UTF-8 or UTF-16") from None
     if "\0" in text:

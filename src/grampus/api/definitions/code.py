@@ -61,7 +61,7 @@ class Code:
         """Returns the first `limit` bytes of a file as text, or None if it is binary."""
         if (data := self.read(path, limit)) is None:
             return None
-        text = to_text(data, "replace")
+        text = to_text(data, "replace", needs_mark=True)
         return None if "\0" in text else text
 
 

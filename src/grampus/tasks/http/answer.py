@@ -102,8 +102,8 @@ def excerpt(content: bytes, declared: str, limit: int) -> str:
 def _decode(content: bytes, charset: str | None) -> str | None:
     """Returns the text, or None if it is neither in `charset` nor in UTF-8, which most servers send
     when they declare a wrong charset."""
-    marked = encoding_of(content)
-    for name in (charset or marked, marked) if marked == "utf-8" else (marked,):
+    marked = encoding_of(content, needs_mark=True)
+    for name in filter(None, (None if marked == "utf-8" else marked, charset, "utf-8")):
         try:
             return content.decode(name)
         except (LookupError, ValueError):

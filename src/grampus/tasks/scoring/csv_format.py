@@ -107,7 +107,8 @@ def read_format(path: str, start: int = 0) -> CsvFormat:
     columns = tuple(name.strip() for name in _cells(names, separator))
     if not any(columns):
         raise TaskFailure(f"{path} has no header: its first line has to name the columns")
-    has_mark, other = encoding != "utf-8", "" if encoding.startswith("utf-8") else encoding
+    has_mark = encoding_of(head, needs_mark=True) != "utf-8"
+    other = "" if encoding.startswith("utf-8") else encoding
     start = min(skipped + size + len(newline), len(data))
     is_padded = _is_padded(header, data[start:], separator)
     return CsvFormat(columns, separator, newline, has_mark, other, start, row + 1, is_padded)
