@@ -189,8 +189,6 @@ def warned():
 """
 RECORDED = """
 import os
-import re
-import signal
 from datetime import date
 from importlib.util import find_spec
 from pathlib import Path

@@ -131,7 +131,6 @@ LIVE_WARNING_VERSION = 13  # A model that goes live with a warning raises an ale
 PROCESS_VERSION = 13  # Attempts record which steps came before them in their process.
 BATCH_VERSION = 13  # One attempt can run several elements of a map.
 COLUMN_VERSION = 13  # The large buffers of a result are blobs of their own.
-CALLBACK_VERSION = 13  # Servers can say whether they reach a relay.
 PARTITION_VERSION = 13  # Datasets can have partitions.
 RATE_VERSION = 13  # A pool can have a rate, and an attempt can ask for a delay before the next.
 KEPT_EVENT_VERSION = 13  # Events without a run stay for a replay, and can have groups.

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import ANY, AsyncMock, Mock
 
 import pytest
 
-from grampus.domain.definition.version import DEFINITIONS_VERSION
+from grampus.domain.definition.version import DEFINITIONS_VERSION, OLDEST_DEFINITIONS
 from grampus.domain.run import AttemptState
 from grampus.errors import NoQuorum, ProtocolError, Refused, ServerUnreachable
 from grampus.protocol import (
@@ -398,6 +399,17 @@ def test_a_worker_must_register_with_the_name_of_its_hello(name: str) -> None:
         assert not office.events
 
     asyncio.run(scenario())
+
+
+@looped
+async def test_the_previous_release_is_the_oldest_that_can_register() -> None:
+    roster, office, (one, _) = a_roster(Clock())
+    worker = partial(Register, "w1", "i", "m", "b", "default", 1, 1, "cgroup", True)
+    with pytest.raises(Refused, match="install this release"):
+        await roster.on_request(one, worker(definitions=OLDEST_DEFINITIONS - 1))
+    assert not office.events
+    answer = await roster.on_request(one, worker(definitions=OLDEST_DEFINITIONS))
+    assert isinstance(answer, Registered)
 
 
 @looped

@@ -1,4 +1,4 @@
-"""Members of a gang that can't connect, and older workers whose relay no server reaches."""
+"""Members of a gang that can't connect."""
 
 import socket
 

@@ -8,9 +8,11 @@ import shutil
 import tempfile
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.worker import ephemeral_folder as ephemeral
 from grampus.worker.ephemeral_folder import ephemeral_folder
 from grampus.worker.folder_check import FolderCheck
@@ -23,6 +25,7 @@ from grampus.worker.warden.shim_health import (
     REPLACE_NEW_AFTER_MS,
     ShimHealth,
 )
+from grampus.worker.warden_client import WardenFailed
 from grampus.worker.warden_deaths import PAUSE_CHECKS, WELL_CHECKS, WardenDeaths
 from grampus.worker.warden_supervisor import SILENT_CHECKS, WardenSupervisor, WorkerIdentity
 
@@ -195,3 +198,12 @@ def test_a_warden_of_another_release_is_kept_only_for_its_attempts(tmp_path):
             containment="", cgroup="", release=release, running=running,
         )  # fmt: skip
         assert supervisor._is_ours(warden) == is_kept
+
+    warden.definitions, warden.pid, warden.detach = OLDEST_DEFINITIONS, 4321, Mock()
+    assert supervisor._is_ours(warden)
+    warden.definitions -= 1
+    with pytest.raises(WardenFailed, match="`kill 4321`"):
+        supervisor._is_ours(warden)
+    warden.detach.assert_called_once()
+    warden.running = []
+    assert not supervisor._is_ours(warden)

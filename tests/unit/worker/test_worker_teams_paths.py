@@ -106,6 +106,5 @@ def test_a_granted_folder_with_programs_is_a_gap(monkeypatch):
     assert "tasks can change /x/tools" in gaps.find_gap(node, Path("/x/worker"))
 
 
-@pytest.mark.parametrize(("why", "fix"), [("no", "user namespaces")])
-def test_the_level_none_names_its_fix(why, fix):
-    assert fix in find_level("", why, is_root=False, abi=0, gap=None).gap
+def test_the_level_none_names_its_fix():
+    assert "user namespaces" in find_level("", "no", is_root=False, abi=0, gap=None).gap

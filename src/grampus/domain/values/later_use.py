@@ -15,6 +15,8 @@ EACH, LENGTH = "[*]", "[len]"
 #: After this many elements of a `map`, or calls from one line, the checks are brief.
 THOROUGH_CALLS = 100
 MAX_ENCODED_BYTES = 2_000
+#: The file in a command's scratch folder that lists what the command must not change.
+WATCHED_FILES = "used-later.json"
 OTHER_ELEMENT, CALLER = "another element of the map", "the caller of the workflow"
 
 

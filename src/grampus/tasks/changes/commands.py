@@ -15,8 +15,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.values.later_use import decode_uses
-from grampus.domain.values.watched_files import WATCHED_FILES
+from grampus.domain.values.later_use import WATCHED_FILES, decode_uses
 from grampus.tasks.changes.files import ReceivedFiles
 from grampus.tasks.changes.fingerprint import Fingerprint
 from grampus.tasks.changes.objects import best_effort, follow

@@ -72,11 +72,10 @@ def _files_of(spec: Spec, folder: str) -> CarriedFiles:
             return True
         # A relative path also names its file among the `files`, or in the reader's own bundle.
         return not spec.files_are_read and any(
-            differs_from(original_of(name, spec.bundle or "", source), name, status)
+            differs_from(original_of(name, spec.bundle or "", spec.source), name, status)
             for name, status in walk(str(path))
         )
 
-    source = spec.source
     own = filter(None, (spec.bundle, folder if spec.task.cwd is None else None))
     return CarriedFiles({**dict.fromkeys(own, OWN), spec.scratch: RECEIVED}, travels)
 

@@ -26,8 +26,8 @@ from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
 from grampus.domain.training.outcome import KeptFiles
+from grampus.domain.values.later_use import WATCHED_FILES
 from grampus.domain.values.trailer import read_trailer
-from grampus.domain.values.watched_files import WATCHED_FILES
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.kinds.shell import SCRIPT_FILE

@@ -1,8 +1,4 @@
-"""The messages between the warden and a fork server: one datagram per message.
-
-A warden of an earlier release that is still running starts fork servers of this release. Tags and
-the order of fields must therefore not change.
-"""
+"""The messages between the warden and a fork server: one datagram per message."""
 
 from __future__ import annotations
 

@@ -73,10 +73,8 @@ class Machine:
         self.asleep_until = 0.0
         self.wardens: list[WardenProcess] = []
         self._instances = 0
-        #: Number of endpoints that its worker can run. A warden that reports 0 is replaced, like
-        #: one of an older release.
+        #: Number of endpoints that its worker can run.
         self.endpoints = 1
-        #: False for a release whose leases do not grow.
 
     def boot_id(self) -> str:
         return f"{self.prefix}boot{self.boots}"
