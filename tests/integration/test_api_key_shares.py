@@ -152,3 +152,19 @@ def test_a_watch_that_was_blocked_misses_nothing(tmp_path: Path, query: str) -> 
         assert keys == [f"a{n}" for n in (*range(1, count + 1), 0)]
 
     play_live(tmp_path, scenario)
+
+
+def test_deleting_by_a_wide_prefix_spares_grampus_and_counts_a_lock_once(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        spared = ["/grampus/people/anna/x", "/servers/s1", "/workers/default/w1"]
+        for key in ("/app/a", "/zoo", *spared):
+            await root.do("PUT", f"/kv/{key}", b"{}")
+        id = (await root.do("POST", "/sessions", {"name": "s"}))["session"]
+        await root.do("POST", f"/locks/l?session={id}&wait=20000")
+        assert (await root.do("DELETE", "/kv?prefix=/"))["deleted"] == 3
+        assert (await root.do("DELETE", "/kv?prefix=/locks/"))["deleted"] == 0
+        assert [key for key in await root.list("/kv", "key") if "broken" not in key] == spared
+        assert (await root.do("DELETE", "/kv?prefix=/grampus/people/"))["deleted"] == 1
+
+    play(tmp_path, scenario)

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import httpx
+import pytest
 
+from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.access.roles import Grant, Role
+from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
 from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.access.scopes import list_with_all_keys
 from grampus.ledger.commands import RaiseVersion
@@ -123,3 +127,59 @@ def test_what_ran_before_the_upgrade_keeps_all_keys_until_it_is_deployed(tmp_pat
         problem_of(await new.send("GET", "/kv//etl_config/dsn"), 403, "forbidden")
 
     play(tmp_path, scenario, version=14)
+
+
+@pytest.fixture
+def keep_alives(monkeypatch) -> None:
+    """Confirms every keep-alive, because these nodes don't time their sessions."""
+    monkeypatch.setattr(ClusterServer, "keep_alive", AsyncMock())
+
+
+def test_a_session_is_only_for_its_team(tmp_path: Path, keep_alives) -> None:
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        root = await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        max = await add_user(node, "max", "author", "ml_*")
+        await anna.apply(shell("etl_load"))
+        task = await begin_task(node, await anna.start("etl_load"))
+        for owner in (anna, task):
+            body = {"name": "s", "instance": "the-same-on-each-host"}
+            id = (await owner.do("POST", "/sessions", body))["session"]
+            uses = [
+                ("POST", f"/sessions/{id}/keep-alive", None),
+                ("PUT", f"/kv//common?session={id}", b"1"),
+                ("POST", f"/locks/common?session={id}&wait=20000", None),
+                ("POST", "/kv:txn", {"session": id, "sequence": 1}),
+            ]
+            for each in [*uses, ("POST", "/sessions", body), ("DELETE", f"/sessions/{id}", None)]:
+                problem_of(await max.send(*each), 403, "forbidden")
+            async with batching(node):
+                headers = {"Authorization": f"Bearer {max.token}"}
+                put = await client.put(f"/api/v1/kv//ml_a?session={id}", headers=headers)
+                problem_of(put, 403, "forbidden")
+            assert await max.list("/sessions") == []
+            assert await anna.list("/sessions") == ["s"]
+            for user in (root, anna, task):
+                for each in uses:
+                    await user.do(*each)
+            await max.do("DELETE", f"/sessions/{id}")  # It has only shared keys, so he may.
+            await owner.do("DELETE", f"/sessions/{id}")
+
+    play_live(tmp_path, scenario)
+
+
+def test_the_session_of_a_key_with_a_ttl_is_for_its_writers(tmp_path: Path, keep_alives) -> None:
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        anna, eva = [await add_user(node, name, "author", "etl_*") for name in ("anna", "eva")]
+        max = await add_user(node, "max", "author", "ml_*")
+        body = {"name": "s", "instance": LIFETIME_INSTANCE + "0" * 64}
+        await max.do("POST", "/sessions", body)
+        for user in (anna, eva):
+            id = (await user.do("POST", "/sessions", body))["session"]
+            await user.do("PUT", f"/kv//etl_pause?session={id}", b"1")
+            await user.do("POST", f"/sessions/{id}/keep-alive")
+        refusal = problem_of(await max.send("POST", f"/sessions/{id}/keep-alive"), 403, "forbidden")
+        assert "for etl_*" in refusal["detail"]
+
+    play(tmp_path, scenario)

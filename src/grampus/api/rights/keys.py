@@ -8,24 +8,24 @@ change the keys by which nodes announce their addresses.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from grampus.api.rights.rights import Rights
-from grampus.cluster.monitor import SERVERS, WORKERS
+from grampus.cluster.client_side.messages import View
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.access.caller import CallerKind, explain_refusal
 from grampus.domain.access.key_teams import is_of_team, name_of_key, team_names_below
-from grampus.domain.access.roles import Role, covers
-from grampus.domain.cluster.key_names import LOCKS
+from grampus.domain.access.roles import EVERYTHING, Role, covers
+from grampus.domain.access.shares import describe_account
+from grampus.domain.cluster.key_names import LOCKS, OF_GRAMPUS, RESERVED
 from grampus.domain.service import SERVICE_KEYS
 from grampus.domain.workbench import KERNEL_KEYS
 from grampus.errors import Forbidden
+from grampus.ledger.access.session_owners import Owner, read_owner_and_keys
 from grampus.ledger.keys.commands import Compare, GetOp, Op, PutOp
 from grampus.ledger.keys.holders import keys_of_lock_owners
 
-_RESERVED = b"/grampus/"
 _PEOPLE = b"/grampus/people/"
-#: These belong to no team, whatever its pattern.
-_OF_GRAMPUS = (_RESERVED, SERVERS, WORKERS)
 
 
 def may_read(rights: Rights, key: bytes, *, is_prefix: bool = False) -> bool:
@@ -36,7 +36,7 @@ def may_read(rights: Rights, key: bytes, *, is_prefix: bool = False) -> bool:
     if key.startswith(SERVICE_KEYS):
         service, slash, _ = key.removeprefix(SERVICE_KEYS).partition(b"/")
         return bool(slash) and caller.may(Role.VIEWER, service.decode(errors="replace"))
-    if _touches(key, is_prefix, _RESERVED):
+    if _touches(key, is_prefix, RESERVED):
         is_allowed = key.startswith(KERNEL_KEYS) or _is_own(rights, key)
     else:
         is_allowed = not find_closed_name(rights, key, is_prefix)
@@ -47,7 +47,7 @@ def check_read(rights: Rights, key: bytes, *, is_prefix: bool = False) -> None:
     """Raises Forbidden."""
     if not may_read(rights, key, is_prefix=is_prefix):
         _check_team(rights, key, is_prefix)
-        if not key.startswith(_RESERVED):
+        if not key.startswith(RESERVED):
             rights.require(None, _common_role(rights))
         _refuse(rights, key)
 
@@ -69,7 +69,7 @@ def check_write(rights: Rights, key: bytes, *, is_prefix: bool = False) -> None:
     """Raises Forbidden. The table has required the role already."""
     if rights.caller.is_admin:
         return
-    if key.startswith(_OF_GRAMPUS) or (is_prefix and any(x.startswith(key) for x in _OF_GRAMPUS)):
+    if key.startswith(OF_GRAMPUS) or (is_prefix and any(x.startswith(key) for x in OF_GRAMPUS)):
         if not _is_own(rights, key):
             _refuse(rights, key)
     _check_team(rights, key, is_prefix)
@@ -82,6 +82,50 @@ async def check_break(rights: Rights, keys: ClusterServer, start: bytes, end: by
         end = end or start + b"\0"
         for key in await keys.query(lambda queries: keys_of_lock_owners(queries, start, end)):
             check_write(rights, key)
+
+
+def may_use_all_sessions(rights: Rights) -> bool:
+    """Returns True if no team is closed to the caller."""
+    return not rights.caller.teams or rights.caller.may(_common_role(rights), EVERYTHING)
+
+
+def may_use_sessions_of(rights: Rights, owner: Owner) -> bool:
+    """You may use your own sessions, those of your team, and those without an owner."""
+    if may_use_all_sessions(rights) or owner.account in ("", rights.caller.account):
+        return True
+    return any(rights.caller.may(_common_role(rights), each) for each in owner.patterns)
+
+
+async def check_session(rights: Rights, keys: ClusterServer, session: int | None) -> None:
+    """Raises Forbidden unless the caller may keep a session alive and give it keys. One without an
+    owner is for all who may write its keys. Reads only from this server, so that a keep-alive waits
+    for nothing else."""
+    if session is None or may_use_all_sessions(rights):
+        return
+    owner, owned = await keys.query(partial(read_owner_and_keys, id=session), View(stale=True))
+    _check_owner(rights, session, owner)
+    if not owner.account:
+        for key in owned:
+            check_write(rights, key)
+
+
+async def check_end(rights: Rights, keys: ClusterServer, session: int) -> None:
+    """Ending a session takes the right to delete all its keys, or to use it if it has none. Raises
+    Forbidden."""
+    if not rights.caller.is_admin:
+        owner, owned = await keys.query(partial(read_owner_and_keys, id=session))
+        for key in owned:
+            check_write(rights, key)
+        if not owned:
+            _check_owner(rights, session, owner)
+
+
+def _check_owner(rights: Rights, session: int, owner: Owner) -> None:
+    if not may_use_sessions_of(rights, owner):
+        raise Forbidden(
+            f"session {session} belongs to {describe_account(owner.account)}, outside your team:"
+            " open one of your own, with a random `instance` or none"
+        )
 
 
 def check_txn(rights: Rights, compare: Sequence[Compare], ops: Sequence[Op]) -> None:
@@ -100,7 +144,7 @@ def find_closed_name(rights: Rights, key: bytes, is_prefix: bool = False) -> str
     """Returns the name of a key if it is another team's, or "". For a prefix, returns the first
     such name or pattern below it."""
     caller = rights.caller
-    if not caller.teams or key.startswith(_OF_GRAMPUS):
+    if not caller.teams or key.startswith(OF_GRAMPUS):
         return ""
     if is_prefix:
         names = team_names_below(caller.teams, key)

@@ -16,7 +16,7 @@ from grampus.api.http.request_guard import COMMON_HEADERS
 from grampus.api.http.server_list import CONNECTION
 from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
 from grampus.api.problems import error_response
-from grampus.api.rights.keys import check_list, check_read, check_write
+from grampus.api.rights.keys import check_list, check_read, check_write, may_use_all_sessions
 from grampus.api.routes.keys import kv
 from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.keys.keys import encode_key
@@ -128,7 +128,10 @@ class Handler:
             raise Unusual
         if not writes.is_running:
             raise Unusual
-        check_write(self._sender.rights_for("putKey"), key)
+        rights = self._sender.rights_for("putKey")
+        if session and not may_use_all_sessions(rights):
+            raise Unusual  # It takes a read to find the session's owner.
+        check_write(rights, key)
         origin = Origin(int(session[1])) if session else None
         command = writes.put(key, value, origin, origin is not None)
         if signs_keys(caller):

@@ -24,6 +24,7 @@ from grampus.cluster.server_side.session_driver import SessionDriver
 from grampus.cluster.server_side.watch import IDLE_INTERVAL_S, OnResult, PendingWatch, WatchHub
 from grampus.cluster.server_side.write_batcher import WriteBatcher, encoded
 from grampus.consensus.interfaces import Replica, Stopped
+from grampus.domain.cluster.key_names import BROKEN, LOCKS, OF_GRAMPUS
 from grampus.errors import (
     GrampusError,
     NoQuorum,
@@ -154,9 +155,9 @@ class ClusterServer:
         await self._prepare_read(view)
         return await self._reads.count(prefix, end_of_prefix(prefix))
 
-    async def query(self, query: Callable[[KeyQueries], T]) -> T:
-        """Runs a function of `ledger.keys.holders` as a linearizable read."""
-        await self._prepare_read(NOW)
+    async def query(self, query: Callable[[KeyQueries], T], view: View = NOW) -> T:
+        """Runs a function of `ledger.keys.holders`, by default as a linearizable read."""
+        await self._prepare_read(view)
         return await self._reads.query(query)
 
     async def watch(
@@ -340,7 +341,7 @@ class ClusterServer:
             found = await self.query(partial(KeyQueries.keys, start=start, end=end, limit=step))
             if not found:
                 break
-            done = await self.txn((), [DeleteOp(key) for key in found if not is_of_endpoint(key)])
+            done = await self.txn((), [DeleteOp(key) for key in found if _goes_with(prefix, key)])
             count += sum(each.count for each in done.results if isinstance(each, Deleted))
             start, revision = found[-1] + b"\0", done.revision
         return Deleted(revision, count)
@@ -458,3 +459,11 @@ class _SessionKeys:
 
     async def changes(self, prefix: bytes, first: int) -> HistoryPage:
         return await self._keys.changes(prefix, first, IDLE_INTERVAL_S, View(stale=True))
+
+
+def _goes_with(prefix: bytes, key: bytes) -> bool:
+    """Returns True if deleting by this prefix includes the key. A wide prefix spares Grampus's own
+    keys. The place of a broken lock would only be put back."""
+    if is_of_endpoint(key) or (key.startswith(LOCKS) and key.endswith(BROKEN)):
+        return False
+    return prefix.startswith(OF_GRAMPUS) or not key.startswith(OF_GRAMPUS)

@@ -25,9 +25,14 @@ def account_of_tasks(scope: str, workflow: str) -> str:
     return _TASKS + (workflow if scope == EVERYTHING else scope)
 
 
+def scope_of_account(account: str) -> str:
+    """Returns the pattern or workflow whose tasks an account stands for, or ""."""
+    return account.removeprefix(_TASKS) if account.startswith(_TASKS) else ""
+
+
 def describe_account(account: str) -> str:
     if account.startswith(OF_LOCKS):
         return f"the locks and registrations of {describe_account(account.removeprefix(OF_LOCKS))}"
-    if account.startswith(_TASKS):
-        return f"the tasks of {account.removeprefix(_TASKS)}"
+    if scope := scope_of_account(account):
+        return f"the tasks of {scope}"
     return account or "the node's token"

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 LOCKS, MEMBERS = b"/locks/", b"/members/"
 SERVERS, WORKERS = b"/servers/", b"/workers/"
+RESERVED = b"/grampus/"
+#: The keys below these are those of Grampus itself, and belong to no team.
+OF_GRAMPUS = (RESERVED, SERVERS, WORKERS)
 #: Suffix of the key that keeps the place of a broken lock's holder until its session ends.
 BROKEN = b".broken"
 

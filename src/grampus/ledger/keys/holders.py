@@ -89,15 +89,16 @@ def list_registrations(
 
 
 def list_sessions(
-    queries: KeyQueries, after: int, limit: int, is_shown: IsShown
+    queries: KeyQueries, after: int, limit: int, is_shown: IsShown, is_open: Callable[[str], bool]
 ) -> list[tuple[SessionInfo, list[bytes]]]:
     """Returns the sessions beyond the ID `after`, each with the keys that are shown. Leaves out
-    those that only have other keys."""
+    those that only have other keys, and those without keys whose owner fails `is_open`."""
     found: list[tuple[SessionInfo, list[bytes]]] = []
     while len(found) < limit and (sessions := queries.sessions_after(after, limit - len(found))):
         for session in sessions:
             owned = queries.session_keys(session.id)
-            if (shown := sorted(filter(is_shown, owned))) or not owned:
+            shown = sorted(filter(is_shown, owned))
+            if shown or (not owned and is_open(session.owner)):
                 found.append((session, shown))
         after = sessions[-1].id
     return found

@@ -6,8 +6,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
 from grampus.errors import Compacted
-from grampus.ledger.apply_versions import HOLDER_VERSION
+from grampus.ledger.apply_versions import HOLDER_VERSION, SHARE_VERSION
 from grampus.ledger.keys.limits import MAX_SESSIONS
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue, SessionInfo
 from grampus.storage.sqlite import Database
@@ -67,8 +68,11 @@ class KeyQueries:
 
     def records_holders(self) -> bool:
         """Returns True if the ledger has the tables and columns of HOLDER_VERSION."""
+        return self._version() >= HOLDER_VERSION
+
+    def _version(self) -> int:
         version: int = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-        return version >= HOLDER_VERSION
+        return version
 
     def revision(self) -> int:
         """Returns the newest revision of the ledger."""
@@ -153,14 +157,19 @@ class KeyQueries:
         return self._select_sessions("id > ? ORDER BY id LIMIT ?", after, limit)
 
     def _select_sessions(self, condition: str, *values: int) -> list[SessionInfo]:
-        newer = "user, revoked" if self.records_holders() else "'', 0"
+        version = self._version()
+        newer = "user, revoked" if version >= HOLDER_VERSION else "'', 0"
+        newer += ", account" if version >= SHARE_VERSION else ", ''"
         rows = self._db.query(
-            f"SELECT id, name, ttl, opened, {newer} FROM cluster_session WHERE {condition}", values
+            f"SELECT id, name, ttl, opened, instance, {newer} FROM cluster_session"
+            f" WHERE {condition}",
+            values,
         )
-        return [
-            SessionInfo(id, name, ttl, opened, user or "", bool(revoked))
-            for id, name, ttl, opened, user, revoked in rows
-        ]
+        found = []
+        for id, name, ttl, opened, instance, user, revoked, account in rows:
+            owner = "" if instance.startswith(LIFETIME_INSTANCE) else account or user or ""
+            found.append(SessionInfo(id, name, ttl, opened, user or "", bool(revoked), owner))
+        return found
 
     def session_instances(self, owner: str, limit: int) -> list[str]:
         """Returns the `instance` of each session of a node."""

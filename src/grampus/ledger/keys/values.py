@@ -81,3 +81,5 @@ class SessionInfo(Struct, frozen=True, array_like=True):
     #: Who opened it, or "" if that wasn't a user.
     user: str = ""
     revoked: bool = False
+    #: See `ledger.access.session_owners`.
+    owner: str = ""

@@ -24,6 +24,7 @@ from grampus.api.rights.keys import (
     check_break,
     check_list,
     check_read,
+    check_session,
     check_write,
     find_closed_name,
     may_read,
@@ -316,6 +317,7 @@ async def put_key(
     rights = rights_of(request)
     check_write(rights, key)
     await check_break(rights, backend.keys, key)
+    await check_session(rights, backend.keys, session)
     value = b"".join([piece async for piece in read_body(request, VALUE_LIMIT, "a value")])
     origin, ephemeral = (None, False) if session is None else (Origin(session), True)
     if if_match is not None or if_none_match is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import partial
+from functools import cache, partial
 from typing import Annotated
 
 from fastapi import Query
@@ -12,7 +12,7 @@ from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
-from grampus.api.rights.keys import check_read, check_write, may_read
+from grampus.api.rights.keys import check_end, check_read, may_read, may_use_sessions_of
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.keys.kv import KEY_WRITES
@@ -33,11 +33,14 @@ from grampus.api.schemas.keys.keys import NUMBER
 from grampus.cluster.locks import place_key, queue_prefix
 from grampus.domain.cluster.key_names import MEMBERS
 from grampus.errors import NotFound, Refused
+from grampus.ledger.access.session_owners import read_owner
 from grampus.ledger.apply_versions import HOLDER_VERSION
 from grampus.ledger.keys import holders
 from grampus.ledger.keys.commands import Compare, DeleteOp
 from grampus.ledger.keys.holders import Claim, LockView
 from grampus.ledger.keys.limits import KEY_LIMIT, check_name
+from grampus.ledger.keys.queries import KeyQueries
+from grampus.ledger.keys.values import SessionInfo
 
 router = new_router("/api/v1", tags=["sessions"])
 
@@ -61,10 +64,11 @@ async def list_sessions(
     limit: Limit = PAGE,
     cursor: Annotated[int, Query(ge=0, le=NUMBER, description=_CURSOR)] = 0,
 ) -> SessionPage:
-    is_shown = partial(may_read, rights)
-    found = await backend.keys.query(
-        lambda keys: holders.list_sessions(keys, cursor, limit + 1, is_shown)
-    )
+    def read(keys: KeyQueries) -> list[tuple[SessionInfo, list[bytes]]]:
+        is_open = cache(lambda account: may_use_sessions_of(rights, read_owner(keys, account)))
+        return holders.list_sessions(keys, cursor, limit + 1, partial(may_read, rights), is_open)
+
+    found = await backend.keys.query(read)
     items = []
     for session, owned in found[:limit]:
         shown = [key.decode() for key in owned]
@@ -147,8 +151,7 @@ async def break_lock(
                 f"{holder.key.decode()} was put by hand, so its holder wouldn't notice: stop that"
                 " program, or delete the key"
             )
-        for key in await backend.keys.session_keys(session.id):
-            check_write(rights, key)
+        await check_end(rights, backend.keys, session.id)
     is_same = Compare(holder.key, "created", "=", holder.created)
     await backend.keys.txn((is_same,), (DeleteOp(holder.key),))
 

@@ -18,7 +18,7 @@ from fastapi import Depends, Path, Query, Request
 from grampus.api.dependencies import TheBackend, TheState, new_router
 from grampus.api.problems import HttpProblem, responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.rights.keys import check_break, check_write
+from grampus.api.rights.keys import check_break, check_end, check_session, check_write
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.keys.kv import KEY_WRITES
 from grampus.api.schemas.keys.keys import NUMBER
@@ -65,9 +65,11 @@ async def check_connected(request: Request) -> None:
     responses=responses(*KEY_WRITES),
 )
 async def open_session(
-    backend: TheBackend, body: Annotated[SessionRequest, json_body()]
+    backend: TheBackend, rights: TheRights, body: Annotated[SessionRequest, json_body()]
 ) -> SessionAnswer:
     session = await backend.keys.open_session(body.name, body.ttl, body.instance)
+    if body.instance:
+        await check_session(rights, backend.keys, session)
     return SessionAnswer(session=session, ttl=body.ttl)
 
 
@@ -80,7 +82,8 @@ async def open_session(
     " server.",
     responses=responses("session-unknown", "unknown-outcome", "stopped"),
 )
-async def keep_alive(backend: TheBackend, session: TheSession) -> None:
+async def keep_alive(backend: TheBackend, rights: TheRights, session: TheSession) -> None:
+    await check_session(rights, backend.keys, session)
     await backend.keep_alive(session)
 
 
@@ -93,9 +96,7 @@ async def keep_alive(backend: TheBackend, session: TheSession) -> None:
     responses=responses(*KEY_WRITES, "session-unknown"),
 )
 async def close_session(backend: TheBackend, rights: TheRights, session: TheSession) -> None:
-    if not rights.caller.is_admin:
-        for key in await backend.keys.session_keys(session):
-            check_write(rights, key)
+    await check_end(rights, backend.keys, session)
     await backend.keys.close_session(session)
 
 
@@ -120,6 +121,7 @@ async def take_lock(
     ] = 0,
 ) -> LockAnswer:
     check_write(rights, place_key(name, session))
+    await check_session(rights, shared.backend.keys, session)
     token, me = None, object()
     seconds = FIRST_TRY_S if len(shared.waiting) >= MAX_WAITING else max(wait / 1000, FIRST_TRY_S)
     shared.waiting.add(me)

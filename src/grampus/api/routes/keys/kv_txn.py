@@ -10,7 +10,7 @@ from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.responses import respond
-from grampus.api.rights.keys import check_break, check_txn, check_write
+from grampus.api.rights.keys import check_break, check_end, check_session, check_txn, check_write
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.keys.kv import KEY_WRITES, SEEN, revision_headers
 from grampus.api.schemas.keys.keys import (
@@ -80,10 +80,10 @@ async def change_keys(
         elif isinstance(op, DeleteOp):
             await check_break(rights, backend.keys, op.start, op.end)
     origin = _origin(body, (*then, *orelse))
-    if origin is not None and origin.seq and not rights.caller.is_admin:
+    await check_session(rights, backend.keys, body.session)
+    if origin is not None and origin.seq:
         # A number makes the session's lower ones invalid, so it takes the right to end the session.
-        for key in await backend.keys.session_keys(origin.session):
-            check_write(rights, key)
+        await check_end(rights, backend.keys, origin.session)
     done = await backend.keys.txn(compare, then, orelse, origin=origin)
     if body.sequence is not None and any(isinstance(each, GetDone) for each in done.results):
         raise Refused(f"sequence {body.sequence} was used by another request: use a higher one")
