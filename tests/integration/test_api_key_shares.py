@@ -9,14 +9,14 @@ from pathlib import Path
 import httpx
 import pytest
 
-from grampus.api import open_watches
+from grampus.api import open_watches, topic_listeners
 from grampus.api.routes.keys import open_watch
-from grampus.domain.health.crowding import judge_usage
+from grampus.domain.health.crowding import Usage, judge_usage
 from grampus.domain.run import AttemptState
 from grampus.ledger.health.usage import read_usage
 from grampus.ledger.keys import limits
 from tests.integration.api_node import Node, play, play_live, problem_of, shell
-from tests.integration.api_team import Member, add_user, begin_task, upgrade
+from tests.integration.api_team import Member, Stream, add_user, begin_task, upgrade
 from tests.integration.test_api_short_path import connected, request, revoke
 from tests.support.waiting_async import until
 
@@ -168,3 +168,27 @@ def test_deleting_by_a_wide_prefix_spares_grampus_and_counts_a_lock_once(tmp_pat
         assert (await root.do("DELETE", "/kv?prefix=/grampus/people/"))["deleted"] == 1
 
     play(tmp_path, scenario)
+
+
+def test_a_leak_of_listeners_leaves_streams_for_the_others(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(topic_listeners, "MAX_STREAMS", 4)
+
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        anna, max = [await add_user(node, name, "author", "*") for name in ("anna", "max")]
+        for _ in range(2):
+            async with AsyncExitStack() as stack:
+                for user, status in ((max, 200), (max, 200), (max, 429), (anna, 200)):
+                    stream = await stack.enter_async_context(
+                        Stream(user, "GET", "/api/v1/topics/news")
+                    )
+                    assert stream.status == status
+                    await stream.read_until(b"id:" if status == 200 else b"listeners of max")
+            await until(lambda: not node.app.state.shared.notifier.streams)
+
+    play(tmp_path, scenario)
+
+
+def test_keys_from_before_the_upgrade_are_not_blamed_on_the_nodes_token_alone() -> None:
+    (condition,) = judge_usage(Usage("keys", 100, {"": 90}, 90))
+    assert "from before users had shares" in condition.cause

@@ -3,9 +3,14 @@ others for theirs, so listening writes nothing to the log."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 
+from grampus.api.run_notifier import MAX_STREAMS
+from grampus.domain.access.caller import Caller
+from grampus.domain.access.shares import describe_account, share_of
+from grampus.errors import Overloaded
 from grampus.protocol.listeners import Listener, Listeners
 
 #: Number of listeners that each server names.
@@ -22,16 +27,32 @@ class TopicListeners:
     def __init__(self, server: str = "") -> None:
         self._server = server
         self._streams: dict[object, tuple[tuple[str, ...], Listener]] = {}
+        self._by_account = Counter[str]()
         self.ask_others: AskOthers = _no_others
 
+    def check_share(self, account: str, streams: int) -> None:
+        """Raises Overloaded if the account holds its share of the server's streams, of which
+        `streams` are open. The others need them for listeners, logs and the events of runs."""
+        held = self._by_account[account]
+        if account and held and held >= (share := share_of(MAX_STREAMS, streams - held)):
+            raise Overloaded(
+                f"this server has no room for more listeners of {describe_account(account)}, whose"
+                f" share is {share}: close some, or use another server",
+                retry_after=5,
+            )
+
     @contextmanager
-    def listening(self, topics: tuple[str, ...], name: str, user: str, host: str) -> Iterator[None]:
+    def listening(
+        self, topics: tuple[str, ...], name: str, caller: Caller, host: str
+    ) -> Iterator[None]:
         stream = object()
-        self._streams[stream] = topics, Listener(name, user, host, self._server)
+        self._streams[stream] = topics, Listener(name, caller.user, host, self._server)
+        self._by_account[caller.account] += 1
         try:
             yield
         finally:
             del self._streams[stream]
+            self._by_account -= Counter([caller.account])
 
     def here(self, topic: str) -> Listeners:
         found = [listener for topics, listener in self._streams.values() if topic in topics]

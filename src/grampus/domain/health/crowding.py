@@ -62,6 +62,8 @@ def judge_usage(usage: Usage, node: str = "") -> Iterator[Condition]:
         account, held = usage.largest
         cause += f". The largest user is {describe_account(account)}, with {amount(held)}"
         cause += f" and a share of {amount(usage.largest_share)}"
+        if not account:
+            cause += f". That includes all {usage.what} from before users had shares"
     else:
         cause += f", with {amount(usage.total)} of {amount(usage.limit)}"
     yield Condition(f"many_{usage.what}", node, cause, _REMEDIES[usage.what], "warning")

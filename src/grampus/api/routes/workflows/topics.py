@@ -95,13 +95,14 @@ async def follow_topic(
             raise InvalidInput([Problem(message, field="header.last-event-id")])
         after = min(int(last_event_id), 2**53)
     check_stream_limit(shared)
+    shared.backend.listeners.check_share(rights.caller.account, shared.notifier.streams)
     # Read once before the status is sent, because it can raise Compacted.
     page = await shared.backend.reads.query(read_kept_events, topics, after, PAGE)
     if page is None:
         raise VersionMismatch("listening to events needs the newest Grampus on every server")
     peer = "" if request.client is None else request.client.host
     host = shared.backend.find_client(peer, request.headers.raw)
-    listed = shared.backend.listeners.listening(topics, name or "", rights.caller.user, host)
+    listed = shared.backend.listeners.listening(topics, name or "", rights.caller, host)
     headers = {HEARTBEAT_HEADER: f"{PROBE_INTERVAL_S:g}"}
     return StreamingResponse(_events(shared, topics, page, listed), headers=headers, media_type=SSE)
 
