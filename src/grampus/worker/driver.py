@@ -307,6 +307,7 @@ class Worker:
                 )
                 workspace.transfer.followers = self._link.followers
                 workspace.transfer.leader = self._link.bulk_address
+                workspace.transfer.moves = self._link.bulk_moves
                 if self._tls is not None:
                     movers = Movers(workspace.transfer.blobs, self._tls)
                     workspace.transfer.streams = StreamClient(movers, self.dialer)

@@ -383,6 +383,10 @@ class ServerLink:
         """Returns the server to which `request` sends."""
         return self._bulk.home
 
+    def bulk_moves(self) -> int:
+        """Returns how often that server has changed."""
+        return self._bulk.moves
+
     async def run_bulk(self) -> None:
         """Keeps a bulk connection open to the server of the registration, until cancelled."""
         await self._bulk.run()

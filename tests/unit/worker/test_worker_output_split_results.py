@@ -64,7 +64,7 @@ class Worker:
         results = Results(self.attempts, logs, self.blobs)
         masked = MaskedResults(self.attempts, logs, results)
         self.reader = output_reader.OutputReader(results, masked, self, AttemptTracking(folder))
-        self.uploaded = []
+        self.uploaded, self.moves = [], int
 
     async def upload(self, hash, is_column):
         if self.blobs.size(hash) < 0:

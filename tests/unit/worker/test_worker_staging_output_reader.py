@@ -15,7 +15,7 @@ import pytest
 from grampus.clock import SystemClock
 from grampus.domain.cluster.copying import StillCopying
 from grampus.domain.run import INLINE_LIMIT
-from grampus.errors import NoQuorum
+from grampus.errors import NoQuorum, NotFound
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.tasks.results.output import mark_returned, write_error, write_value
 from grampus.worker.core.inputs import ResultRead
@@ -184,9 +184,74 @@ def test_the_core_learns_how_long_an_upload_has_been_failing(monkeypatch) -> Non
             raise errors.pop(0)
 
     monkeypatch.setattr(output_reader, "retry_delays", lambda: iter([0.011] * 4))
-    transfer = SimpleNamespace(upload=upload, blobs=SimpleNamespace(size=lambda hash: 1))
+    transfer = SimpleNamespace(upload=upload, moves=int, blobs=SimpleNamespace(size=lambda hash: 1))
     reader = OutputReader(None, None, transfer, None, on_upload_failed=failures.append)
     assert asyncio.run(reader._upload(StagedAttempt(7, None, STEM, False), "hash"))
     assert [(each.n, each.error) for each in failures] == [(7, "no room")] * 3
     assert failures[0].failing_ms == 0
     assert failures[2].failing_ms >= 20
+
+
+class Servers:
+    """The servers as a worker sees them. They change after the first upload."""
+
+    def __init__(self, blobs: LocalBlobStore, change) -> None:
+        self.blobs, self._change = blobs, change
+        self.on_leader, self.on_followers, self.asked, self.moved = {}, {}, [], 0
+
+    def moves(self):
+        return self.moved
+
+    async def upload(self, hash, is_column=False):
+        self.on_leader[hash] = self.on_followers[hash] = self.blobs.path(hash).read_bytes()
+        change, self._change = self._change, lambda servers, hash: None
+        change(self, hash)
+
+    async def is_stored(self, hash):
+        self.asked.append(hash)
+        if len(self.asked) == 1:
+            raise NoQuorum("there is an election")
+        return hash in self.on_leader
+
+    async def fetch(self, hash):
+        if self.blobs.size(hash) < 0:
+            if hash not in self.on_followers:
+                raise NotFound(hash)
+            self.blobs.put(self.on_followers[hash])
+
+
+@pytest.mark.parametrize(
+    ("moves", "gone_from", "is_kept"),
+    [
+        (0, "", True),
+        (1, "", True),
+        (1, "leader followers", True),
+        (1, "leader worker", True),
+        (1, "leader followers worker", False),
+    ],
+)
+def test_no_report_names_a_blob_that_has_left_with_the_servers(
+    tmp_path, monkeypatch, moves, gone_from, is_kept
+) -> None:
+    def change(servers, hash):
+        servers.moved = moves
+        for place, copies in (("leader", servers.on_leader), ("followers", servers.on_followers)):
+            if place in gone_from:
+                copies.clear()
+        if "worker" in gone_from:
+            servers.blobs.path(hash).unlink()
+
+    monkeypatch.setattr(output_reader, "retry_delays", lambda: iter([0] * 4))
+    path = tmp_path / "attempts" / f"{STEM}.output"
+    path.parent.mkdir(parents=True)
+    write_value(str(path), "json", b'"%s"' % (b"x" * 100_000))
+    reader = make_reader(tmp_path)
+    servers = reader._transfer = Servers(LocalBlobStore(tmp_path / "blobs"), change)
+    staged = StagedAttempt(1, None, STEM, shell=False)
+    read = asyncio.run(reader.read(staged, Ended(1, 0, "exit", 0, "", 0, 0, True)))
+    if is_kept:
+        assert (read.broken, list(servers.on_leader)) == (False, [read.output.blob])
+    else:
+        assert (read.broken, read.output, read.partial) == (True, None, None)
+        assert "have left the cluster" in read.error
+    assert bool(servers.asked) == bool(moves)

@@ -40,6 +40,8 @@ class BulkConnection:
         #: Server of the current or last registration. `_home_changed` is set when it changes.
         self.home: Address | None = None
         self._home_changed = asyncio.Event()
+        #: How often it has changed.
+        self.moves = 0
         self._is_connected = asyncio.Event()
         self._is_wanted = asyncio.Event()
         #: When the first request since the last response was sent, in seconds of the event loop.
@@ -58,6 +60,7 @@ class BulkConnection:
         """Follows a new control connection, which leads from `local_host` to `home`."""
         if home != self.home:
             self.home = home
+            self.moves += 1
             if self.connection is not None:
                 self.connection.close(_MOVED)
             self._home_changed.set()

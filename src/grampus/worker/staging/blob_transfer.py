@@ -62,6 +62,8 @@ class BlobTransfer:
         self.followers: Followers | None = None
         #: Returns the address at which `request` arrives. It is set together with `followers`.
         self.leader: Callable[[], Address | None] = lambda: None
+        #: Returns how often that address has changed.
+        self.moves: Callable[[], int] = int
         #: Set if the cluster has TLS.
         self.streams: StreamClient | None = None
 

@@ -16,7 +16,7 @@ from grampus.domain.cluster.copying import StillCopying
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.domain.values.hash_lists import unpack_hashes
-from grampus.errors import GrampusError, NoQuorum, ServerUnreachable
+from grampus.errors import GrampusError, NoQuorum, NotFound, ServerUnreachable
 from grampus.system.disk_space import ROOM_TIMEOUT_S
 from grampus.worker.core.inputs import ResultRead, UploadFailed
 from grampus.worker.output.crashes import crash_warnings, has_died
@@ -39,6 +39,10 @@ log = logging.getLogger("grampus.worker")
 RENEW_AFTER_S = 60.0
 #: After this many seconds, a failing upload is the worker's trouble.
 STUCK_UPLOAD_S = 30.0
+_UPLOAD_LOST = (
+    "its output wasn't saved, because the servers that got a part of it have left the cluster"
+    " during the upload. Run the task again"
+)
 
 
 class OutputReader:
@@ -137,10 +141,37 @@ class OutputReader:
         try:
             read = await self._read_all(staged, ended)
             if read.columns and read.output and loop.time() - began >= RENEW_AFTER_S:
-                return await self._renew_columns(staged, ended, read)
-            return read
+                read = await self._renew_columns(staged, ended, read)
+            if await self._confirm_uploads(staged):
+                return read
+            read = replace(read, output=None, partial=None, files=None, parts=b"", columns=b"")
+            return read.as_failure(read.error or _UPLOAD_LOST, read.exception)
         finally:
             self._set_waiting(staged.n, "")
+
+    async def _confirm_uploads(self, staged: StagedAttempt) -> bool:
+        """Returns False if an upload is lost. Servers hand over only the blobs that the ledger
+        names, so those of a long upload may have left with the servers that got them."""
+        while hashes := [h for h, at in staged.uploaded.items() if at != self._transfer.moves()]:
+            if not all(await transfer_each(partial(self._confirm, staged), hashes)):
+                return False
+        return True
+
+    async def _confirm(self, staged: StagedAttempt, hash: str) -> bool:
+        transfer, delays = self._transfer, retry_delays()
+        while True:
+            staged.uploaded[hash] = transfer.moves()
+            try:
+                if await transfer.is_stored(hash):
+                    return True
+                staged.blobs.add(hash)
+                await transfer.fetch(hash)  # Only a follower may still have it.
+                return await self._upload(staged, hash)
+            except NotFound:
+                return False
+            except GrampusError as error:
+                self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")
+                await asyncio.sleep(next(delays))
 
     async def _upload_result(
         self, staged: StagedAttempt, ended: Ended, read: ResultRead
@@ -232,7 +263,9 @@ class OutputReader:
         staged.blobs.add(hash)
         while True:
             try:
+                moves = self._transfer.moves()
                 await self._transfer.upload(hash, is_column)
+                staged.uploaded[hash] = moves
                 return True
             except GrampusError as error:
                 self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")

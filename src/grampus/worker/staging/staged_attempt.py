@@ -105,6 +105,8 @@ class StagedAttempt(Struct):
     output_blob: str | None = None
     #: True if that is an index (`domain.values.columns`).
     is_split: bool = False
+    #: The blobs that it has uploaded, each with `BlobTransfer.moves` at the time.
+    uploaded: dict[str, int] = {}
 
     @property
     def function(self) -> str:
