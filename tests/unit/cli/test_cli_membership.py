@@ -7,7 +7,7 @@ import pytest
 
 from grampus.cli.cluster import membership
 from grampus.domain.health.files import NOT_YET, TO_ACCEPT_LOSS
-from grampus.errors import Refused
+from grampus.errors import NotLeader, Refused
 
 WAIT = Refused(f"{NOT_YET}: d still lacks 2 stored files. Keep a running, and try again")
 LOSS = Refused(f"a may have the only copy of 1 stored file (model m). {TO_ACCEPT_LOSS}")
@@ -25,6 +25,14 @@ def test_it_waits_for_copies_until_the_deadline(capsys):
     assert capsys.readouterr().err == "waiting, because d still lacks 2 stored files\n"
     with pytest.raises(Refused, match="Keep a running"):
         give_up(WAIT, deadline=0)
+
+
+def test_it_goes_on_waiting_when_another_server_leads(monkeypatch):
+    monkeypatch.setattr(membership, "PAUSE_S", 0)
+    deposed = NotLeader("this server is no longer the leader: try again")
+    assert give_up(WAIT, deposed, WAIT) == [False] * 4
+    with pytest.raises(NotLeader):
+        give_up(deposed, deadline=0)
 
 
 def test_only_a_person_who_was_told_accepts_a_loss(monkeypatch, capsys):

@@ -11,7 +11,7 @@ from grampus.cli.commands.safe_stop import Progress, read_deadline
 from grampus.cli.options import Connect, Yes, confirm
 from grampus.cli.output import escape, note
 from grampus.domain.health.files import KEEP_FOLDER, NOT_YET, TO_ACCEPT_LOSS
-from grampus.errors import Refused
+from grampus.errors import NotLeader, Refused
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ClusterInfo
@@ -25,6 +25,8 @@ AcceptLoss = Annotated[
 
 #: Number of checks whether a server is silent before it is replaced, and seconds between them.
 SILENCE_CHECKS, SILENCE_INTERVAL_S = 12, 0.5
+#: Seconds before a request is repeated for a new leader.
+PAUSE_S = 1.0
 
 
 def remove(
@@ -90,6 +92,11 @@ def _give_up(
     while True:
         try:
             return client.change_member(name, action, accept_loss=accept_loss)
+        except NotLeader:
+            if time.monotonic() >= deadline:
+                raise
+            progress.show("waiting, because the leader is changing")
+            time.sleep(PAUSE_S)
         except Refused as error:
             reason = str(error)
             if reason.startswith(NOT_YET) and time.monotonic() < deadline:
