@@ -34,6 +34,9 @@ class Come(Struct, frozen=True, array_like=True, tag="come"):
 class Go(Struct, frozen=True, array_like=True, tag="go"):
     reason: str
 
+    def __str__(self) -> str:
+        return self.reason
+
 
 class Number(Struct, frozen=True, array_like=True, tag="number"):
     n: int

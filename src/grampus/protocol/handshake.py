@@ -96,10 +96,15 @@ class Goodbye(Struct, frozen=True, array_like=True, tag="goodbye"):
     #: A name in `errors.NOT_ADMITTED` if the sender was not admitted, DEPOSED, or "".
     kind: str = ""
 
+    def __str__(self) -> str:
+        """Leaves out the advice to empty a folder, which may hold the last copy of a file. It is
+        still sent, because earlier releases recognize some reasons by their whole text."""
+        return self.reason.partition(": empty ")[0]
+
     def error(self, text: str, otherwise: type[GrampusError] = Refused) -> GrampusError:
         """Returns the error for the side that receives this message. `text` describes what was
         refused and by whom; the reason is appended."""
-        return NOT_ADMITTED.get(self.kind, otherwise)(f"{text}: {self.reason}")
+        return NOT_ADMITTED.get(self.kind, otherwise)(f"{text}: {self}")
 
 
 def accept_welcome(

@@ -129,7 +129,7 @@ class HelloGate(Generic[M]):
         answer, accepted, frame_limit = self._greet(message, connection.peer, connection.subject)
         connection.send(answer)
         if not accepted:
-            connection.fail(f"refused: {getattr(answer, 'reason', answer)}")
+            connection.fail(f"refused: {answer}")
             return
         connection.open(frame_limit)
         if self._opened is not None:
