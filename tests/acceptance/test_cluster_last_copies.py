@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 
 from tests.support.processes.cluster import site
-from tests.support.processes.node import until
+from tests.support.processes.node import Ground, until
 
 pytestmark = pytest.mark.raft
 
@@ -75,6 +75,21 @@ def test_the_last_copy_is_given_up_only_on_request_and_can_be_brought_back(tmp_p
         assert ground.cli("cluster", "check").returncode == 0
         removed = ground.cli("cluster", "remove", "a", "--yes")
         assert removed.returncode == 0, removed.stderr
-        ground.servers["a"].ended()
+        assert "empty" not in ground.servers["a"].ended()[1]
         assert ground.cli("dataset", "get", "sales", str(tmp_path / "got")).returncode == 0
         assert (tmp_path / "got" / "rows").read_bytes() == content
+
+
+def test_a_single_node_reports_a_lost_file_until_it_is_back(tmp_path):
+    ground = Ground(tmp_path)
+    with ground.up(), ground.client() as client:
+        (tmp_path / "sales").mkdir()
+        rows = ground.write("sales/rows", os.urandom(100_000).hex())
+        assert ground.cli("dataset", "put", "sales", str(rows.parent)).returncode == 0
+        file = next(tmp_path.glob("**/blobs/??/*"))
+        away = file.rename(tmp_path / "away")
+        for lost in (1, 0):
+            assert client.check_files().lost.count == client.cluster().lost_files == lost
+            until(lambda n=lost: [each.kind for each in client.health()].count("files_lost") == n)
+            if lost:
+                away.rename(file)

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import httpx
 import msgspec
@@ -214,7 +214,7 @@ def alone(log: SingleNodeReplica, ledger: Ledger, snapshots: Snapshots) -> Stand
         lambda: ledger.apply_version,
         snapshots,
         lambda: "",
-        AsyncMock(return_value=FileCheck()),
+        Mock(check=AsyncMock(return_value=FileCheck()), lost=0),
     )
 
 

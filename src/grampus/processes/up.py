@@ -72,6 +72,7 @@ from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.blob_survey import BlobSurvey
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
+from grampus.server.maintenance.standalone_files import StandaloneFiles
 from grampus.server.maintenance.standalone_listing import StandaloneListing
 from grampus.server.repair.ledger_care import read_facts
 from grampus.server.repair.secret_sums import check_secrets
@@ -213,11 +214,13 @@ class StandaloneNode:
         health.sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
         health.local_sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
         survey = BlobSurvey(self._blobs, connections.run_readers, self._bucket.blobs.outside_bucket)
+        self._files = StandaloneFiles(survey)
+        health.sources.append(self._files.conditions)
         self._cluster = StandaloneCluster(
             config.name, str(config.listen), folder.identity, replica, lambda: ledger.apply_version,
             self._bucket.snapshots,
             lambda: self._services.clock.doubt,
-            survey.check_alone,
+            self._files,
             free_disk=lambda: free_and_reserve(config.data)[0],
         )  # fmt: skip
         replica.check_commands = ledger.check_apply_version
@@ -287,6 +290,7 @@ class StandaloneNode:
             in_background("maintaining the bucket", self._bucket.run),
             self._upkeep.run(),
             in_background("watching the disk", self._disk_alert.run),
+            in_background("checking the stored files", self._files.run),
             in_background("watching what expires", self._expiries.run),
             in_background("listing this node", listing.run),
             in_background("keeping the release", self._release.run),

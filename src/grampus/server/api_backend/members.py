@@ -19,6 +19,7 @@ from grampus.rpc.subject import WORKER
 from grampus.server.api_backend.join_tokens import JoinTokenAdmin
 from grampus.server.api_backend.ledger_checks import NO_OTHER_SERVER, LedgerChecks
 from grampus.server.api_backend.snapshots import Snapshots
+from grampus.server.maintenance.standalone_files import StandaloneFiles
 from grampus.storage.data_folder import Identity
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ class StandaloneCluster:
         apply_version: Callable[[], int],
         snapshots: Snapshots,
         doubt: Callable[[], str],
-        check_files: Callable[[], Coroutine[Any, Any, FileCheck]],
+        files: StandaloneFiles,
         free_disk: Callable[[], int | None] = lambda: None,
     ) -> None:
         """`address`: of the HTTP API, for status. `doubt` returns why the clock of this node holds
@@ -58,7 +59,7 @@ class StandaloneCluster:
         self._name = name
         self._free_disk = free_disk
         self._doubt = doubt
-        self.check_files = check_files
+        self._files, self.check_files = files, files.check
         self.address = address
         self._identity = identity
         self._replica = replica
@@ -107,6 +108,7 @@ class StandaloneCluster:
             applied=replica.applied_index,
             members=(member,),
             can_lose=0,
+            lost_files=self._files.lost,
             apply_version=version,
             advice=(
                 "This is a single node. To make its folder the first server of a cluster, stop it,"

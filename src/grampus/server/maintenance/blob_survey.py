@@ -97,10 +97,6 @@ class BlobSurvey:
                     found.add(hash, 0, _NOBODY)
         return found
 
-    async def check_alone(self) -> FileCheck:
-        """Checks the files of a single node."""
-        return await self.summarize(await self.take((), _ask_nobody))
-
     async def summarize(self, found: Findings) -> FileCheck:
         return FileCheck(
             await self.describe(found.lost_count, list(found.lost)),
@@ -127,7 +123,3 @@ class BlobSurvey:
         if not hashes:
             return []
         return await self._missing_of(await self._query(RunQueries.referenced_blobs, hashes))
-
-
-async def _ask_nobody(server: int, hashes: list[str]) -> None:
-    return None
