@@ -307,7 +307,6 @@ class LeaderServices:
                 contexts,
                 self.clock.now,
                 self.vault,
-                lambda: self.workers.definitions,
                 lambda: self.workers.registrations,
             )
             return SchedulerDriver(

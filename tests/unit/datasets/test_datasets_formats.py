@@ -62,7 +62,7 @@ def test_a_python_without_the_codec_uses_plain_packs(shelf, data, monkeypatch):
 
 
 def test_format_1_lasts_until_it_may_end_and_never_returns(shelf, data, tmp_path):
-    assert [choose_format(*x) for x in ((False, [12]), (True, [12, 11]), (True, [12]))] == [1, 1, 2]
+    assert (choose_format(False), choose_format(True)) == (1, 2)
     os.utime(data / "b/rows.csv", (5, 5))
     assert shelf.commit(data, format=1).content.data.startswith(FIRST_FORMAT_MARK)
     assert shelf.sent > len(ROWS)

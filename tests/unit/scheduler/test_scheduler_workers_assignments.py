@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Iterable
 
 import msgspec
-import pytest
 
 from grampus.domain.large_params import set_large_aside
 from grampus.domain.model import manifest_hash
@@ -56,7 +55,7 @@ class Vault:
 
 
 def invocations(
-    book: Models, *tasks: Action | Task, vault: Vault | None = None, params=b"{}", workers=dict
+    book: Models, *tasks: Action | Task, vault: Vault | None = None, params=b"{}"
 ) -> list[Invocation]:
     """Submits a run of these tasks, and returns what workers get for them."""
     listed = [
@@ -70,9 +69,7 @@ def invocations(
     book.do(SubmitRun(1, "r1", "s", version, params, "x", 0, 1))
     keys = KeyQueries(book.ledger.database)
     contexts = EndpointContexts("token", keys, lambda: "http://x:1", lambda: 0)
-    builder = AssignmentBuilder(
-        book.queries, lambda data: "", contexts, lambda: 1_000, vault, workers
-    )
+    builder = AssignmentBuilder(book.queries, lambda data: "", contexts, lambda: 1_000, vault)
     built = [builder.build(SendAssign(1, 1, "r1", index, 1, 7)) for index in range(len(tasks))]
     return [assign.invocation for assign in built if assign is not None]
 
@@ -164,10 +161,7 @@ def test_a_description_is_no_template() -> None:
     assert [made.inputs for made in invocations(Models(), first, Shell("true"))] == [{}, {}]
 
 
-@pytest.mark.parametrize("version", [12, 13])
-def test_a_worker_that_would_show_code_a_placeholder_refuses_it(version):
+def test_only_code_gets_the_large_params_that_its_task_does_not_name():
     params, _ = set_large_aside({"order": "x" * 1000}, 100)
-    python, shell = invocations(
-        Models(), Python("a:b"), Shell("x"), params=params, workers=lambda: {1: version, 2: 12}
-    )
-    assert ("Upgrade" in python.refusal, shell.refusal) == (version == 12, "")
+    python, shell = invocations(Models(), Python("a:b"), Shell("x"), params=params)
+    assert (len(python.inputs), python.refusal, shell.inputs) == (1, "", {})

@@ -15,11 +15,10 @@ from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.storage.sqlite import Database
 
 
-def choose_format(is_active: bool, workers: Iterable[int]) -> int:
+def choose_format(is_active: bool) -> int:
     """Returns the format for a dataset that is new, or still in the first one. `is_active` says
-    whether the cluster has COMPRESSION_VERSION. `workers` has the version of each connected one."""
-    is_known = is_active and all(version >= COMPRESSION_VERSION for version in workers)
-    return NEWEST_FORMAT if is_known else FIRST_FORMAT
+    whether the cluster has COMPRESSION_VERSION."""
+    return NEWEST_FORMAT if is_active else FIRST_FORMAT
 
 
 def has_new_format(db: Database, names: Iterable[str]) -> bool:

@@ -54,7 +54,6 @@ from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
 from grampus.ledger.apply_versions import (
     COLUMN_VERSION,
-    KEPT_EVENT_VERSION,
     OUTLINE_VERSION,
     SPLIT_VERSION,
     TRIAL_VERSION,
@@ -170,12 +169,11 @@ class AssignmentBuilder:
         contexts: EndpointContexts,
         now: Callable[[], int],
         vault: SecretReader | None = None,
-        worker_versions: Callable[[], Mapping[int, int]] = dict,
         registrations: Callable[[], Mapping[int, Register]] = dict,
     ) -> None:
         """`keep_blob` stores bytes durably in the blob store and returns their hash. Without a
         `vault` there are no secrets. `now` returns the wall time in ms."""
-        self._now, self._worker_versions = now, worker_versions
+        self._now = now
         self._queries, self._registrations = queries, registrations
         self._keep_blob = keep_blob
         #: Blobs of built assignments that are not stored yet, by hash.
@@ -266,11 +264,7 @@ class AssignmentBuilder:
         ):
             inputs = self._within_limit(inputs | passed)
         if MARK in run.params and isinstance(task.action, Python | Notebook):  # For `context()`.
-            large = large_params(self._queries, order.run, References(all_params=True))
-            inputs |= large
-            known = self._worker_versions().get(order.session, KEPT_EVENT_VERSION)
-            if large and known < KEPT_EVENT_VERSION:
-                refusal = "its worker is too old for an event this large. Upgrade it, and rerun"
+            inputs |= large_params(self._queries, order.run, References(all_params=True))
         if isinstance(task.action, Notebook) and task.action.path is not None:
             note = run_note(self._queries, order.run, task_index(order.index))
             inputs |= {} if note is None else {NOTE_INPUT: note}
@@ -361,7 +355,7 @@ class AssignmentBuilder:
             ),
         )  # fmt: skip
         if datasets:
-            assign = with_format(self._queries, assign, self._worker_versions())
+            assign = with_format(self._queries, assign)
         if task.requires or model is not None:
             pins = read_scope(self._queries, order.run, order.index)
             assign = replace(assign, invocation=replace(assign.invocation, pins=pins))
@@ -372,12 +366,10 @@ class AssignmentBuilder:
         return self._with_booking(assign, order, run) if run.graph.booked else assign
 
     def _splits_columns(self, task: Task, index: int) -> bool:
-        """Earlier workers can read a split result, but need memory to join its chunks."""
         return (
             isinstance(task.action, Python)
             and (element_number(index) or 0) < MAX_SPLIT_ELEMENTS
             and self._queries.has_version(COLUMN_VERSION)
-            and all(known >= COLUMN_VERSION for known in self._worker_versions().values())
         )
 
     def _with_booking(self, assign: Assign, order: SendAssign, run: RunContext) -> Assign | None:

@@ -9,21 +9,20 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.options import DatasetUse, in_full, uses_of
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.flow.own_partitions import Dates, passes
 from grampus.domain.workflow import DatasetRead
-from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
+from grampus.ledger.apply_versions import COMPRESSION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
 from grampus.ledger.runs.dataset_flow.earlier_rules import names_many
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.viewpoints import describe_surprises
-from grampus.ledger.runs.dataset_formats import choose_format, needed_by_datasets
+from grampus.ledger.runs.dataset_formats import choose_format
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     is_draft,
@@ -220,14 +219,6 @@ def _passes(read_and_dates: bytes) -> bool:
     return passes(*msgspec.json.decode(read_and_dates, type=tuple[DatasetRead, list[Dates]]))
 
 
-def with_format(queries: RunQueries, assign: Assign, workers: Mapping[int, int]) -> Assign:
-    """`workers` has the apply version of each session. An earlier one can have been chosen for a
-    task that was already waiting when its dataset got the new format."""
-    is_active, refusal = queries.has_version(COMPRESSION_VERSION), assign.invocation.refusal
-    if (known := workers.get(assign.session, PARTITION_VERSION)) < PARTITION_VERSION:
-        names = [each.dataset for each in assign.invocation.datasets]
-        if known < needed_by_datasets(queries.database, names):
-            refusal = WORKER_TOO_OLD
-    format = choose_format(is_active, workers.values())
-    invocation = replace(assign.invocation, dataset_format=format, refusal=refusal)
-    return replace(assign, invocation=invocation)
+def with_format(queries: RunQueries, assign: Assign) -> Assign:
+    format = choose_format(queries.has_version(COMPRESSION_VERSION))
+    return replace(assign, invocation=replace(assign.invocation, dataset_format=format))

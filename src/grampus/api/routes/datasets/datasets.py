@@ -430,10 +430,8 @@ async def find_missing(
     await require_writable(uploads.backend, name)
     stored = await usable_sizes(uploads, name, sender, asked.hashes)
     is_active = await uploads.backend.reads.query(RunQueries.has_version, COMPRESSION_VERSION)
-    workers = await uploads.backend.connected_workers()
-    known = [0] if workers is None else [each.definitions for each in workers.values()]
     missing = [hash for hash in asked.hashes if hash not in stored]
-    return MissingDatasetParts(missing=missing, format=choose_format(is_active, known))
+    return MissingDatasetParts(missing=missing, format=choose_format(is_active))
 
 
 @router.put(
