@@ -24,8 +24,8 @@ BLOB_TABLES = {
 _OWNERS = {
     "output": "SELECT 'run ' || run FROM output WHERE blob",
     "workflow_version": "SELECT 'code of ' || name FROM workflow_version WHERE bundle",
-    "note_version": "SELECT 'note ' || n.path FROM note_version v JOIN note n ON n.id = v.note"
-    " WHERE v.hash",
+    "note_version": "SELECT 'notebook ' || n.path FROM note_version v"
+    " JOIN note n ON n.id = v.note WHERE v.hash",
     "run_note": "SELECT 'run ' || run FROM run_note WHERE hash",
     "model_blob": "SELECT 'model ' || model FROM model_blob WHERE hash",
     "outcome": "SELECT 'run ' || run FROM outcome WHERE hash",

@@ -78,7 +78,7 @@ def take_backup(job: TakeBackup, tell: Tell, pace: Pace) -> None:
         tell(rotate(shelf, pace.rest))
         raise Refused(
             f"it was written without {len(contents.missing)} of the stored files, because no"
-            f" reachable server has them. The first is {contents.missing[0]}"
+            " reachable server has them (see grampus cluster check)"
         )
     delete_orphans(job)
 
