@@ -17,7 +17,7 @@ from grampus.ids import content_hash
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import GetBlob, GetBlobs
 from grampus.scheduler.workers.blob_handler import PIECE_BYTES, BlobHandler
-from grampus.server.maintenance import blob_repair, blob_survey
+from grampus.server.maintenance import blob_fetcher, blob_repair, blob_survey
 from grampus.server.maintenance.blob_fetcher import BlobFetcher
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
@@ -155,3 +155,32 @@ async def test_a_damaged_copy_neither_counts_nor_holds_the_server_up(tmp_path, i
     assert (cluster.stores[1].size(hash), cluster.repair.report().lost) == (
         (4, 0) if intact else (-1, 1)
     )
+
+
+@looped
+async def test_a_check_only_looks_and_asks_only_the_other_members(tmp_path):
+    cluster = Cluster(tmp_path)
+    cluster.store(b"a", 2, 3)
+    cluster.replica.members = replace(cluster.replica.members, lost=(3,))
+    cluster.request = AsyncMock(wraps=cluster.request)
+    assert (await cluster.repair.lost_without(2)).count == 1
+    assert [(x.args[0], x.args[1].only_looks) for x in cluster.request.mock_calls] == [(2, True)]
+
+
+@pytest.mark.parametrize(("slow_s", "most"), [(-1, 1), (3600, blob_fetcher.MAX_REQUESTS)])
+@looped
+async def test_a_slow_link_gets_one_request_at_a_time(tmp_path, monkeypatch, slow_s, most):
+    running, counts = set(), []
+
+    async def fetch_one(hash):
+        running.add(hash)
+        await asyncio.sleep(0)
+        counts.append(len(running))
+        running.remove(hash)
+        return True
+
+    monkeypatch.setattr(blob_fetcher, "SLOW_REQUEST_S", slow_s)
+    cluster = Cluster(tmp_path, version=14)
+    wanted = {str(number): blob_survey.Wanted(1, frozenset([2])) for number in range(20)}
+    assert await BlobFetcher(cluster.stores[1], cluster, fetch_one).fetch(wanted, str) == 20
+    assert max(counts) == most

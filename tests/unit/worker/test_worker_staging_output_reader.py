@@ -247,11 +247,12 @@ def test_no_report_names_a_blob_that_has_left_with_the_servers(
     write_value(str(path), "json", b'"%s"' % (b"x" * 100_000))
     reader = make_reader(tmp_path)
     servers = reader._transfer = Servers(LocalBlobStore(tmp_path / "blobs"), change)
-    staged = StagedAttempt(1, None, STEM, shell=False)
+    staged, waits = StagedAttempt(1, None, STEM, shell=False), []
+    reader._set_waiting = lambda n, what: waits.append(what)
     read = asyncio.run(reader.read(staged, Ended(1, 0, "exit", 0, "", 0, 0, True)))
     if is_kept:
         assert (read.broken, list(servers.on_leader)) == (False, [read.output.blob])
     else:
         assert (read.broken, read.output, read.partial) == (True, None, None)
         assert "have left the cluster" in read.error
-    assert bool(servers.asked) == bool(moves)
+    assert bool(servers.asked) == bool(moves) == ("there is an election" in waits[0])
