@@ -109,7 +109,8 @@ def test_a_worker_whose_uploads_fail_says_so(tmp_path, monkeypatch, error, leade
         workspace = Process(tmp_path).workspace
         transfer, areas = workspace.transfer, workspace.areas
         transfer.leader, transfer.upload = lambda: leader, AsyncMock(side_effect=[error("no"), 1])
-        task = asyncio.ensure_future(areas.common.output._upload(Mock(), transfer.blobs.put(b"1")))
+        staged, hash = Mock(uploaded={}), transfer.blobs.put(b"1")
+        task = asyncio.ensure_future(areas.common.output._upload(staged, hash))
         await asyncio.sleep(0)
         assert ("uploads don't get through" in areas.trouble()) == is_trouble
         assert (await task, areas.trouble()) == (True, "")

@@ -48,7 +48,6 @@ class Process:
             str,
             Mock(),
             bool,
-            bool,
             lambda: isolation,
         )
         self.workspace = Workspace(
