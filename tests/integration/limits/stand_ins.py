@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 from grampus.api.backend import GatewayStatus, LedgerCheck
 from grampus.api.service_calls import ServiceReply
+from grampus.domain.health.files import FileCheck
 from grampus.ledger.bucket.queries import StorageView
 from grampus.protocol import CommandState, LogChunk, OpenPort, PortOpened
 from grampus.rpc.certificates import create_authority
@@ -56,6 +57,7 @@ def with_stand_ins(backend):
             make_token=returning(("token", 1)),
             list_tokens=returning([]),
             revoke=returning(None),
+            check_files=returning(FileCheck()),
             begin_check=returning(1),
             check=lambda index: LedgerCheck(index, None, ()),
         ),
