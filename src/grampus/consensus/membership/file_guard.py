@@ -26,7 +26,7 @@ class StoredFiles(Protocol):
         ...
 
     async def lost_without(self, server: int) -> MissingFiles:
-        """Checks anew which files no other server is known to have, except for those that are lost
+        """Checks again which files no other server is known to have, except for those that are lost
         already. Raises GrampusError."""
         ...
 

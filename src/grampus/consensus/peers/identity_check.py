@@ -45,7 +45,7 @@ def _key_owner_refusal(members: Members, hello: Hello, key: str) -> str:
         return ""
     return (
         f"the certificate belongs to server {owner.name}, which has another id: each folder has a"
-        " key of its own, so let it join anew with a new folder"
+        " key of its own, so let it join again with a new folder"
     )
 
 
