@@ -33,11 +33,12 @@ from grampus.ledger.commands import COMMAND_TYPES, RaiseVersion, ReportChecksum,
 from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.keys.commands import is_small_key_command
 from grampus.ledger.keys.keyspace import Keyspace, forget_history
+from grampus.ledger.migrations.scripts import migrate_schema
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitRun, is_attempt_command, is_submit_command
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.schema_check import schema_differences
-from grampus.storage.sqlite import Database, migrate
+from grampus.storage.sqlite import Database
 from grampus.storage.sqlite.database import damaged
 from grampus.storage.sqlite.migrations import schema_version
 
@@ -138,7 +139,7 @@ class Ledger:
     def _create(self) -> None:
         """Creates the tables and counters of an empty ledger, at the first apply version."""
         with self._db.transaction():
-            migrate(self._db, versions.migrations(), versions.FIRST)
+            migrate_schema(self._db, versions.FIRST)
             self._db.executemany(
                 "INSERT INTO meta (key, value) VALUES (?, ?)",
                 [
@@ -251,7 +252,7 @@ class Ledger:
         if to > self._newest:
             why = f"it raises the ledger to apply version {to}, {self._newest} is known here"
             raise Outdated(_OUTDATED.format(index=index, why=why))
-        migrate(self._db, versions.migrations(), to)
+        migrate_schema(self._db, to)
         self._set("apply_version", to)
         self._handlers = versions.handlers(to)
         self._graphs.clear()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from grampus.ledger import versions
+from grampus.ledger.migrations.scripts import migrations
 from grampus.storage.sqlite import Database, migrate
 from grampus.storage.sqlite.migrations import Migration, schema_version
 
@@ -18,7 +18,8 @@ _COMMENT = re.compile(r"--[^\n]*")
 
 def schema_differences(database: Database) -> list[str]:
     """Returns the names of the tables and indexes that are missing, unknown or different."""
-    expected = expected_definitions(tuple(versions.migrations()), schema_version(database))
+    version = schema_version(database)
+    expected = expected_definitions(migrations(version), version)
     return sorted({name for name, _ in expected ^ _definitions(database)})
 
 

@@ -1,5 +1,5 @@
-"""The apply versions that this program knows. Each has a handler for every command, and the scripts
-that create its schema from the previous one.
+"""The apply versions that this program knows. Each has a handler for every command. Their schemas
+are in `migrations/`.
 
 The apply version of a ledger is stored in the ledger. A new file always starts with FIRST, whatever
 program creates it, so that applying a log from its beginning always gives the same ledger. The
@@ -7,15 +7,12 @@ command `commands.RaiseVersion` increases it.
 
 The rules of a released version never change. A handler that decides differently, a new command or a
 new column belongs to the next version, which keeps all other rules. A command that needs an
-additional field becomes a new command. A script has the number of the version whose schema it
-creates; a version that changes no table has an empty tuple of scripts.
+additional field becomes a new command.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache
-from importlib.resources import files
 from typing import Any
 
 from msgspec import Struct
@@ -78,7 +75,6 @@ from grampus.ledger.subject import Chain, Handler, Subject, compose, handlers_of
 from grampus.ledger.topics import handlers as topics
 from grampus.ledger.vault import handlers as vault
 from grampus.ledger.windows import handlers as windows
-from grampus.storage.sqlite import Migration
 
 FIRST = 1
 #: The newest version that is released. Handlers and scripts of a later one may still change.
@@ -145,121 +141,6 @@ SUBJECTS: tuple[Subject, ...] = (
     access.LEAVERS,
     access.ACTORS,
 )  # fmt: skip
-#: The scripts of each version, as (package, file name), in the order in which they run.
-SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
-    1: (("grampus.ledger.keys", "schema.sql"), ("grampus.ledger.runs", "schema.sql")),
-    2: (("grampus.ledger.runs", "schema_2.sql"),),
-    3: (
-        ("grampus.ledger.runs", "schema_3.sql"),
-        ("grampus.ledger.services", "schema_3.sql"),
-        ("grampus.ledger.notes", "schema_3.sql"),
-    ),
-    4: (
-        ("grampus.ledger.runs", "schema_4.sql"),
-        ("grampus.ledger.services", "schema_4.sql"),
-        ("grampus.ledger.models", "schema_4.sql"),
-        ("grampus.ledger.vault", "schema_4.sql"),
-        ("grampus.ledger.alerts", "schema_4.sql"),
-        ("grampus.ledger.deadlines", "schema_4.sql"),
-        ("grampus.ledger.heartbeat_calls", "schema_4.sql"),
-        ("grampus.ledger.topics", "schema_4.sql"),
-    ),
-    5: (
-        ("grampus.ledger.runs", "schema_5.sql"),
-        ("grampus.ledger.succeeded_ticks", "schema_5.sql"),
-        ("grampus.ledger.backfills", "schema_5.sql"),
-        ("grampus.ledger.following", "schema_5.sql"),
-        ("grampus.ledger.pools", "schema_5.sql"),
-        ("grampus.ledger.topics", "schema_5.sql"),
-    ),
-    6: (("grampus.ledger.runs", "schema_6.sql"), ("grampus.ledger.alerts", "schema_6.sql")),
-    7: (),
-    8: (
-        ("grampus.ledger.alerts", "schema_8.sql"),
-        ("grampus.ledger.topics", "schema_8.sql"),
-        ("grampus.ledger.publishing", "schema_8.sql"),
-        ("grampus.ledger.deployments", "schema_8.sql"),
-        ("grampus.ledger.windows", "schema_8.sql"),
-        ("grampus.ledger.models", "schema_8.sql"),
-        ("grampus.ledger.services", "schema_8.sql"),
-        ("grampus.ledger.succeeded_ticks", "schema_8.sql"),
-        ("grampus.ledger.backfills", "schema_8.sql"),
-        ("grampus.ledger.notes", "schema_8.sql"),
-        ("grampus.ledger.reservations", "schema_8.sql"),
-        ("grampus.ledger.labels", "schema_8.sql"),
-        ("grampus.ledger.bookings", "schema_8.sql"),
-        ("grampus.ledger.access", "schema_8.sql"),
-    ),
-    9: (
-        ("grampus.ledger.deployments", "schema_9.sql"),
-        ("grampus.ledger.run_warnings", "schema_9.sql"),
-        ("grampus.ledger.access", "schema_9.sql"),
-        ("grampus.ledger.calls", "schema_9.sql"),
-        ("grampus.ledger.cache", "schema_9.sql"),
-        ("grampus.ledger.runs", "schema_9_blobs.sql"),
-        ("grampus.ledger.outputs", "schema_9.sql"),
-        ("grampus.ledger.bucket", "schema_9.sql"),
-        ("grampus.ledger.elastic", "schema_9.sql"),
-        ("grampus.ledger.experiments", "schema_9.sql"),
-        ("grampus.ledger.quotas", "schema_9.sql"),
-        ("grampus.ledger.airflow", "schema_9.sql"),
-        ("grampus.ledger.services", "schema_9.sql"),
-    ),
-    10: (
-        ("grampus.ledger.packages", "schema_10.sql"),
-        ("grampus.ledger.services", "schema_10.sql"),
-        ("grampus.ledger.calls", "schema_10.sql"),
-        ("grampus.ledger.runs", "schema_10_reruns.sql"),
-        ("grampus.ledger.backfills", "schema_10.sql"),
-        ("grampus.ledger.bucket", "schema_10.sql"),
-        ("grampus.ledger.runs", "schema_10_callees.sql"),
-        ("grampus.ledger.calls", "schema_10_parking.sql"),
-        ("grampus.ledger.airflow", "schema_10.sql"),
-        ("grampus.ledger.airflow", "schema_10_rules.sql"),
-        ("grampus.ledger.restores", "schema_10.sql"),
-        ("grampus.ledger.expiry", "schema_10.sql"),
-        ("grampus.ledger.lineage", "schema_10.sql"),
-    ),
-    11: (
-        ("grampus.ledger.keys", "schema_11.sql"),
-        ("grampus.ledger.services", "schema_11.sql"),
-        ("grampus.ledger.health", "schema_11.sql"),
-        ("grampus.ledger.datasets", "schema_11.sql"),
-        ("grampus.ledger.links", "schema_11.sql"),
-        ("grampus.ledger.deployments", "schema_11.sql"),
-        ("grampus.ledger.packages", "schema_11.sql"),
-        ("grampus.ledger.airflow", "schema_11_waits.sql"),
-        ("grampus.ledger.homes", "schema_11.sql"),
-        ("grampus.ledger.assets", "schema_11.sql"),
-    ),
-    12: (
-        ("grampus.ledger.runs", "schema_12_versions.sql"),
-        ("grampus.ledger.isolation", "schema_12.sql"),
-        ("grampus.ledger.dates", "schema_12.sql"),
-        ("grampus.ledger.datasets", "schema_12.sql"),
-        ("grampus.ledger.datasets", "schema_12_earlier.sql"),
-        ("grampus.ledger.holdouts", "schema_12.sql"),
-    ),
-    13: (
-        ("grampus.ledger.datasets", "schema_13.sql"),
-        ("grampus.ledger.tick_windows", "schema_13.sql"),
-        ("grampus.ledger.datasets", "schema_13_partition_versions.sql"),
-        ("grampus.ledger.services", "schema_13.sql"),
-        ("grampus.ledger.pools", "schema_13.sql"),
-        ("grampus.ledger.topics", "schema_13.sql"),
-        ("grampus.ledger.access", "schema_13.sql"),
-        ("grampus.ledger.deployments", "schema_13.sql"),
-        ("grampus.ledger.run_warnings", "schema_13.sql"),
-        ("grampus.ledger.datasets", "schema_13_claims.sql"),
-    ),
-    14: (("grampus.ledger.datasets", "schema_14.sql"), ("grampus.ledger.pauses", "schema_14.sql")),
-    15: (
-        ("grampus.ledger.restores", "schema_15.sql"),
-        ("grampus.ledger.services", "schema_15.sql"),
-        ("grampus.ledger.vault", "schema_15.sql"),
-        ("grampus.ledger.keys", "schema_15.sql"),
-    ),
-}
 
 
 class Handlers(Struct, frozen=True):
@@ -294,16 +175,3 @@ def command_types(to: int) -> list[type[Any]]:
         if subject.since <= to:
             kinds += (*subject.commands, *subject.contains)
     return list(dict.fromkeys(kinds))
-
-
-@cache
-def _read_script(package: str, name: str) -> str:
-    return files(package).joinpath(name).read_text()
-
-
-def migrations() -> list[Migration]:
-    """Returns the schema scripts of all versions, in order."""
-    return [
-        Migration(number, "\n".join(_read_script(*script) for script in scripts))
-        for number, scripts in sorted(SCRIPTS.items())
-    ]

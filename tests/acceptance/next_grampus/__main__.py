@@ -22,6 +22,7 @@ from grampus.ledger import versions
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.keyspace import Keyspace
+from grampus.ledger.migrations.scripts import scripts
 from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.server.maintenance import ledger_audit
 
@@ -71,8 +72,7 @@ def has_seven_slots(workflow: Workflow) -> bool:
 
 cluster_handlers.HANDLERS[NEXT] = {**cluster_handlers.HANDLERS[NOW], Put: put, Mark: mark}
 runs_handlers.HANDLERS[NEXT] = runs_handlers.HANDLERS[NOW]
-sys.path.append(str(Path(__file__).parents[1]))  # The ledger reads the script from this package.
-versions.SCRIPTS[NEXT] = (("next_grampus", "schema_next.sql"),)
+scripts()[NEXT] = Path(__file__).with_name("schema_next.sql").read_text()
 ClusterServer.put = marking_put  # type: ignore[method-assign]
 Handler._start_put = start_put
 required_version.NEW_FEATURES = (

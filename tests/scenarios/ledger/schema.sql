@@ -1,5 +1,5 @@
 -- The ledger's schema at apply version 15. Written by `make generate`; don't edit it.
--- The scripts in src/grampus/ledger/*/schema*.sql explain the columns.
+-- The scripts in src/grampus/ledger/migrations/ explain the columns.
 
 CREATE TABLE accepted_time (
     workflow TEXT NOT NULL, last INTEGER NOT NULL, first INTEGER NOT NULL,

@@ -9,7 +9,7 @@ from grampus.ledger.ledger import Ledger
 FILE = Path(__file__).with_name("schema.sql")
 HEADER = """\
 -- The ledger's schema at apply version {}. Written by `make generate`; don't edit it.
--- The scripts in src/grampus/ledger/*/schema*.sql explain the columns.
+-- The scripts in src/grampus/ledger/migrations/ explain the columns.
 """
 
 

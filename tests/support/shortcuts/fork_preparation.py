@@ -48,11 +48,12 @@ def analyze_routes():
 def read_schema():
     from grampus.ledger import versions
     from grampus.ledger.ledger import Ledger
+    from grampus.ledger.migrations.scripts import migrations
     from grampus.ledger.schema_check import expected_definitions
     from grampus.protocol import Message
     from grampus.rpc.wire.codec import Codec
 
-    expected_definitions(tuple(versions.migrations()), versions.newest())
+    expected_definitions(migrations(versions.newest()), versions.newest())
     # msgspec remembers the annotations of all commands and messages.
     Ledger(None).close()
     Codec(Message)

@@ -14,11 +14,12 @@ import apsw
 from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.ledger import Ledger
-from grampus.storage.sqlite import Database, migrate
+from grampus.ledger.migrations.scripts import migrate_schema, scripts
+from grampus.storage.sqlite import Database
 
 _RAISE = encode_command(RaiseVersion(0, 0))[:-2]
 _HANDLERS = versions.handlers
-_MIGRATIONS = tuple(versions.migrations())
+_SCRIPTS = dict(scripts())
 #: Bytes 18 and 19 of a SQLite file say whether it has a WAL, which a database in memory can't have.
 _WITHOUT_WAL = b"\x01\x01"
 
@@ -30,7 +31,7 @@ def _migrated(content, version):
     database = Database(connection, ":memory:")
     database.execute("PRAGMA foreign_keys = ON")
     with database.transaction():
-        migrate(database, _MIGRATIONS, version)
+        migrate_schema(database, version)
     return connection
 
 
@@ -41,7 +42,7 @@ def _copy_migrated(ledger, command):
         ledger.apply_version == versions.FIRST < version <= ledger._newest
         and (ledger._path == ":memory:" or ledger.applied_index == 0)
         and not connection.in_transaction
-        and tuple(versions.migrations()) == _MIGRATIONS
+        and scripts() == _SCRIPTS
     ):
         source = _migrated(connection.serialize("main"), version)
         with connection.backup("main", source, "main") as backup:

@@ -7,6 +7,7 @@ import hashlib
 import pytest
 
 from grampus.ledger import versions
+from grampus.ledger.migrations.scripts import migrations
 
 RELEASED = {
     1: "6fdd72f39274db489ea14b27231a0064f2ed797b15f5dfad7f20c52ca6d213bd",
@@ -26,7 +27,7 @@ RELEASED = {
 }
 
 
-@pytest.mark.parametrize("version", range(versions.FIRST, versions.RELEASED + 1))
+@pytest.mark.parametrize("version", range(1, versions.RELEASED + 1))
 def test_the_schema_of_a_released_version_stays_as_it_is(version: int) -> None:
-    (script,) = [each for each in versions.migrations() if each.number == version]
+    script = migrations(version)[-1]
     assert hashlib.sha256(script.script.encode()).hexdigest() == RELEASED[version]

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from importlib.resources import files
 from pathlib import Path
 
 import msgspec
@@ -21,6 +22,7 @@ from grampus.ledger.keys.commands import Delete, Put, encode_command
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.keys.values import KeysChanged
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.migrations.scripts import scripts
 from grampus.ledger.runs import commands as runs
 from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal
@@ -48,8 +50,8 @@ def learn_the_next_version(patch: pytest.MonkeyPatch) -> None:
     table = {**cluster_handlers.HANDLERS[NOW], Put: put_twice, Mark: mark}
     patch.setitem(cluster_handlers.HANDLERS, NEXT, table)
     patch.setitem(runs_handlers.HANDLERS, NEXT, runs_handlers.HANDLERS[NOW])
-    script = ("tests.acceptance.next_grampus", "schema_next.sql")
-    patch.setitem(versions.SCRIPTS, NEXT, (script,))
+    script = files("tests.acceptance.next_grampus").joinpath("schema_next.sql")
+    patch.setitem(scripts(), NEXT, script.read_text())
 
 
 PUT = encode_command(Put(1, b"/k", b"v"))
@@ -169,10 +171,9 @@ def test_the_next_program_puts_no_definition_into_the_log_that_this_one_cannot_r
 
 
 def test_versions_are_complete() -> None:
-    """Every version has its handlers and its scripts, and none lacks a command of an earlier
-    one."""
+    """Every version has its handlers, and none lacks a command of an earlier one."""
     numbers = list(range(1, versions.newest() + 1))
-    for table in (cluster_handlers.HANDLERS, runs_handlers.HANDLERS, versions.SCRIPTS):
+    for table in (cluster_handlers.HANDLERS, runs_handlers.HANDLERS):
         assert sorted(table) == numbers
     for tables in (cluster_handlers.HANDLERS, runs_handlers.HANDLERS):
         for number in numbers[1:]:

@@ -2,7 +2,7 @@
 
 Rule: once there are users, an item for `*` that nobody has chosen is *limited*: it reaches only the
 workflows, services and notebooks that existed at that moment. If there were users before apply
-version 15, the moment is the upgrade, and `schema_15.sql` sets the marks. A name loses its mark
+version 15, the moment is the upgrade, and its script sets the marks. A name loses its mark
 when it is deleted, so whoever takes it next gets nothing.
 """
 

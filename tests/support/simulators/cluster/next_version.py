@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -18,6 +19,7 @@ from grampus.ledger import versions
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.keyspace import Keyspace
+from grampus.ledger.migrations.scripts import scripts
 from grampus.ledger.runs.apply import handlers as runs_handlers
 
 #: The newest apply version of the product, and the simulated one after it.
@@ -55,7 +57,7 @@ def known() -> Iterator[None]:
     tables: list[tuple[dict[int, Any], Any]] = [
         (cluster_handlers.HANDLERS, {**cluster_handlers.HANDLERS[NEWEST], Put: _put, Mark: _mark}),
         (runs_handlers.HANDLERS, runs_handlers.HANDLERS[NEWEST]),
-        (versions.SCRIPTS, (("tests.support.simulators.cluster", "schema_next.sql"),)),
+        (scripts(), Path(__file__).with_name("schema_next.sql").read_text()),
     ]
     try:
         for table, of_next in tables:

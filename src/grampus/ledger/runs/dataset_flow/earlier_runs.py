@@ -1,6 +1,6 @@
 """Finds the inputs from before apply version 12 whose versions nobody knows.
 
-`schema_12_earlier.sql` can't recover what deleted runs, reused tasks and awaited tasks have left,
+The script of version 12 can't recover what deleted runs, reused tasks and awaited tasks have left,
 or what a follower has only handed on.
 """
 
