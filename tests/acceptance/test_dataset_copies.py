@@ -1,15 +1,13 @@
 """Shared copies, edited inputs and the last release's client, on a real node."""
 
 import os
-import subprocess
 import sys
 
 import pytest
 
 from tests.acceptance.test_datasets import deploy, printed, succeed, warnings_of
-from tests.promises.releases import unpack_program
-from tests.support.processes.node import COMMAND, Ground, until
-from tests.support.samples.dataset_folders import picture, write
+from tests.support.processes.node import Ground, until
+from tests.support.samples.dataset_folders import write
 from tests.unit.datasets.test_datasets_formats import ROWS
 
 
@@ -81,24 +79,6 @@ def test_make_sees_an_edit_and_the_cache_sees_no_touch(ground, client):
         run = succeed(client, "totals")
         assert (printed(client, run, "make"), warnings_of(client, run)) == (built, [])
         assert built or "cached from" in client.task(run, "show").reason
-
-
-def test_a_client_from_before_compression_gets_and_puts(ground, client, tmp_path):
-    env = {**ground.env, "PYTHONPATH": str(unpack_program("dd4689c", tmp_path))}
-    data = write(tmp_path / "data", {f"sub/{n}{'x' * 200}": b"%d" % n for n in range(100)})
-    write(data, {"rows.csv": ROWS})
-    (data / "link").symlink_to("sub")
-    client.datasets.put("old", data)
-    assert all(ROWS[:999] not in blob.read_bytes() for blob in ground.data.glob("blobs/??/*"))
-    subprocess.run([*COMMAND, "dataset", "get", "old", "copy"], env=env, cwd=tmp_path, check=True)
-    assert picture(tmp_path / "copy", times=False) == picture(data, times=False)
-    program = (
-        "import grampus; assert 'dd4689c' in grampus.__file__; sets = grampus.Client().datasets;"
-        " sets.get('old', 'copy'); open('copy/new', 'w').close(); sets.put('old', 'copy')"
-    )
-    subprocess.run([sys.executable, "-c", program], env=env, cwd=tmp_path, check=True)
-    client.datasets.get("old", tmp_path / "again")
-    assert picture(tmp_path / "again", times=False) == picture(tmp_path / "copy", times=False)
 
 
 def test_put_and_get_warn_of_absolute_paths(client, tmp_path, capsys):

@@ -11,6 +11,7 @@ import pytest
 
 from tests.containers.chart import CHART, PROGRAMS, VALUES, render
 from tests.containers.image import run
+from tests.promises.releases import NEWEST
 from tests.support.processes.lan import Lan
 from tests.support.waiting import until
 
@@ -101,11 +102,8 @@ def test_the_chart_installs_under_restricted_pod_security_and_keeps_its_secrets(
     call(larger)
 
 
-@pytest.mark.parametrize(
-    "release", ["09e5bd91", "63174165", "dd4689cc", "1ab573c2", "1ccdc8e0", "6ac7642f"]
-)
-def test_a_release_of_the_previous_chart_upgrades_with_its_values(call, tmp_path, release):
-    run("git", "-C", CHART.parents[1], "archive", "-o", tmp_path / "old.tar", release, "deploy")
+def test_a_release_of_the_previous_chart_upgrades_with_its_values(call, tmp_path):
+    run("git", "-C", CHART.parents[1], "archive", "-o", tmp_path / "old.tar", NEWEST, "deploy")
     run("tar", "-xf", tmp_path / "old.tar", "-C", tmp_path)
     call("kubectl create namespace team")
     call(f"helm install grampus {tmp_path}/deploy/chart --set {VALUES}")

@@ -13,9 +13,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+from grampus.ledger.versions import RELEASED
 from tests.promises.make_folders import READY, end_processes, listen_at, pack
 from tests.promises.releases import install, unpack_program
-from tests.promises.test_programs import COMPLETE
 from tests.support.ports import free_port
 from tests.support.processes.cluster import Site
 from tests.support.processes.node import COMMAND, Ground, until
@@ -96,7 +96,7 @@ def make_cluster(command, program, version, folder, out):
 def main(release):
     out = Path(__file__).parent / release
     with tempfile.TemporaryDirectory(prefix="grampus-tails-") as temporary:
-        folder, version = Path(temporary), COMPLETE[release]
+        folder, version = Path(temporary), RELEASED
         program = unpack_program(release, folder)
         command = [install(program, folder / "venv"), *COMMAND[1:]]
         make_node(command, version, folder / "lone", out / "node-tail.tar.xz")

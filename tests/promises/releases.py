@@ -11,8 +11,6 @@ import pytest
 
 CHECKOUT = Path(__file__).parents[2]
 NEWEST = "6ac7642"
-#: The releases whose behavior is compared with today's, and their programs.
-COMPARED = {"0.6.0": "1ccdc8e", "0.7.0": "6ac7642"}
 #: No test opens an earlier release's console.
 _LEFT_OUT = [":(exclude)grampus/console/static"]
 

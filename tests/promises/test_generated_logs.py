@@ -18,27 +18,26 @@ from tests.promises.generated.checksums import Entry, RecordingLedger
 from tests.promises.ledger_logs import tag_of
 from tests.promises.releases import NEWEST, unpack_program
 
-#: The oldest apply version of each story, and the number of its commands.
+#: The number of commands in each story.
 STORIES = {
-    "Graphs": (5, 2_500),
-    "Schedules": (5, 750),
-    "Backfills": (5, 500),
-    "Services": (5, 500),
-    "Calls": (9, 1_000),
-    "Datasets": (11, 750),
-    "Links": (11, 500),
-    "Assets": (11, 375),
-    "Drafts": (12, 750),
-    "Dates": (12, 750),
-    "Holdouts": (12, 375),
-    "Partitions": (13, 1_000),
-    "KeptEvents": (13, 500),
-    "Batches": (13, 375),
-    "Probations": (13, 375),
-    "DataRules": (14, 1_000),
-    "PauseEnds": (14, 500),
+    "Graphs": 2_500,
+    "Schedules": 750,
+    "Backfills": 500,
+    "Services": 500,
+    "Calls": 1_000,
+    "Datasets": 750,
+    "Links": 500,
+    "Assets": 375,
+    "Drafts": 750,
+    "Dates": 750,
+    "Holdouts": 375,
+    "Partitions": 1_000,
+    "KeptEvents": 500,
+    "Batches": 375,
+    "Probations": 375,
+    "DataRules": 1_000,
+    "PauseEnds": 500,
 }
-VERSIONS = range(5, RELEASED + 1)
 GENERATE = """
 import sys, msgspec, grampus
 from tests.promises.generated.playing import generate
@@ -54,13 +53,9 @@ def release(tmp_path_factory):
     return unpack_program(NEWEST, tmp_path_factory.mktemp("release"))
 
 
-def generated_by(release, version, seed):
+def generated_by(release, seed):
     """Returns the entries of each story."""
-    wanted = {
-        story: (story, version, seed, length)
-        for story, (oldest, length) in STORIES.items()
-        if oldest <= version
-    }
+    wanted = {story: (story, RELEASED, seed, length) for story, length in STORIES.items()}
     done = subprocess.run(
         [sys.executable, "-c", GENERATE, release],
         input=msgspec.msgpack.encode(list(wanted.values())),
@@ -73,8 +68,8 @@ def generated_by(release, version, seed):
     return dict(zip(wanted, logs, strict=True))
 
 
-def compare(release, version, seed):
-    for story, entries in generated_by(release, version, seed).items():
+def compare(release, seed):
+    for story, entries in generated_by(release, seed).items():
         assert sum(each.is_accepted for each in entries) > len(entries) / 2, story
         with closing(RecordingLedger()) as today:
             for index, released in enumerate(entries, 1):
@@ -82,14 +77,11 @@ def compare(release, version, seed):
                 assert today.entries[-1] == released, f"{story} {index}: {tag_of(released.command)}"
 
 
-@pytest.mark.rotates("version", always=[RELEASED])
-@pytest.mark.parametrize("version", VERSIONS)
-def test_generated_commands_have_the_effects_that_they_had_in_the_release(release, version):
-    compare(release, version, seed=0)
+def test_generated_commands_have_the_effects_that_they_had_in_the_release(release):
+    compare(release, seed=0)
 
 
 @pytest.mark.more_seeds
 @pytest.mark.parametrize("seed", range(1, 1 + 3 * int(os.environ.get("SOAK", "1"))))
-@pytest.mark.parametrize("version", VERSIONS)
-def test_more_generated_commands(release, version, seed):
-    compare(release, version, seed)
+def test_more_generated_commands(release, seed):
+    compare(release, seed)

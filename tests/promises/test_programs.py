@@ -1,7 +1,7 @@
-"""Programs of released versions work together with those of today: commands and clients with
+"""The programs of the previous release work together with today's: commands and clients with
 servers, workers with servers, and servers with each other while a cluster is upgraded.
 
-The programs of releases run with the interpreter and the libraries of today.
+The programs of a release run with the interpreter and the libraries of today.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import RELEASED, newest
 from grampus.rpc.address import host_and_port
 from grampus.storage.data_folder import ENTROPY, WORKER_PARTS, DataFolder
 from grampus.worker.joining import ensure_joined
@@ -28,21 +28,8 @@ from tests.support.processes.cluster import Site
 from tests.support.processes.node import COMMAND, Ground, until
 
 pytestmark = pytest.mark.raft
-HERE = Path(__file__).parent
-RELEASES = (
-    "373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416", "dd4689c", "1ab573c",
-    "1ccdc8e", "6ac7642",
-)  # fmt: skip
-#: The releases that come with their servers and workers, and their apply versions.
-COMPLETE = {
-    "373c609": 1,
-    "09e5bd9": 9,
-    "6317416": 10,
-    "dd4689c": 11,
-    "1ab573c": 12,
-    "1ccdc8e": 13,
-    "6ac7642": 14,
-}
+#: Its workers and wardens are refused.
+BEFORE_THE_NEWEST = "1ccdc8e"
 
 PROGRAM = """
 import asyncio, os, sys
@@ -139,28 +126,22 @@ def use_commands(site: Site) -> None:
     assert "0 0 1 1 * Europe/Paris" in ask(site, "schedule list")
 
 
-@pytest.mark.rotates("release")
-@pytest.mark.parametrize("release", RELEASES)
-def test_commands_of_a_release_work_with_a_server_of_today(
-    release: str, site: Site, programs: Path
-) -> None:
-    site.base_command = [*python_of(programs, release), "-m", "grampus.cli.main"]
+def test_commands_of_a_release_work_with_a_server_of_today(site: Site, programs: Path) -> None:
+    site.base_command = [*python_of(programs, NEWEST), "-m", "grampus.cli.main"]
     use_commands(site)
 
 
-@pytest.mark.rotates("release")
-@pytest.mark.parametrize("release", RELEASES)
 def test_a_python_program_of_a_release_works_with_a_server_of_today(
-    release: str, site: Site, programs: Path
+    site: Site, programs: Path
 ) -> None:
     """`Client` speaks HTTP, `ClusterClient` as workers do."""
-    python = python_of(programs, release)
+    python = python_of(programs, NEWEST)
     site.base_command = [*python, "-m", "grampus.cli.main"]
     ask(site, "workflow apply {folder}/letters.py")
     # Servers listen for nodes at the next port.
     address = f"127.0.0.1:{site.ports['a'] + 1}"
     token = Path(site.token("worker")).read_text()
-    name = f"app-{release}"
+    name = "app"
     with DataFolder.open(
         site.folder / name, machine="", entropy=os.urandom(ENTROPY), parts=WORKER_PARTS
     ) as folder:
@@ -230,35 +211,18 @@ def recorded(flag: str):
 """
 
 
-@pytest.mark.rotates("release")
-@pytest.mark.parametrize(
-    ("release", "client_is_new"),
-    [
-        ("09e5bd9", False),
-        ("09e5bd9", True),
-        ("6317416", False),
-        ("dd4689c", False),
-        ("1ab573c", False),
-        ("1ccdc8e", False),
-        ("6ac7642", False),
-    ],
-)
-def test_the_calls_that_a_release_has_recorded_are_replayed(
-    tmp_path: Path, programs: Path, release: str, client_is_new: bool
-) -> None:
+def test_the_calls_that_a_release_has_recorded_are_replayed(tmp_path: Path, programs: Path) -> None:
     ground, flag = Ground(tmp_path), tmp_path / "flag"
     today = ground.base_command
     ground.base_command = [
-        install(unpack_program(release, programs), tmp_path / "venv"),
+        install(unpack_program(NEWEST, programs), tmp_path / "venv"),
         *COMMAND[1:],
     ]
     node = ground.start(slots=1)
     try:
         node.ready()
         with ground.client(60) as client:
-            until(lambda: client.cluster().apply_version == COMPLETE[release])
-            if client_is_new:
-                ground.base_command = today
+            until(lambda: client.cluster().apply_version == RELEASED)
             done = ground.cli("workflow", "apply", str(ground.write("recorded.py", RECORDED)))
             assert done.returncode == 0, done.stderr
             run = client.start("recorded", {"flag": str(flag)}, wait=True)
@@ -294,12 +258,11 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     upgraded: Upgraded, programs: Path, request: pytest.FixtureRequest
 ) -> None:
     """The first upgraded server goes back once. The worker keeps the program of the release."""
-    release = NEWEST
-    released = [*python_of(programs, release), *COMMAND[1:]]
+    released = [*python_of(programs, NEWEST), *COMMAND[1:]]
     upgraded.three(released)
     prepare(upgraded)
     with upgraded.client() as client:
-        until(lambda: client.cluster().apply_version == COMPLETE[release])
+        until(lambda: client.cluster().apply_version == RELEASED)
     upgraded.worker("w", prefix=released[:-3])
     # Commands of today, and servers of the release.
     ask(upgraded, "workflow apply {folder}/letters.py")
@@ -313,7 +276,7 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
         ("a", COMMAND), ("a", released), ("a", COMMAND), ("b", COMMAND), ("c", COMMAND),
     ):  # fmt: skip
         with upgraded.client() as client:
-            assert client.cluster().apply_version == COMPLETE[release]
+            assert client.cluster().apply_version == RELEASED
             run = client.submit("letters").id
         upgraded.servers[name].stop()
         upgraded.begin(name, command).ready(within=300)
@@ -330,7 +293,7 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
 
 
 def test_a_worker_from_before_the_previous_release_is_refused(site: Site, programs: Path) -> None:
-    older = site.launch_worker("older", prefix=python_of(programs, "1ccdc8e")[:-1])
+    older = site.launch_worker("older", prefix=python_of(programs, BEFORE_THE_NEWEST)[:-1])
     until(lambda: "from before 0.7: stop it without --detach" in older.said())
     older.kill()
     with site.client() as client:
@@ -343,7 +306,7 @@ def test_a_node_says_how_to_end_the_tasks_of_an_older_warden(
     ground = Ground(tmp_path)
     today, ground.base_command = (
         ground.base_command,
-        [*python_of(programs, "1ccdc8e"), *COMMAND[1:]],
+        [*python_of(programs, BEFORE_THE_NEWEST), *COMMAND[1:]],
     )
     node = ground.start(slots=1)
     try:

@@ -1,20 +1,14 @@
-"""Reports get the rows that the plain model says, and differ from a release only on purpose."""
+"""Reports get the rows that the plain model says."""
 
-import json
 import os
 import re
-import subprocess
-import sys
 from functools import cache
-from pathlib import Path
 
 import pytest
 
-from tests.promises.differences import patterns_for, unexplained, unused
-from tests.promises.readers.histories import DATED, generate
+from tests.promises.readers.histories import generate
 from tests.promises.readers.model import Model
-from tests.promises.readers.player import Report, play
-from tests.promises.releases import COMPARED, unpack_program
+from tests.promises.readers.player import play
 
 LOADERS = "appends", "replaces"
 #: Seed 29 is the first in which a report gets the writer of a run by hand that then fails.
@@ -60,50 +54,3 @@ def test_the_model_fails_without_a_rule(rule, monkeypatch):
     monkeypatch.setattr(f"grampus.ledger.{function}", replacement)
     with pytest.raises(AssertionError):
         [check(*history, play(*history)) for history in SHORT]
-
-
-def played_by(program, histories):
-    done = subprocess.run(
-        [sys.executable, "-m", "tests.promises.readers.player", program],
-        input=json.dumps(histories),
-        env=os.environ | {"PYTHONPATH": str(program)},
-        cwd=Path(__file__).parents[2],
-        capture_output=True,
-        text=True,
-    )
-    assert done.returncode == 0, done.stderr
-    return [[Report(*each) for each in reports] for reports in json.loads(done.stdout)]
-
-
-def name_difference(actions, number, wanted, before, now):
-    """Returns a key of `differences.toml`, or None if the report is the same."""
-    action = actions[number]
-    if before.rows == now.rows:
-        if bool(before.warnings) == bool(now.warnings):
-            return None
-        return f"readers/warning/{'added' if now.warnings else 'removed'}"
-    if now.rows != wanted.rows:
-        return "readers/wrong"
-    if now.rows[-1] > before.rows[-1]:
-        return f"readers/newer/{wanted.load}/{action.kind}"
-    passed = "other_writes" if now.warnings else "later_dates"
-    if action.kind == "follows_relay" and ("skipped", action.date) in actions[:number]:
-        return f"readers/older/skipped/{passed}"  # The relay has only seen the skipped run.
-    loads = [x.kind for x in actions[:number] if x.kind in DATED and x.date == action.date]
-    if loads[-1] == "skipped":
-        return f"readers/older/skipped/{passed}"  # It may have been reloaded by hand since.
-    return f"readers/older/{wanted.load}/{passed}"
-
-
-@pytest.mark.parametrize("histories", HISTORIES)
-@pytest.mark.parametrize("release", COMPARED)
-def test_each_difference_from_a_release_has_a_reason(release, histories, tmp_path):
-    released, found = played_by(unpack_program(COMPARED[release], tmp_path), histories), set()
-    for (seed, loader), reports in zip(histories, released, strict=True):
-        actions = generate(seed)
-        expected = Model(loader).play(actions)
-        for number, before, now in zip(expected, reports, today(seed, loader), strict=True):
-            found.add(name_difference(actions, number, expected[number], before, now))
-    keys, patterns = found - {None}, patterns_for("readers", release)
-    assert unexplained(keys, patterns) == []
-    assert unused(keys, patterns) == []

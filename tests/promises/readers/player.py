@@ -3,12 +3,8 @@
 As a program, it reads a list of [seed, loader] as JSON, and prints what the reports got.
 """
 
-import json
-import sys
-from pathlib import Path
 from typing import NamedTuple
 
-import grampus
 from grampus.domain.datasets.versions import Change, Content, pack_hashes
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Wait, Workflow
@@ -24,7 +20,6 @@ from grampus.ledger.versions import newest
 from grampus.scheduler.workers.given_datasets import read_datasets
 from tests.promises.readers.histories import REPORTS, generate, load
 from tests.promises.readers.model import Model
-from tests.support.shortcuts import ledger_copies
 from tests.support.worlds.world import World
 
 PARAMS, OTHER_PARAMS = b'{"region":"eu"}', b'{"region":"us"}'
@@ -140,9 +135,3 @@ def play(seed, loader):
             reports.append(player.read(number, kind, date))
     player.ledger.close()
     return reports
-
-
-if __name__ == "__main__":
-    assert Path(grampus.__file__).is_relative_to(sys.argv[1]), grampus.__file__
-    ledger_copies.install()
-    print(json.dumps([play(*history) for history in json.load(sys.stdin)]))

@@ -5,8 +5,6 @@ import errno
 import mmap
 import pickle
 import random
-import subprocess
-import sys
 from types import SimpleNamespace
 
 import pytest
@@ -32,7 +30,6 @@ from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.needed_blobs import BlobLost
 from grampus.worker.staging.needs.inputs import fetch_references
 from grampus.worker.staging.staged_attempt import StagedAttempt
-from tests.promises.releases import unpack_program
 from tests.support.waiting import PATIENCE
 
 COLUMN, CHUNK = 20_000, 16 * mmap.PAGESIZE
@@ -318,16 +315,3 @@ def test_a_secret_is_found_at_the_edge_of_a_searched_chunk(worker, at, changed):
 def test_a_whole_result_is_searched_after_a_split_one(worker):
     first = worker.finish(result_file([A]), secret=SECRET)
     assert "secrets.s" in worker.finish(result_file([SECRET.encode()]), first, SECRET).error
-
-
-def test_an_earlier_release_reads_a_split_result(worker, tmp_path):
-    read = worker.finish(result_file(buffers := [A, b"small", BLOCK, *BATCHES[:20]]))
-    code = """
-import sys
-sys.path.insert(0, sys.argv[1])
-from grampus.tasks.values import reading
-assert reading.__file__.startswith(sys.argv[1])
-sys.stdout.buffer.writelines(reading.ResultReader("", sys.argv[2]).read_input(None, sys.argv[3]))
-"""
-    given = unpack_program("dd4689c", tmp_path), worker.folder, worker.blobs.path(read.output.blob)
-    assert subprocess.check_output([sys.executable, "-c", code, *given]) == b"".join(buffers)

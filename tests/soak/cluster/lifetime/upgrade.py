@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.ledger.versions import newest
-from tests.promises.releases import NEWEST
-from tests.promises.test_programs import COMPLETE
+from grampus.ledger.versions import RELEASED, newest
 from tests.soak.cluster.faults import WORKERS, Faults
 from tests.soak.cluster.lifetime.hosts import Hosts
 from tests.soak.cluster.lifetime.planting import Planter
@@ -16,7 +14,7 @@ def upgrade_servers(hosts: Hosts, faults: Faults, planter: Planter) -> None:
         return faults.work.ask(lambda client: client.cluster().apply_version)
 
     def upgrade(name: str) -> None:
-        assert apply_version() == COMPLETE[NEWEST]
+        assert apply_version() == RELEASED
         _stop(hosts, name)
         hosts.install_today(name)
         faults.restart_servers(name)

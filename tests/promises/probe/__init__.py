@@ -1,1 +1,0 @@
-"""Runs the same tasks on any release, and collects what they experience."""
